@@ -1,4 +1,4 @@
-// A rebuild of which every step is cached, the command line included, beside `docker build`, or a Node that does nothing.
+// A rebuild with all steps cached, including the start of the command line, compared with `docker build` or `node -e 0`.
 import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -25,7 +25,7 @@ RUN sleep 0
 CMD ["/bin/sleep", "1000000"]
 `;
 
-/** Prints the time of a build of which everything is there already. */
+/** Prints the duration of a build with all steps cached. */
 export async function benchBuild(): Promise<void> {
   await inOwnNetwork('build', async (folder) => {
     const context = join(folder, 'context');
@@ -48,22 +48,22 @@ async function compareBuilds(folder: string, context: string, rootfs: string): P
   const buildTheirs = () =>
     docker?.docker('build', '--network', 'none', '--quiet', '--tag', 'made:1', context) ??
     Promise.resolve('');
-  // Without a Docker there is at least what no command line of Node can do without.
+  // Without Docker, the start of Node.js is the minimum for comparison.
   const startNode = () => promisify(execFile)(process.execPath, ['-e', '0']);
-  const bare: number[] = [];
-  let first = 0;
-  let theirFirst = 0;
+  const nodeStarts: number[] = [];
+  let firstMs = 0;
+  let theirFirstMs = 0;
   try {
     await node.skep('image', 'import', rootfs, 'base:1');
-    first = await timed(buildOurs);
+    firstMs = await timed(buildOurs);
     if (docker !== null) {
       await docker.docker('import', rootfs, 'base:1');
-      theirFirst = await timed(buildTheirs);
+      theirFirstMs = await timed(buildTheirs);
     }
     for (let round = 0; round < ROUNDS; round++) {
       ours.push(await timed(buildOurs));
       if (docker !== null) theirs.push(await timed(buildTheirs));
-      else bare.push(await timed(startNode));
+      else nodeStarts.push(await timed(startNode));
     }
   } finally {
     await node.close();
@@ -71,12 +71,12 @@ async function compareBuilds(folder: string, context: string, rootfs: string): P
   }
   console.log('rebuild of two stages with everything cached, 4 MB of context, ms');
   console.log(
-    `  skep build            ${summarize(ours, 0)}   bar: 300   (the first time ${first.toFixed(0)})`,
+    `  skep build            ${summarize(ours, 0)}   goal: 300   (first build: ${firstMs.toFixed(0)})`,
   );
   if (docker === null) {
-    console.log(`  node -e 0             ${summarize(bare, 0)}   (docker.io is not installed)`);
-    return console.log(`  ratio of medians      ${(median(ours) / median(bare)).toFixed(2)}`);
+    console.log(`  node -e 0             ${summarize(nodeStarts, 0)}   (docker.io is not installed)`);
+    return console.log(`  ratio of medians      ${(median(ours) / median(nodeStarts)).toFixed(2)}`);
   }
-  console.log(`  docker build          ${summarize(theirs, 0)}   (the first time ${theirFirst.toFixed(0)})`);
+  console.log(`  docker build          ${summarize(theirs, 0)}   (first build: ${theirFirstMs.toFixed(0)})`);
   console.log(`  ratio of medians      ${(median(ours) / median(theirs)).toFixed(2)}`);
 }

@@ -1,4 +1,4 @@
-// What the command line takes to start, beside a Node that does nothing.
+// The start of the command line, compared with `node -e 0`.
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -12,7 +12,7 @@ const SERVICES = ['one', 'two', 'three'];
 const SKEP = join(projectRoot(), 'bin/skep');
 const run = promisify(execFile);
 
-/** Milliseconds that processors spend on a command, whoever else keeps them busy. */
+/** Measures the processor time of a command, which does not depend on the load of the machine. */
 async function processorMs(argv: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
   const script = 'TIMEFORMAT="%U %S"; time "$0" "$@" > /dev/null';
   const { stderr } = await run('bash', ['-c', script, ...argv], { env });
@@ -47,7 +47,7 @@ export async function benchCommandLine(): Promise<void> {
 }
 
 async function compare(host: string): Promise<void> {
-  // With it Node would read certificates first, which is none of what is compared.
+  // With this variable, Node.js would also read certificates.
   const { NODE_EXTRA_CA_CERTS: _, ...inherited } = process.env;
   const env = { ...inherited, SKEP_HOST: host };
   const commands = [
@@ -64,13 +64,13 @@ async function compare(host: string): Promise<void> {
       if (round >= 0) figures[index]?.push(spentMs);
     }
   }
-  const least = median(figures[0] ?? []);
-  console.log(`processor time of a command, ${ROUNDS} rounds in turn, milliseconds, median (least–most)`);
+  const baseline = median(figures[0] ?? []);
+  console.log(`processor time of a command, ${ROUNDS} alternating rounds, milliseconds, median (least–most)`);
   for (const [index, [name]] of commands.entries()) {
     const spent = figures[index] ?? [];
-    const ratio = (median(spent) / least).toFixed(2);
+    const ratio = (median(spent) / baseline).toFixed(2);
     console.log(
-      `  ${name.padEnd(16)} ${summarize(spent, 0)}   ratio ${ratio}${index > 0 ? '   bar: 1.6' : ''}`,
+      `  ${name.padEnd(16)} ${summarize(spent, 0)}   ratio ${ratio}${index > 0 ? '   goal: 1.6' : ''}`,
     );
   }
 }

@@ -1,4 +1,4 @@
-// What managers cost in large clusters: their decisions in this process alone, then all of it with disks and agents.
+// Managers of large clusters: first their decisions in this process, then complete managers with disks and agents.
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -39,7 +39,7 @@ async function place(nodes: number, services: number, replicas: number): Promise
 }
 
 async function benchPlacing(): Promise<void> {
-  console.log('the scheduler alone, the store applying each pass');
+  console.log('only the scheduler, with a store that applies each pass');
   const medians: number[] = [];
   for (const [nodes, services, replicas, rounds] of [
     [NODES, SERVICES, REPLICAS / 10, ROUNDS],
@@ -51,7 +51,7 @@ async function benchPlacing(): Promise<void> {
     const rates = runs.map(({ placed, processorMs }) => placed / (processorMs / 1_000));
     medians.push(median(runs.map(({ processorMs }) => processorMs)));
     console.log(
-      `  ${services * replicas} tasks on ${nodes} nodes: ${summarize(rates, 0)} a second of processor time, ` +
+      `  ${services * replicas} tasks on ${nodes} nodes: ${summarize(rates, 0)} per second of processor time, ` +
         `${summarize(
           runs.map(({ wallMs }) => wallMs),
           0,
@@ -69,11 +69,11 @@ async function benchPlacing(): Promise<void> {
 function show(what: string, { wallMs, processorMs, longestTurnMs }: Effort): void {
   const figures = [wallMs, processorMs, longestTurnMs].map((ms) => ms.toFixed(0));
   console.log(
-    `  ${what}: ${figures[0]} ms, ${figures[1]} ms of processor time, longest turn ${figures[2]} ms`,
+    `  ${what}: ${figures[0]} ms, ${figures[1]} ms of processor time, longest event loop turn ${figures[2]} ms`,
   );
 }
 
-/** From the services to tasks that all have a node. */
+/** Creates services, and waits until all tasks have a node. */
 async function fill(cluster: ClusterInMemory): Promise<void> {
   const placed = countPlaced(cluster.store);
   const services = Array.from({ length: SERVICES }, (_, place) =>
@@ -107,7 +107,7 @@ async function scaleByOne(cluster: ClusterInMemory, serviceId: string): Promise<
   placed.stop();
 }
 
-/** Processor time from the command to a task with a node, in turns. */
+/** Measures the processor time to place one more task, alternating between an empty and a full cluster. */
 async function benchScaling(full: ClusterInMemory): Promise<void> {
   const empty = await startCluster(NODES);
   const times = new Map<ClusterInMemory, number[]>([
@@ -129,19 +129,18 @@ async function benchScaling(full: ClusterInMemory): Promise<void> {
   empty.close();
 }
 
-/** Prints what placing, losing a node and scaling cost, and the way of all tasks to the agents and back. */
 export async function benchControlPlane(): Promise<void> {
   await benchPlacing();
   await benchCluster();
   await benchWholeCluster(NODES, SERVICES * REPLICAS);
 }
 
-/** Prints what the control loop costs from the command on. */
+/** Prints the cost of creating services, losing a node and scaling, with all controllers. */
 export async function benchCluster(): Promise<void> {
-  console.log(`the whole control loop, ${SERVICES} services of ${REPLICAS} tasks on ${NODES} nodes`);
+  console.log(`all controllers, ${SERVICES} services of ${REPLICAS} tasks on ${NODES} nodes`);
   const cluster = await startCluster(NODES);
-  show('from services to tasks with nodes', await effortOf(() => fill(cluster)));
-  show('the tasks of a lost node have others', await effortOf(() => loseNode(cluster)));
+  show('placing all tasks', await effortOf(() => fill(cluster)));
+  show('replacing the tasks of a lost node', await effortOf(() => loseNode(cluster)));
   await benchScaling(cluster);
   cluster.close();
 }

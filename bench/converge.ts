@@ -1,4 +1,4 @@
-// How fast the network follows: a network state of thousands of services in one kernel, one change of it, and a new task on five nodes.
+// Duration of network changes: thousands of services on one node, a change of one task, and a new task on five nodes.
 
 import { join } from 'node:path';
 import { createExecutor } from '../agent/executor/executor-factory.ts';
@@ -14,13 +14,12 @@ const SERVICES = 5_000;
 const TASKS_EACH = 4;
 const CHANGES = 21;
 const PAUSE_MS = 100;
-/** Prints the times of {@link benchNetworkState} and {@link benchFirstAnswer}. */
 export async function benchConverge(): Promise<void> {
   await benchNetworkState();
   if (!isInOwnNetwork()) await benchFirstAnswer();
 }
 
-/** Prints the time of a whole build and of changes of one task. */
+/** Prints the duration of applying a complete network state, and of changing one task. */
 async function benchNetworkState(): Promise<void> {
   await inOwnNetwork('converge', async (folder) => {
     const log = () => undefined;
@@ -35,25 +34,25 @@ async function benchNetworkState(): Promise<void> {
     const network = createNetwork({ ...facts, send: executor.netlink, clock: systemClock, log });
     try {
       const networkState = largeNetworkState(SERVICES, TASKS_EACH);
-      const give = (changed: typeof networkState) =>
+      const apply = (changed: typeof networkState) =>
         timed(async () => {
           network.apply(changed);
           await network.applied();
         });
-      const wholeMs = await give(networkState);
+      const completeMs = await apply(networkState);
       const changes: number[] = [];
       for (let round = 0; round < CHANGES; round++) {
         const place = Math.floor(round / 2) * 7;
-        // The pump looks for connections that ended after it said that the rules are there.
+        // After applying rules, the network still checks for closed connections.
         await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-        changes.push(await give(withReadiness(networkState, place, round % 2 === 1)));
+        changes.push(await apply(withReadiness(networkState, place, round % 2 === 1)));
       }
-      const looks: number[] = [];
-      while (looks.length < CHANGES) looks.push(await timed(() => network.serviceConnections()));
+      const reads: number[] = [];
+      while (reads.length < CHANGES) reads.push(await timed(() => network.serviceConnections()));
       console.log(`${SERVICES} services with ${SERVICES * TASKS_EACH} tasks on one node`);
-      console.log(`  whole build, s        ${(wholeMs / 1_000).toFixed(1)}   bar: 10`);
-      console.log(`  a change of one, ms   ${summarize(changes)}   bar: 20`);
-      console.log(`  connections read, ms  ${summarize(looks)}`);
+      console.log(`  complete state, s     ${(completeMs / 1_000).toFixed(1)}   goal: 10`);
+      console.log(`  change of a task, ms  ${summarize(changes)}   goal: 20`);
+      console.log(`  read connections, ms  ${summarize(reads)}`);
     } finally {
       await network.close();
       await executor.cleanLeftovers([]);

@@ -1,4 +1,4 @@
-// What a new connection costs more because it is counted for its service.
+// The additional cost of a new connection because it is counted for its service.
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { planMesh } from '../agent/network/mesh/core/mesh-plan.ts';
@@ -9,14 +9,14 @@ import { inOwnNetwork, networksOfOneNode } from './own-network.ts';
 import { median } from './statistics.ts';
 
 const ROUNDS = 10;
-/** Less than the kernel tracks. */
+/** Fewer than the limit of tracked connections in the kernel. */
 const FLOWS = 100_000;
 const ADDRESS = '198.18.0.1';
 const FIRST_PORT = 9_000;
 const UDP = 17;
-const BAR = 0.05;
+const GOAL = 0.05;
 
-/** Services with a port and a task each, to which no packet comes: the way ends at a device without a cable. */
+/** Creates services with one port and one task each. Packets to the tasks are dropped by a device without a link. */
 function servicesOf(count: number): NetworkState {
   const ids = Array.from({ length: count }, (_, place) => `service${place}`);
   const ingress = { id: 'ingress', name: 'ingress', subnet: '10.77.0.0/16', internal: false, ingress: true };
@@ -33,7 +33,7 @@ function servicesOf(count: number): NetworkState {
   };
 }
 
-/** The rules of a node, but that the second service is not counted. */
+/** Returns the rules of a node, which do not count connections of the second service. */
 function rulesWithout(networkState: NetworkState): string {
   const { ip } = planMesh(networkState, { nodeId: 'self', dataPathPort: 4789 });
   const rules = meshChains(ip).get('port_1')?.rules ?? [];
@@ -49,11 +49,11 @@ function rulesWithout(networkState: NetworkState): string {
   ].join('\n');
 }
 
-/** Nanoseconds for each flow, in pairs: counted, and not. */
+/** Returns nanoseconds per flow, in pairs: with and without counting. */
 function measure(program: string, services: number): readonly (readonly [number, number])[] {
   const input = rulesWithout(servicesOf(services));
   const ports = [FIRST_PORT, FIRST_PORT + 1].map(String);
-  // A namespace of its own for each round: what it tracked goes with it.
+  // Each round uses a new namespace without tracked connections.
   const script = `ip link set lo up; ip link add d0 type bridge; ip addr add ${ADDRESS}/16 dev d0; ip link set d0 up
     ip route add 10.77.0.0/16 dev d0; for last in 0 1; do ip neigh add 10.77.0.$last lladdr 02:00:00:00:00:01 dev d0; done
     nft -f -; exec "$@"`;
@@ -66,7 +66,7 @@ function measure(program: string, services: number): readonly (readonly [number,
   return counted.map((ns, place) => [ns, plain[place] ?? Number.NaN] as const);
 }
 
-/** Prints what counting adds to a new connection, among few services and many. */
+/** Prints the additional cost of counting, with few and with many services. */
 export async function benchCountedConnections(): Promise<void> {
   await inOwnNetwork('counted-connections', async (folder) => {
     const program = join(folder, 'new-flows');
@@ -79,7 +79,7 @@ export async function benchCountedConnections(): Promise<void> {
       const more = median(pairs.map(([counted, ns]) => counted - ns));
       const share = `${((more / plain) * 100).toFixed(1)} %`;
       console.log(
-        `  ${String(services).padStart(5)} services   ${plain.toFixed(0)}, counted ${more.toFixed(0)} more (${share})   bar: ${BAR * 100} %`,
+        `  ${String(services).padStart(5)} services   ${plain.toFixed(0)}, counting adds ${more.toFixed(0)} (${share})   goal: ${GOAL * 100} %`,
       );
     }
   });

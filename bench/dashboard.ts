@@ -1,4 +1,4 @@
-// What open pages cost the manager that serves them.
+// The cost of open dashboard pages for a manager.
 import { setTimeout as pause } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 
@@ -7,7 +7,7 @@ import { type Child, startChild } from './raft/child.ts';
 
 const PAGES = 20;
 const CLUSTER: ServerSettings = { services: 1_000, replicas: 10, nodes: 100 };
-const WATCHED_MS = 10_000;
+const MEASURED_MS = 10_000;
 const CHANGES_PER_SECOND = 10;
 
 interface Page {
@@ -16,7 +16,7 @@ interface Page {
   messages: number;
 }
 
-/** Resolves when the page knows everything. */
+/** Opens a page, and waits until it has received all data. */
 async function openPage(server: Child): Promise<Page> {
   const url = await server.ask<string>({ kind: 'link' } satisfies ServerQuestion);
   const { origin } = new URL(url);
@@ -29,7 +29,7 @@ async function openPage(server: Child): Promise<Page> {
     socket.on('message', (data: Buffer) => {
       page.bytes += data.length;
       page.messages += 1;
-      // After the greeting.
+      // The first message is a greeting, the second contains all data.
       if (page.messages === 2) resolve();
     });
   });
@@ -42,9 +42,9 @@ function figures(server: Child, watchesTurns = false): Promise<ServerFigures> {
 
 async function watch(server: Child, what: string): Promise<void> {
   await figures(server);
-  await pause(WATCHED_MS);
+  await pause(MEASURED_MS);
   const { processorMs, residentMb } = await figures(server);
-  const share = ((100 * processorMs) / WATCHED_MS).toFixed(2);
+  const share = ((100 * processorMs) / MEASURED_MS).toFixed(2);
   console.log(`  ${what}: ${share} % of a processor, ${residentMb.toFixed(0)} MB`);
 }
 
@@ -52,15 +52,15 @@ async function change(server: Child, perSecond: number): Promise<void> {
   await server.ask({ kind: 'change', perSecond } satisfies ServerQuestion);
 }
 
-/** Prints what a manager spends on nobody, on pages of a quiet cluster, and on pages while tasks change. */
+/** Prints the processor time of a manager without and with pages, and without and with changes of tasks. */
 export async function benchDashboard(): Promise<void> {
   const { services, replicas } = CLUSTER;
   console.log(`${PAGES} pages of a cluster of ${services} services and ${services * replicas} tasks`);
   const server = await startChild('../dashboard/server-process', CLUSTER);
   try {
-    await watch(server, 'no page, nothing changes');
+    await watch(server, 'no pages, no changes');
     await change(server, CHANGES_PER_SECOND);
-    await watch(server, `no page, ${CHANGES_PER_SECOND} changes a second`);
+    await watch(server, `no pages, ${CHANGES_PER_SECOND} changes per second`);
     await change(server, 0);
     await figures(server, true);
     const pages: Page[] = [];
@@ -68,11 +68,11 @@ export async function benchDashboard(): Promise<void> {
     const { processorMs, longestTurnMs } = await figures(server);
     const megabytes = ((pages[0]?.bytes ?? 0) / 1024 ** 2).toFixed(1);
     console.log(
-      `  the pages open one after another: ${processorMs.toFixed(0)} ms of processor time, longest turn ${longestTurnMs.toFixed(0)} ms, ${megabytes} MB each`,
+      `  opening all pages in sequence: ${processorMs.toFixed(0)} ms of processor time, longest event loop turn ${longestTurnMs.toFixed(0)} ms, ${megabytes} MB each`,
     );
-    await watch(server, 'nothing changes');
+    await watch(server, 'open pages, no changes');
     await change(server, CHANGES_PER_SECOND);
-    await watch(server, `${CHANGES_PER_SECOND} changes a second`);
+    await watch(server, `open pages, ${CHANGES_PER_SECOND} changes per second`);
     for (const { socket } of pages) socket.terminate();
   } finally {
     await server.end();

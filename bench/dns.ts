@@ -1,4 +1,4 @@
-// Names of a large cluster on one node: what a new network state costs, and a question.
+// The name server of a node in a large cluster: changes of the network state, and queries.
 import { answerQuestion } from '../agent/dns/core/answers.ts';
 import { TYPE_A, TYPE_PTR } from '../agent/dns/core/message.ts';
 import { createNetworkStateIndexer } from '../agent/dns/core/name-index.ts';
@@ -8,26 +8,23 @@ import { largeNetworkState, withReadiness } from './mesh/large-network-state.ts'
 import { median, timed } from './statistics.ts';
 
 const SERVICES = 5_000;
-const EACH = 4;
+const TASKS_EACH = 4;
 const CHANGES = 50;
-const QUESTIONS = 20_000;
-/** An address of the first service's first task. */
-const ASKER_PLACE = 0;
-
-/** Header and question of an address, as programs send it. */
+const QUERIES = 20_000;
+/** Encodes a query for an IPv4 address. */
 function query(name: string): Uint8Array {
   const labels = name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)]);
   return Uint8Array.from([0x12, 0x34, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, TYPE_A, 0, 1]);
 }
 
-/** Prints what 5,000 services with 20,000 tasks cost the name server. Bar: one change under 20 ms. */
+/** Prints durations with 5,000 services and 20,000 tasks. Goal: one change in less than 20 ms. */
 export async function benchDns(): Promise<void> {
-  const networkState = largeNetworkState(SERVICES, EACH);
-  const asker = networkState.backends[ASKER_PLACE]?.attachments[0]?.address ?? '';
+  const networkState = largeNetworkState(SERVICES, TASKS_EACH);
+  const client = networkState.backends[0]?.attachments[0]?.address ?? '';
   const indexOf = createNetworkStateIndexer();
-  console.log(`names of ${SERVICES} services with ${SERVICES * EACH} tasks`);
+  console.log(`names of ${SERVICES} services with ${SERVICES * TASKS_EACH} tasks`);
   const full = await timed(async () => void indexOf(networkState));
-  console.log(`  whole network state               ${full.toFixed(1).padStart(8)} ms`);
+  console.log(`  complete state              ${full.toFixed(1).padStart(8)} ms`);
 
   const changes: number[] = [];
   let current = networkState;
@@ -52,11 +49,11 @@ export async function benchDns(): Promise<void> {
   };
   const index = indexOf(current);
   for (const [kind, questionAt] of Object.entries(kinds)) {
-    const questions = Array.from({ length: QUESTIONS }, (_, place) => questionAt(place));
+    const questions = Array.from({ length: QUERIES }, (_, place) => questionAt(place));
     const total = await timed(async () => {
-      for (const question of questions) answerQuestion(index, { ...question, asker, rotation: 0 });
+      for (const question of questions) answerQuestion(index, { ...question, client, rotation: 0 });
     });
-    console.log(`  ${kind.padEnd(26)}  ${((total * 1_000) / QUESTIONS).toFixed(2).padStart(8)} µs`);
+    console.log(`  ${kind.padEnd(26)}  ${((total * 1_000) / QUERIES).toFixed(2).padStart(8)} µs`);
   }
 
   const handle = createQueryHandler({
@@ -65,9 +62,9 @@ export async function benchDns(): Promise<void> {
     log: () => {},
     clock: systemClock,
   });
-  const bytes = Array.from({ length: QUESTIONS }, (_, place) => query(`service-${place % SERVICES}`));
+  const bytes = Array.from({ length: QUERIES }, (_, place) => query(`service-${place % SERVICES}`));
   const total = await timed(async () => {
-    for (const message of bytes) await handle(message, asker, 'udp');
+    for (const message of bytes) await handle(message, client, 'udp');
   });
-  console.log(`  bytes in to bytes out       ${((total * 1_000) / QUESTIONS).toFixed(2).padStart(8)} µs`);
+  console.log(`  complete query              ${((total * 1_000) / QUERIES).toFixed(2).padStart(8)} µs`);
 }

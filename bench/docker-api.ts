@@ -1,11 +1,10 @@
-// Docker's API: a list that many tools poll, and Docker's own command line beside a Docker Engine.
+// Docker's API: a list that many tools poll, and Docker's command line with Skep and with Docker Engine.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { benchDockerCommands } from './docker-api/commands.ts';
 import { benchPolledList } from './docker-api/polled-list.ts';
 import { inOwnNetwork } from './own-network.ts';
 
-/** Runs the parts one after the other and prints their figures. */
 export async function benchDockerApi(): Promise<void> {
   await inOwnNetwork('docker-api', async (folder) => {
     const [list, commands] = [join(folder, 'list'), join(folder, 'commands')];

@@ -1,7 +1,6 @@
 /**
- * Docker Engine 20.10.24 in swarm mode, three engines on test hosts of one machine with 2 cores, Debian 12, 21
- * November 2026. Seconds. Absolute figures drift between machines: they stand beside ours as a bearing, and a
- * claim needs both measured in one run.
+ * Seconds with Docker Engine 20.10.24 in swarm mode: three engines on test hosts of one machine with 2 cores, Debian 12,
+ * 21 November 2026. They only give orientation, because figures of different machines and runs are not comparable.
  */
 export const DOCKER_BASELINE = {
   firstTask: { host: '0.5–0.9', overlay: '1.4–1.5' },

@@ -1,9 +1,9 @@
 import { Agent, type IncomingMessage, request } from 'node:http';
 
-/** A call over an engine's socket; the answer's body. */
+/** Sends a request to an engine, and returns the body of the response. */
 export type DockerCall = (method: string, path: string, body?: unknown) => Promise<string>;
 
-/** Calls over connections that are kept. Bytes go as an archive, everything else as JSON. */
+/** Sends requests over persistent connections: bytes as an archive, everything else as JSON. */
 export function callsOver(socketPath: string): DockerCall {
   const agent = new Agent({ keepAlive: true });
   return (method, path, body) =>

@@ -12,15 +12,15 @@ import {
   untilAnswers,
 } from './peer-programs.ts';
 
-/** A Docker Engine of its own, driven over its API as we drive ours: connections are kept, no client starts. */
+/** A separate Docker Engine that is used over persistent API connections, without starting a client. */
 export interface DockerEngine {
-  /** Creates, starts, waits for the end of, and removes a container, on the bridge network. */
+  /** Runs a container on the bridge network, and waits for its removal. */
   run(argv: readonly string[]): Promise<void>;
-  /** Starts a container that goes on; its id. */
+  /** Starts a container in the background, and returns its ID. */
   start(argv: readonly string[]): Promise<string>;
-  /** Runs a program in a container to its end. */
+  /** Runs a program in a container. */
   exec(id: string, argv: readonly string[]): Promise<void>;
-  /** Resident memory of the shims, which stay beside each container. */
+  /** The resident memory of all shims. Each container has one. */
   shimBytes(): Promise<number>;
   close(): Promise<void>;
 }
@@ -33,7 +33,7 @@ async function create(call: DockerCall, argv: readonly string[], autoRemove: boo
   return JSON.parse(await call('POST', '/containers/create', spec)).Id;
 }
 
-/** The engine with an image of this root file system, or null where docker.io is not installed. */
+/** Starts an engine with an image of this root file system. Returns null if docker.io is not installed. */
 export async function startDockerEngine(folder: string, rootfsTar: Uint8Array): Promise<DockerEngine | null> {
   if (!isInstalled('dockerd')) return null;
   const socket = join(folder, 'docker.sock');
@@ -54,7 +54,7 @@ export async function startDockerEngine(folder: string, rootfsTar: Uint8Array): 
     await endChild(child);
     dropRunFolder(execRoot);
     const log = await readFile(join(folder, 'docker.log'), 'utf8');
-    throw new Error(`the engine does not come up: ${log.slice(-2_000)}`, { cause: thrown });
+    throw new Error(`the engine does not start: ${log.slice(-2_000)}`, { cause: thrown });
   }
   const started: string[] = [];
   return {
@@ -86,7 +86,7 @@ export async function startDockerEngine(folder: string, rootfsTar: Uint8Array): 
   };
 }
 
-/** Shims are told from those of other engines by the folder in their command line. */
+/** Finds the shims of this engine by the folder in their command line. */
 async function shimBytes(execRoot: string): Promise<number> {
   const shims = await findProcesses(['containerd-shim', execRoot]);
   const sizes = await Promise.all(shims.map(residentBytes));

@@ -6,7 +6,7 @@ import { untilAnswers } from './peer-programs.ts';
 
 const START_TIMEOUT_MS = 120_000;
 
-/** An engine writes to /etc and /opt, which hosts share with the machine, and is to ask no registry for anything. */
+/** Starts an engine with private copies of /etc and /opt, which test hosts share with the machine, and without registries. */
 const ENGINE_SCRIPT = `set -e
 for folder in etc opt; do
   mkdir -p /run/over/$folder/upper /run/over/$folder/work
@@ -16,22 +16,22 @@ echo nameserver 127.0.0.1 > /etc/resolv.conf
 exec "$@"
 `;
 
-/** Docker Engines in swarm mode, one on each test host of a playground; the first one manages. */
+/** Docker Engines in swarm mode, one on each test host of a playground. The first one is the manager. */
 export interface DockerHosts {
   readonly playground: string;
   readonly hosts: readonly string[];
-  /** Runs Docker's command line against the engine of a host; what it printed. */
+  /** Runs a `docker` command with the engine of a host, and returns its output. */
   docker(host: string, ...words: readonly string[]): Promise<string>;
-  /** Calls the engine of the first host. */
+  /** Sends a request to the engine of the first host. */
   readonly call: DockerCall;
   close(): Promise<void>;
 }
 
-/** Starts them; they and all that they made go with the playground. */
+/** Starts the engines. Removing the playground also removes everything that they created. */
 export async function startDockerHosts(playground: string, workers: number): Promise<DockerHosts> {
   const socketOf = (host: string) => `${hostPaths(playground, host).run}/docker.sock`;
   const docker = (host: string, ...words: readonly string[]) => {
-    // Nobody's own settings and logins count here.
+    // The settings and logins of the user must not be used.
     const environment = { ...process.env, DOCKER_CONFIG: hostPaths(playground, host).run };
     return requireCommand(['docker', '--host', `unix://${socketOf(host)}`, ...words], { environment });
   };

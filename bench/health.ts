@@ -1,9 +1,9 @@
-// What the health checks of many containers take of a node, and of the starts beside them.
+// The cost of health checks of many containers, and their effect on the start of other containers.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { healthCheck } from '../test/samples/container.ts';
-import { residentBytes, spentBy } from './memory/processes.ts';
+import { processorTimeOf, residentBytes } from './memory/processes.ts';
 import { inOwnNetwork } from './own-network.ts';
 import { makeRootfs, packRootfs } from './rootfs.ts';
 import { type SkepNode, startSkepNode } from './skep-node.ts';
@@ -11,10 +11,10 @@ import { summarize, timed } from './statistics.ts';
 
 const CONTAINERS = Number(process.env.SKEP_BENCH_HEALTH_CONTAINERS ?? 1000);
 const STARTS_AT_ONCE = 20;
-/** Docker's default, a short one, and none for comparison. */
+/** No checks for comparison, Docker's default, and a shorter interval. */
 const INTERVALS_MS = [0, 30_000, 10_000];
 const SETTLE_MS = 10_000;
-/** Two turns of the longest interval. */
+/** Twice the longest interval. */
 const MEASURE_MS = 60_000;
 const TIMED_STARTS = 40;
 const PAUSE_BETWEEN_STARTS_MS = 100;
@@ -40,9 +40,9 @@ async function measure(folder: string, tar: Uint8Array, intervalMs: number): Pro
     await startAll(node, intervalMs);
     await sleep(SETTLE_MS);
     const pids = [node.daemonPid, node.keeperPid];
-    const before = await Promise.all(pids.map(spentBy));
+    const before = await Promise.all(pids.map(processorTimeOf));
     const elapsedMs = await timed(() => sleep(MEASURE_MS));
-    const after = await Promise.all(pids.map(spentBy));
+    const after = await Promise.all(pids.map(processorTimeOf));
     const [daemon, keeper, programs] = [
       (after[0]?.own ?? 0) - (before[0]?.own ?? 0),
       (after[1]?.own ?? 0) - (before[1]?.own ?? 0),
@@ -58,22 +58,22 @@ async function measure(folder: string, tar: Uint8Array, intervalMs: number): Pro
     const title = intervalMs === 0 ? 'no checks' : `every ${intervalMs / 1000} s`;
     console.log(
       `  ${title.padEnd(12)} processor, % of one core: daemon ${daemon}, keeper ${keeper}, checks ${programs}; ` +
-        `memory, MB: ${daemonMegabytes} + ${keeperMegabytes}; a run of true beside them, ms: ${summarize(starts)}`,
+        `memory, MB: ${daemonMegabytes} + ${keeperMegabytes}; start of another container, ms: ${summarize(starts)}`,
     );
   } finally {
     await node.close();
   }
 }
 
-/** Prints what a node spends on the health checks of 1,000 containers, and how long a container takes beside them. */
+/** Prints the processor time and memory for health checks of 1,000 containers, and the duration of another container. */
 export async function benchHealth(): Promise<void> {
   await inOwnNetwork('health', async (folder) => {
     const tar = packRootfs(await makeRootfs(folder));
     console.log(`health checks of ${CONTAINERS} containers`);
     for (const intervalMs of INTERVALS_MS) {
-      const own = join(folder, String(intervalMs));
-      await mkdir(own);
-      await measure(own, tar, intervalMs);
+      const nodeFolder = join(folder, String(intervalMs));
+      await mkdir(nodeFolder);
+      await measure(nodeFolder, tar, intervalMs);
     }
   });
 }

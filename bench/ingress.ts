@@ -1,5 +1,4 @@
-// Requests for a service's domain beside the same requests through HAProxy with a short configuration of its own, and
-// through Caddy.
+// Requests for the domain of a service, compared with HAProxy with a short configuration, and with Caddy.
 import { type ChildProcess, execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,8 +14,8 @@ const SECONDS = 3;
 const CONNECTIONS = 32;
 const HOST = 'shop.example';
 const TASK = { address: '127.0.0.2', port: 9_000 };
-/** The ports of the other programs. */
-const OWN_PORTS = { http: 8_080, https: 8_443 };
+/** The ports of HAProxy without Skep. */
+const HAPROXY_PORTS = { http: 8_080, https: 8_443 };
 const CADDY_PORTS = { http: 8_081, https: 8_444 };
 
 const DEFAULTS = `defaults
@@ -26,7 +25,7 @@ const DEFAULTS = `defaults
   timeout server 60s
 `;
 
-/** The task answers with three bytes. */
+/** The task returns three bytes. */
 const TASK_CONFIGURATION = `global
   nbthread 1
 ${DEFAULTS}frontend task
@@ -34,13 +33,13 @@ ${DEFAULTS}frontend task
   http-request return status 200 content-type text/plain string ok
 `;
 
-/** What people write by hand for one site: tasks get the same headers, and there is an access log. */
-function ownConfiguration(certificate: string): string {
+/** A typical configuration for one site, with an access log and the same headers as with Skep. */
+function haproxyConfiguration(certificate: string): string {
   return `global
   maxconn 4000
 ${DEFAULTS}frontend web
-  bind :${OWN_PORTS.http}
-  bind :${OWN_PORTS.https} ssl crt ${certificate} alpn h2,http/1.1
+  bind :${HAPROXY_PORTS.http}
+  bind :${HAPROXY_PORTS.https} ssl crt ${certificate} alpn h2,http/1.1
   log stdout format raw local0
   option httplog
   http-request set-header X-Forwarded-For %[src]
@@ -99,14 +98,14 @@ const STATE: IngressState = {
   challenges: [],
 };
 
-interface Measured {
+interface Measurement {
   readonly rate: number;
   readonly p99Ms: number;
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1_000 };
 
-async function measure(host: IngressHost, url: string): Promise<Measured> {
+async function measure(host: IngressHost, url: string): Promise<Measurement> {
   const words = [
     '--threads',
     '1',
@@ -124,14 +123,14 @@ async function measure(host: IngressHost, url: string): Promise<Measured> {
   return { rate, p99Ms: Number(p99) * (UNITS_MS[unit] ?? Number.NaN) };
 }
 
-/** A program to compare with, and the bars for the rate and the latency relative to it. */
+/** A program for comparison, with the goals for the relative rate and latency. */
 interface Peer {
   readonly name: string;
-  readonly ports: typeof OWN_PORTS;
-  readonly bars: string;
+  readonly ports: typeof HAPROXY_PORTS;
+  readonly goals: string;
 }
 
-function medians(measured: readonly Measured[]): Measured {
+function medians(measured: readonly Measurement[]): Measurement {
   return {
     rate: median(measured.map(({ rate }) => rate)),
     p99Ms: median(measured.map(({ p99Ms }) => p99Ms)),
@@ -139,8 +138,8 @@ function medians(measured: readonly Measured[]): Measured {
 }
 
 async function compare(host: IngressHost, scheme: 'http' | 'https', peers: readonly Peer[]): Promise<void> {
-  const own: Measured[] = [];
-  const others = peers.map((): Measured[] => []);
+  const own: Measurement[] = [];
+  const others = peers.map((): Measurement[] => []);
   for (let round = 0; round < ROUNDS; round++) {
     own.push(await measure(host, `${scheme}://127.0.0.1/`));
     for (const [place, { ports }] of peers.entries()) {
@@ -148,14 +147,14 @@ async function compare(host: IngressHost, scheme: 'http' | 'https', peers: reado
     }
   }
   const skep = medians(own);
-  const line = (name: string, { rate, p99Ms }: Measured): string =>
-    `  ${name.padEnd(14)} ${rate.toFixed(0).padStart(7)} a second   p99 ${p99Ms.toFixed(2)} ms`;
+  const line = (name: string, { rate, p99Ms }: Measurement): string =>
+    `  ${name.padEnd(14)} ${rate.toFixed(0).padStart(7)} per second   p99 ${p99Ms.toFixed(2)} ms`;
   console.log(`web requests over ${scheme}, ${CONNECTIONS} connections, medians of ${ROUNDS} rounds`);
   console.log(line('skep', skep));
-  for (const [place, { name, bars }] of peers.entries()) {
+  for (const [place, { name, goals }] of peers.entries()) {
     const other = medians(others[place] ?? []);
     const ratios = `rate ${(skep.rate / other.rate).toFixed(2)}, p99 ${(skep.p99Ms / other.p99Ms).toFixed(2)}`;
-    console.log(`${line(name, other)}   skep relative to it: ${ratios} (${bars})`);
+    console.log(`${line(name, other)}   skep relative to it: ${ratios} (${goals})`);
   }
 }
 
@@ -167,14 +166,14 @@ async function startHaproxy(
 ): Promise<ChildProcess> {
   const path = join(folder, `${name}.cfg`);
   await writeFile(path, text);
-  // Its log goes through a pipe, because HAProxy waits for the disk otherwise.
+  // Without the pipe, HAProxy would wait for the disk when it writes its log.
   const child = host.run('sh', '-c', `haproxy -db -f ${path} | cat > ${path}.log`);
   child.stdout?.resume();
   child.stderr?.resume();
   return child;
 }
 
-/** Prints rates and latencies of the ingress and of HAProxy alone, measured in turn. */
+/** Prints rates and latencies of the ingress, HAProxy and Caddy in alternating rounds. */
 export async function benchIngress(): Promise<void> {
   if (!isInstalled('wrk') || !isInstalled('haproxy')) return console.log('wrk or haproxy is not installed');
   await withFolder(async (folder) => {
@@ -184,19 +183,19 @@ export async function benchIngress(): Promise<void> {
       await host.apply(STATE);
       children.push(await startHaproxy(host, folder, 'task', TASK_CONFIGURATION));
       const certificate = join(folder, 'web', 'node.pem');
-      children.push(await startHaproxy(host, folder, 'own', ownConfiguration(certificate)));
-      const peers: Peer[] = [{ name: 'haproxy alone', ports: OWN_PORTS, bars: 'bars 0.95 and 1.1' }];
+      children.push(await startHaproxy(host, folder, 'own', haproxyConfiguration(certificate)));
+      const peers: Peer[] = [{ name: 'haproxy alone', ports: HAPROXY_PORTS, goals: 'goals: 0.95 and 1.1' }];
       if (isInstalled('caddy')) {
         const path = join(folder, 'Caddyfile');
         await writeFile(path, caddyConfiguration(certificate));
         children.push(host.run('env', `HOME=${folder}`, 'caddy', 'run', '--config', path));
-        peers.push({ name: 'caddy', ports: CADDY_PORTS, bars: 'bar of the rate 2' });
+        peers.push({ name: 'caddy', ports: CADDY_PORTS, goals: 'goal for the rate: 2' });
       }
       await new Promise((resolve) => setTimeout(resolve, 2_000));
       await compare(host, 'http', peers);
       await compare(host, 'https', peers);
     } finally {
-      // The whole session: a shell with its programs.
+      // Ends the shell and all programs that it started.
       for (const { pid } of children) if (pid !== undefined) process.kill(-pid);
       await host.close();
     }

@@ -1,10 +1,11 @@
-// `npm run bench -- [start] [memory] [health] [scale] [raft] [failover] [pull] [build] [spread] [mesh] [ingress] [counted-connections] [overlay] [swarm] [converge] [dns] [network-setup] [control-plane] [command-line] [stack] [docker-api] [dashboard] [page] [metrics]`: all of them without a name.
+// `npm run bench -- [start] [memory] [health] [scale] [raft] [failover] [pull] [build] [spread] [mesh] [ingress] [counted-connections] [overlay] [swarm] [converge] [deploy] [dns] [network-setup] [control-plane] [command-line] [stack] [docker-api] [dashboard] [page] [metrics]`: all of them without a name.
 import { benchBuild } from './build.ts';
 import { benchCommandLine } from './command-line.ts';
 import { benchControlPlane } from './control-plane.ts';
 import { benchConverge } from './converge.ts';
 import { benchCountedConnections } from './counted-connections.ts';
 import { benchDashboard } from './dashboard.ts';
+import { benchDeploy } from './deploy.ts';
 import { benchDns } from './dns.ts';
 import { benchDockerApi } from './docker-api.ts';
 import { benchFailover } from './failover.ts';
@@ -42,6 +43,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<void>>> = {
   overlay: benchOverlay,
   swarm: benchSwarm,
   converge: benchConverge,
+  deploy: benchDeploy,
   dns: benchDns,
   'network-setup': benchNetworkSetup,
   'control-plane': benchControlPlane,

@@ -1,4 +1,4 @@
-// What a node takes for itself: idle, and for each container that runs, beside Docker's shims.
+// The memory of an idle node, and for each running container, compared with Docker's shims.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,7 +11,7 @@ import { startSkepNode } from './skep-node.ts';
 const CONTAINERS = 500;
 const STARTS_AT_ONCE = 20;
 const DOCKER_CONTAINERS = 20;
-/** Memory that a start took for a moment is given back by then. */
+/** Long enough to release the temporary memory of starts. */
 const SETTLE_MS = 15_000;
 const SLEEP = ['/bin/sleep', '1000000'];
 
@@ -19,7 +19,6 @@ function megabytes(bytes: number): string {
   return (bytes / 1e6).toFixed(1);
 }
 
-/** Prints resident memory of daemon and keeper without and with 500 containers, and of Docker's shims. */
 export async function benchMemory(): Promise<void> {
   await inOwnNetwork('memory', async (folder) => {
     const tar = packRootfs(await makeRootfs(folder));
@@ -45,16 +44,16 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
     const full = await measure();
     const each = (key: 'daemon' | 'keeper') => (full[key] - idle[key]) / CONTAINERS / 1e3;
     const sum = (sizes: typeof idle) => megabytes(sizes.daemon + sizes.keeper);
-    console.log('resident memory of a node in no swarm, MB: daemon + keeper');
+    console.log('resident memory of a node without a swarm, MB: daemon + keeper');
     console.log(
-      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   bar: 100`,
+      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 100`,
     );
     console.log(
-      `  ${CONTAINERS} containers        ${megabytes(full.daemon)} + ${megabytes(full.keeper)} = ${sum(full)}   bar: 150`,
+      `  ${CONTAINERS} containers        ${megabytes(full.daemon)} + ${megabytes(full.keeper)} = ${sum(full)}   goal: 150`,
     );
     const [daemon, keeper] = [each('daemon'), each('keeper')];
     console.log(
-      `  for each container    ${daemon.toFixed(1)} + ${keeper.toFixed(1)} = ${(daemon + keeper).toFixed(1)} KB   bar: 100`,
+      `  per container         ${daemon.toFixed(1)} + ${keeper.toFixed(1)} = ${(daemon + keeper).toFixed(1)} KB   goal: 100`,
     );
   } finally {
     await node.close();
@@ -68,7 +67,7 @@ async function measureShims(folder: string, tar: Uint8Array): Promise<void> {
     for (let count = 0; count < DOCKER_CONTAINERS; count++) await docker.start(SLEEP);
     const bytes = await docker.shimBytes();
     console.log(
-      `  docker's shim, for each of ${DOCKER_CONTAINERS} containers: ${megabytes(bytes / DOCKER_CONTAINERS)} MB`,
+      `  docker's shim, average of ${DOCKER_CONTAINERS} containers: ${megabytes(bytes / DOCKER_CONTAINERS)} MB`,
     );
   } finally {
     await docker.close();

@@ -1,4 +1,4 @@
-// Requests through the mesh beside requests straight to the same server on the host, and beside a proxy in user space.
+// Requests through the mesh, compared with direct requests to the server, and with a proxy in user space.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OVERLAY_LINK } from '../agent/network/core/names.ts';
@@ -57,11 +57,10 @@ async function run(host: string, argv: readonly string[]): Promise<string> {
 }
 
 /**
- * Another node is asked from an address of its own. Else the task would see one client through two nodes, whose clocks of
- * TCP differ, and would take its new connections for late packets of closed ones (RFC 7323, 5.3): ports are used again
- * within seconds here.
+ * Gives the client a second address for requests through the other node. With the same address, the task would get packets
+ * with different TCP timestamps from two nodes, and drop new connections that reuse a port (RFC 7323, section 5.3).
  */
-async function giveOtherAddress(): Promise<string> {
+async function addClientAddress(): Promise<string> {
   const [h1, own] = [await addressOf('h1'), await addressOf(CLIENT_HOST)];
   const other = own.replace(/\d+$/, (last) => String(Number(last) + 1));
   await run(CLIENT_HOST, ['ip', 'address', 'add', `${other}/24`, 'dev', 'eth0']);
@@ -70,8 +69,8 @@ async function giveOtherAddress(): Promise<string> {
 }
 
 /**
- * Leads the client to the task's own address through the other node, and answers back the same way: nothing but routes,
- * which are of use only without rules. Returns the task's address.
+ * Adds routes from the client through the other node to the address of the task, and back. They only work without firewall
+ * rules. Returns the address of the task.
  */
 async function routeToTask(client: string): Promise<string> {
   const routes = async (host: string) =>
@@ -89,44 +88,46 @@ async function routeToTask(client: string): Promise<string> {
 
 async function compare(keepsAlive: boolean, task: string): Promise<void> {
   const [h1, h2] = [await addressOf('h1'), await addressOf('h2')];
-  const [bare, proxied] = ['routed alone', 'haproxy on another node'];
-  const ways: Readonly<Record<string, string>> = {
-    'straight to the host': `http://${h2}:${HOST_PORT}/`,
+  const [bare, proxied] = ['only routes', 'haproxy on another node'];
+  const urls: Readonly<Record<string, string>> = {
+    'direct to the host': `http://${h2}:${HOST_PORT}/`,
     "mesh, task's node": `http://${h2}:${MESH_PORT}/`,
     'mesh, another node': `http://${h1}:${MESH_PORT}/`,
     [bare]: `http://${task}:${MESH_PORT}/`,
     ...(isInstalled('haproxy') ? { [proxied]: `http://${h1}:${PROXY_PORT}/` } : {}),
   };
-  const rates = new Map<string, number[]>(Object.keys(ways).map((way) => [way, []]));
+  const rates = new Map<string, number[]>(Object.keys(urls).map((path) => [path, []]));
   for (let round = 0; round < ROUNDS; round++) {
-    for (const [way, url] of Object.entries(ways)) {
+    for (const [path, url] of Object.entries(urls)) {
       const measure = () => requestRate(CLIENT_HOST, url, keepsAlive);
-      rates.get(way)?.push(await (way === bare ? withoutRules(['h1', 'h2'], measure) : measure()));
+      rates.get(path)?.push(await (path === bare ? withoutRules(['h1', 'h2'], measure) : measure()));
     }
   }
-  const direct = median(rates.get('straight to the host') ?? []);
+  const direct = median(rates.get('direct to the host') ?? []);
   const other = median(rates.get('mesh, another node') ?? []);
-  console.log(keepsAlive ? 'requests a second, connections kept' : 'requests a second, a connection each');
-  for (const [way, figures] of rates) {
+  console.log(
+    keepsAlive ? 'requests per second, persistent connections' : 'requests per second, one per connection',
+  );
+  for (const [path, figures] of rates) {
     const rate = median(figures);
     console.log(
-      `  ${way.padEnd(24)} ${rate.toFixed(0).padStart(7)}   of direct: ${(rate / direct).toFixed(2)}`,
+      `  ${path.padEnd(24)} ${rate.toFixed(0).padStart(7)}   relative to direct: ${(rate / direct).toFixed(2)}`,
     );
   }
   const proxy = rates.get(proxied);
   if (proxy !== undefined)
-    console.log(`  mesh through another node, of haproxy: ${(other / median(proxy)).toFixed(2)}`);
+    console.log(`  mesh through another node, relative to haproxy: ${(other / median(proxy)).toFixed(2)}`);
 }
 
 /**
- * Prints rates through the mesh on the task's node and on another one, and the floor under the latter: the same way with
- * routes alone. Bars: 0.8; 0.45 and 1.5 of haproxy; 0.8.
+ * Prints request rates through the node of the task and through another node, also with only routes instead of the mesh.
+ * Goals relative to direct requests: 0.8; with persistent connections through another node 0.45, and 1.5 times haproxy.
  */
 export async function benchMesh(): Promise<void> {
-  if (!isInstalled('wrk')) return console.log('wrk is not installed: no load for the mesh');
+  if (!isInstalled('wrk')) return console.log('wrk is not installed, so the mesh cannot be measured');
   await withBenchCluster(1, 1, async (folder) => {
     await startServices(folder);
-    const task = await routeToTask(await giveOtherAddress());
+    const task = await routeToTask(await addClientAddress());
     const configuration = join(folder, 'haproxy.cfg');
     await writeFile(configuration, proxyConfiguration(await addressOf('h2')));
     const proxy = isInstalled('haproxy')

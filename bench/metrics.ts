@@ -1,4 +1,4 @@
-// What Prometheus asks of a node that is full of containers: how long a scrape takes, and what it takes of the daemon.
+// Scrapes of a node with many containers: their duration, and their cost for the daemon.
 import { execFile } from 'node:child_process';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,14 +15,14 @@ import { summarize } from './statistics.ts';
 const CONTAINERS = 500;
 const STARTS_AT_ONCE = 20;
 const SCRAPES = 40;
-/** By then the starts are over and done with. */
+/** Long enough to complete all starts. */
 const SETTLE_MS = 5_000;
 const SLEEP = ['/bin/sleep', '1000000'];
 const URL = 'http://127.0.0.1:9323/metrics';
 const NS_PER_MS = 1e6;
 const run = promisify(execFile);
 
-/** Milliseconds of processor time of all threads (proc_pid_schedstat: the first number, in ns). */
+/** Reads the processor time of all threads (the first number in proc_pid_schedstat). */
 async function processorMs(pid: number): Promise<number> {
   const threads = await readdir(`/proc/${pid}/task`);
   const texts = await Promise.all(
@@ -36,7 +36,7 @@ interface Scrape {
   readonly bytes: number;
 }
 
-/** Asks a node in its own network namespace, over a connection of its own. */
+/** Scrapes a node in its network namespace, over a new connection. */
 async function scrape(pid: number): Promise<Scrape> {
   const curl = ['curl', '-sS', '--fail', '-o', '/dev/null', '-w', '%{time_total} %{size_download}'];
   const accept = ['-H', 'Accept: application/openmetrics-text'];
@@ -45,8 +45,8 @@ async function scrape(pid: number): Promise<Scrape> {
   return { ms: seconds * 1_000, bytes };
 }
 
-/** A node whose main thread tells its longest turn since the last call. */
-async function startWatched(folder: string) {
+/** Starts a node that measures the longest event loop turn of its main thread. */
+async function startMeasuredNode(folder: string) {
   const file = join(folder, 'longest-turn');
   const watch = pathToFileURL(join(import.meta.dirname, 'metrics', 'longest-turn.js')).href;
   process.env.NODE_OPTIONS = `--import=${watch}`;
@@ -71,10 +71,9 @@ async function fill(node: SkepNode): Promise<void> {
   await sleep(SETTLE_MS);
 }
 
-/** Prints how long a scrape of a node with 500 containers takes, the first and the later ones. */
 export async function benchMetrics(): Promise<void> {
   await inOwnNetwork('metrics', async (folder) => {
-    const { node, longestTurnMs } = await startWatched(folder);
+    const { node, longestTurnMs } = await startMeasuredNode(folder);
     try {
       await fill(node);
       const residentBefore = await residentBytes(node.daemonPid);
@@ -90,12 +89,12 @@ export async function benchMetrics(): Promise<void> {
       console.log(
         `a scrape of a node with ${CONTAINERS} containers (${(first.bytes / 1e3).toFixed(0)} KB), ms`,
       );
-      console.log(`  until it is read                       ${summarize(waitedMs)}   bar: 50`);
+      console.log(`  duration of the request                ${summarize(waitedMs)}   goal: 50`);
       console.log(`  processor time of the daemon           ${summarize(spentMs)}`);
-      console.log(`  longest turn of its main thread        ${summarize(turnsMs)}   bar: 10`);
+      console.log(`  longest event loop turn of the daemon  ${summarize(turnsMs)}   goal: 10`);
       const grownBytes = (await residentBytes(node.daemonPid)) - residentBefore;
-      console.log(`  the first one, which opens the files   ${first.ms.toFixed(1)}`);
-      console.log(`  the daemon is larger by ${(grownBytes / 1e6).toFixed(1)} MB while somebody asks`);
+      console.log(`  duration of the first scrape           ${first.ms.toFixed(1)}`);
+      console.log(`  additional memory of the daemon: ${(grownBytes / 1e6).toFixed(1)} MB`);
     } finally {
       await node.close();
     }

@@ -1,14 +1,14 @@
-// What the network costs inside a container start: the same container with links of several kinds, and without one.
+// The duration of network setup in a container start: the same container with and without network devices.
 import type { ContainerNetwork } from '../agent/executor/executor.ts';
 import type { NodeExecutor } from '../agent/executor/executor-factory.ts';
 import type { Network } from '../agent/network/network.ts';
 import { inOwnNetwork, networksOfOneNode } from './own-network.ts';
-import { live, requestFor, withNetwork } from './start/executor.ts';
+import { requestFor, runContainer, withNetwork } from './start/executor.ts';
 import { median } from './statistics.ts';
 
 const CONTAINERS = 200;
 const WARM_UP = 5;
-const BAR_MS = 5;
+const GOAL_MS = 5;
 
 const network = (id: string, place: number) => ({
   kind: 'network' as const,
@@ -21,7 +21,7 @@ const network = (id: string, place: number) => ({
 });
 const NETWORK_STATE = networksOfOneNode([network('ingress', 1), network('front', 2), network('back', 3)]);
 
-/** Three networks, both families: what a published service on two networks has. */
+/** Three networks with IPv4 and IPv6, like a service with two networks and a published port. */
 function attachments(round: number) {
   const host = `${round >> 8}.${round & 255}`;
   const hex = round.toString(16);
@@ -33,13 +33,13 @@ function attachments(round: number) {
   }));
 }
 
-/** Kinds of network, the first of which is the one that others are compared with. */
+/** Kinds of networks. The first one is the baseline for the others. */
 const KINDS: Readonly<Record<string, (setup: Network, id: string, round: number) => ContainerNetwork>> = {
-  'a namespace without a link': () => ({ kind: 'none' }),
-  'a link on no network': (setup, id) => setup.linkFor({ id, attachments: [] }),
-  'a link on one network': (setup, id, round) =>
+  'no network device': () => ({ kind: 'none' }),
+  'a device without a network': (setup, id) => setup.linkFor({ id, attachments: [] }),
+  'a device on one network': (setup, id, round) =>
     setup.linkFor({ id, attachments: attachments(round).slice(0, 1) }),
-  'a link on three networks': (setup, id, round) => setup.linkFor({ id, attachments: attachments(round) }),
+  'a device on three networks': (setup, id, round) => setup.linkFor({ id, attachments: attachments(round) }),
 };
 
 async function measure(executor: NodeExecutor, setup: Network, layer: string, folder: string): Promise<void> {
@@ -47,7 +47,7 @@ async function measure(executor: NodeExecutor, setup: Network, layer: string, fo
   for (let round = 1; round <= CONTAINERS + WARM_UP; round++) {
     for (const [place, [kind, linkOf]] of Object.entries(KINDS).entries()) {
       const id = `n${place}-${round}`;
-      const { runningMs } = await live(
+      const { runningMs } = await runContainer(
         executor,
         requestFor(id, layer, folder, linkOf(setup, id, round * 8 + place)),
       );
@@ -56,20 +56,19 @@ async function measure(executor: NodeExecutor, setup: Network, layer: string, fo
   }
   const base = figures.get(Object.keys(KINDS)[0] ?? '') ?? [];
   console.log(
-    `Network set-up inside a container start, both families, ${CONTAINERS} containers of each kind in turn:`,
+    `network setup in a container start, IPv4 and IPv6, ${CONTAINERS} containers of each kind, alternating`,
   );
   for (const [kind, starts] of figures) {
     const more = starts.map((start, round) => start - (base[round] ?? 0));
     const average = more.reduce((sum, one) => sum + one, 0) / more.length;
-    const words =
+    const difference =
       starts === base
         ? ''
-        : `; more than without: ${average.toFixed(2)} on average, median ${median(more).toFixed(2)} (bar: ${BAR_MS})`;
-    console.log(`  ${kind}: ${median(starts).toFixed(2)} ms from request to running program${words}`);
+        : `; additional time: ${average.toFixed(2)} on average, median ${median(more).toFixed(2)} (goal: ${GOAL_MS})`;
+    console.log(`  ${kind}: ${median(starts).toFixed(2)} ms from request to running program${difference}`);
   }
 }
 
-/** Measures in a network of its own and prints. */
 export async function benchNetworkSetup(): Promise<void> {
   await inOwnNetwork('network-setup', (folder) => withNetwork(folder, NETWORK_STATE, measure));
 }

@@ -26,39 +26,41 @@ async function startTasks(): Promise<void> {
   }
 }
 
-async function compare(ways: ReadonlyMap<string, () => Promise<number>>): Promise<void> {
-  const rates = new Map<string, number[]>([...ways.keys()].map((way) => [way, []]));
+async function compare(paths: ReadonlyMap<string, () => Promise<number>>): Promise<void> {
+  const rates = new Map<string, number[]>([...paths.keys()].map((path) => [path, []]));
   for (let round = 0; round < ROUNDS; round++) {
-    for (const [way, measure] of ways) rates.get(way)?.push(await measure());
+    for (const [path, measure] of paths) rates.get(path)?.push(await measure());
   }
   console.log(
-    `bulk TCP over two hosts, Gbit/s, ${ROUNDS} rounds in turn; 1500 bytes beneath, 1450 in both overlays`,
+    `TCP throughput between two hosts, Gbit/s, ${ROUNDS} alternating rounds; MTU 1500, in overlays 1450`,
   );
-  for (const [way, figures] of rates) {
+  for (const [path, figures] of rates) {
     console.log(
-      `  ${way.padEnd(20)} ${summarize(
+      `  ${path.padEnd(20)} ${summarize(
         figures.map((rate) => rate / 1e9),
         2,
       )}`,
     );
   }
-  const ratio = (way: string, peer: string) =>
-    (median(rates.get(way) ?? []) / median(rates.get(peer) ?? [])).toFixed(2);
-  console.log(`  task to task, of host to host        ${ratio('task to task', 'host to host')}   bar: 0.6`);
+  const ratio = (path: string, peer: string) =>
+    (median(rates.get(path) ?? []) / median(rates.get(peer) ?? [])).toFixed(2);
+  console.log(`  task to task / host to host          ${ratio('task to task', 'host to host')}   goal: 0.6`);
   console.log(
-    `  task to task, of Docker's overlay    ${ratio('task to task', "Docker's overlay")}   bar: 1.0`,
+    `  task to task / Docker's overlay      ${ratio('task to task', "Docker's overlay")}   goal: 1.0`,
   );
-  console.log(`  without rules, of Docker's overlay   ${ratio('without rules', "Docker's overlay")}`);
+  console.log(`  without rules / Docker's overlay     ${ratio('without rules', "Docker's overlay")}`);
 }
 
-/** Prints medians and ratios. Bars: 0.6 of host to host, 1.0 of Docker's overlay; its floor is what the way itself costs. */
+/** Prints the throughput of the overlay network, and ratios to a direct connection and to Docker's overlay. */
 export async function benchOverlay(): Promise<void> {
-  if (!isInstalled('iperf3')) return console.log('iperf3 is not installed: nothing measures throughput');
+  if (!isInstalled('iperf3'))
+    return console.log('iperf3 is not installed, so the throughput cannot be measured');
   await withBenchCluster(1, 1, async (folder) => {
     await makeWebImage(folder);
     await startTasks();
     const hasDocker = isInstalled('dockerd');
-    if (!hasDocker) console.log("dockerd is not installed: the path of Docker's overlay is made by hand");
+    if (!hasDocker)
+      console.log('dockerd is not installed: its overlay is replaced by the same network devices');
     const peer = hasDocker ? await startDockerSwarm(join(folder, 'web.tar')) : await startDockerPath();
     try {
       await measure(peer);
@@ -79,14 +81,14 @@ async function measure(peer: DockerSwarm): Promise<void> {
   ]);
   const toHost = ['sh', '-c', `exec "$@" --port ${HOST_PORT}`, 'sh'];
   const inTask = ['skep', 'exec', 'sender.1'];
-  // The task's own address, as Docker's is asked at the container's.
+  // Uses the address of the task, not of the service, like the benchmark of Docker.
   const toTask = () => throughput('h1', inTask, 'tasks.receiver');
   try {
     await compare(
       new Map([
         ['task to task', toTask],
         ['without rules', () => withoutRules(['h1', 'h2'], toTask)],
-        ['by the VIP', () => throughput('h1', inTask, 'receiver')],
+        ['through the VIP', () => throughput('h1', inTask, 'receiver')],
         ['host to host', () => throughput('h2', toHost, address)],
         ["Docker's overlay", () => peer.throughput()],
       ]),

@@ -6,14 +6,14 @@ import type { NetworkItem, NetworkState } from '../lib/domain/assignment.ts';
 
 const INSIDE = 'SKEP_BENCH_INSIDE';
 
-/** True in the program that {@link inOwnNetwork} started. */
+/** True in the process that {@link inOwnNetwork} started. */
 export function isInOwnNetwork(): boolean {
   return process.env[INSIDE] !== undefined;
 }
 
 /**
- * Runs the benchmark `name` of this program again in network and mount namespaces of its own, so that nothing of it
- * reaches the machine's network and no mount is left, and gives it an empty folder that is removed afterwards.
+ * Runs the benchmark `name` in a new process with separate network and mount namespaces, so that it does not change the
+ * network and mounts of the machine. `work` gets an empty folder, which is removed afterwards.
  */
 export async function inOwnNetwork(name: string, work: (folder: string) => Promise<void>): Promise<void> {
   if (!isInOwnNetwork()) {
@@ -32,7 +32,7 @@ export async function inOwnNetwork(name: string, work: (folder: string) => Promi
   }
 }
 
-/** The network state of a node that is alone in its cluster. */
+/** Returns the network state of the only node in a cluster. */
 export function networksOfOneNode(networks: readonly NetworkItem[]): NetworkState {
   const address = { dataPathAddress: '127.0.0.1', routerAddress: '10.255.0.2' };
   const peers = [{ kind: 'peer', id: 'self', hostname: 'bench', ...address }] as const;

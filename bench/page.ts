@@ -1,4 +1,4 @@
-// What the dashboard's page costs a browser: its weight, the way to the first map, and changes of a large cluster.
+// The dashboard in a browser: its size, the time until the first map, and changes of a large cluster.
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { brotliCompressSync } from 'node:zlib';
@@ -17,11 +17,11 @@ const SIZES = [
 ] as const;
 const CHANGED = 50;
 const ROUNDS = 11;
-/** What a browser fetches before it shows anything. */
+/** Files that a browser needs to show the first view. */
 const FIRST_FILES = /^(?:index\.html|page\.css|page\.js|chunk-.*\.js)$/;
 
-/** Runs in the page from its beginning: keeps when the map was there, and stretches of over 50 ms without an answer. */
-const WATCH_PAGE = `
+/** Runs in the page from its start, and records the time of the first map, and tasks that take more than 50 ms. */
+const MEASURE_PAGE = `
   window.longTasks = [];
   const look = () => {
     if (document.querySelector('.column') === null) requestAnimationFrame(look);
@@ -31,10 +31,10 @@ const WATCH_PAGE = `
   new PerformanceObserver((list) => longTasks.push(...list.getEntries().map(({ duration }) => duration)))
     .observe({ type: 'longtask', buffered: true });`;
 
-/** Milliseconds of processor time that the page has spent on parts of its work, whoever else keeps the machine busy. */
+/** Returns the processor time of the page for the given kinds of work, in milliseconds. */
 type Effort = (parts: RegExp) => Promise<number>;
 const ALL = /^TaskDuration$/;
-/** Without what the questions of the benchmark cost. */
+/** Work of the page without that of the benchmark. */
 const OWN = /^(?:Script|RecalcStyle|Layout)Duration$/;
 
 async function watchEffort(page: Page): Promise<Effort> {
@@ -53,7 +53,7 @@ async function showWeight(): Promise<void> {
   const sum = (sizes: readonly number[]) => sizes.reduce((total, size) => total + size, 0) / 1_000;
   const packed = sum(contents.map((content) => brotliCompressSync(content).length));
   console.log(
-    `the page: ${sum(contents.map(({ length }) => length)).toFixed(0)} KB, ${packed.toFixed(0)} KB packed`,
+    `the page: ${sum(contents.map(({ length }) => length)).toFixed(0)} KB, ${packed.toFixed(0)} KB compressed`,
   );
 }
 
@@ -68,37 +68,36 @@ async function showOpening(page: Page, { address }: PageDouble, effort: Effort):
     efforts.push((await effort(ALL)) - before);
   }
   const [wait, busy] = [median(waits).toFixed(0), median(efforts).toFixed(0)];
-  console.log(`  the map is there after ${wait} ms, with ${busy} ms of processor time`);
+  console.log(`  the map is visible after ${wait} ms, with ${busy} ms of processor time`);
 }
 
 async function showChanges(page: Page, double: PageDouble, tables: Tables, effort: Effort): Promise<void> {
   const efforts: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
-    // The browser tells of long stretches late: those of the first map are no part of this.
+    // The browser reports long tasks late. Those of the first map must not be counted.
     if (round === 1) await page.evaluate('longTasks.length = 0');
     const state = round % 2 === 0 ? 'STARTING' : 'RUNNING';
     const changed = tables.tasks.slice(0, CHANGED).map((task): TaskRow => ({ ...task, state }));
     const before = await effort(OWN);
-    double.tell({ kind: 'changes', put: { tasks: changed }, gone: {} });
+    double.broadcast({ kind: 'changes', put: { tasks: changed }, gone: {} });
     const cells = page.locator(`.column .${state.toLowerCase()}`);
     const expected = state === 'STARTING' ? changed.length : tables.tasks.length;
     await eventually('the cells have changed', async () => (await cells.count()) === expected || undefined);
     efforts.push((await effort(OWN)) - before);
   }
   const longest = Math.max(0, ...(await page.evaluate<number[]>('longTasks')));
-  const stretch = longest === 0 ? 'never 50 ms' : `at most ${longest.toFixed(0)} ms`;
+  const longestTask = longest === 0 ? 'less than 50 ms' : `at most ${longest.toFixed(0)} ms`;
   console.log(
-    `  ${CHANGED} tasks change: ${median(efforts).toFixed(0)} ms of processor time, ${stretch} in one stretch`,
+    `  ${CHANGED} tasks change: ${median(efforts).toFixed(0)} ms of processor time, longest task ${longestTask}`,
   );
 }
 
-/** Prints the figures. */
 export async function benchPage(): Promise<void> {
   await showWeight();
   const browser = await openBrowser();
   try {
     const { page } = browser;
-    await page.addInitScript(WATCH_PAGE);
+    await page.addInitScript(MEASURE_PAGE);
     const effort = await watchEffort(page);
     for (const { nodes, tasksEach } of SIZES) {
       console.log(`${nodes} nodes, ${nodes * tasksEach} tasks`);

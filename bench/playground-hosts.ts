@@ -2,13 +2,13 @@ import { connectControl } from '../cli/playground/form.ts';
 import { down, execInHost, up } from '../cli/playground/playground.ts';
 import { withFolder } from '../test/harness/folder.ts';
 
-/** The cluster that benchmarks bring up. */
+/** The name of the playground for benchmarks. */
 export const BENCH_PLAYGROUND = 'bench';
-/** Looking more often would be felt on two cores. */
+/** More frequent requests would affect the result on two cores. */
 const POLL_MS = 50;
 const TIMEOUT_MS = 120_000;
 
-/** Gives `work` a cluster of test hosts and a folder; both are gone afterwards. */
+/** Runs `work` with a cluster of test hosts and a folder, and removes both afterwards. */
 export function withBenchCluster(
   managers: number,
   workers: number,
@@ -25,13 +25,13 @@ export function withBenchCluster(
   });
 }
 
-/** Runs the command line on a test host. */
+/** Runs a `skep` command on a test host. */
 export async function skepIn(host: string, argv: readonly string[]): Promise<void> {
   const result = await execInHost(BENCH_PLAYGROUND, host, ['skep', ...argv]);
   if (result.exitCode !== 0) throw new Error(`skep ${argv.join(' ')}: ${result.stderr}`);
 }
 
-/** Waits until a service has that many running tasks. */
+/** Waits until a service has this number of running tasks. */
 export async function untilRunning(service: string, count: number): Promise<void> {
   const control = connectControl(BENCH_PLAYGROUND, 'h1');
   const deadlineMs = Date.now() + TIMEOUT_MS;
@@ -40,7 +40,7 @@ export async function untilRunning(service: string, count: number): Promise<void
     const id = services.find(({ spec }) => spec.name === service)?.id;
     const running = statuses.find(({ serviceId }) => serviceId === id)?.running ?? 0;
     if (running >= count) return;
-    if (Date.now() > deadlineMs) throw new Error(`${service}: ${running} of ${count} tasks run`);
+    if (Date.now() > deadlineMs) throw new Error(`${service}: ${running} of ${count} tasks are running`);
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
 }

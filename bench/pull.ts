@@ -1,4 +1,4 @@
-// A pull of an image of 200 MB in 8 layers from a registry on the same machine, beside `docker pull`.
+// Pulling an image of 200 MB in 8 layers from a registry on the same machine, compared with `docker pull`.
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startDockerDaemon } from './image/docker-daemon.ts';
@@ -15,9 +15,10 @@ const LAYERS = 8;
 const TOTAL_BYTES = 200e6;
 const REGISTRY = '127.0.0.1:5000';
 
-/** Prints the time of a pull, the command line included, and the memory it takes. */
+/** Prints the duration of `skep image pull`, and its memory. */
 export async function benchPull(): Promise<void> {
-  if (!canServeImages()) return console.log('docker-registry and skopeo are not installed: no pulls');
+  if (!canServeImages())
+    return console.log('docker-registry and skopeo are not installed, so pulls cannot be measured');
   await inOwnNetwork('pull', async (folder) => {
     await mkdir(join(folder, 'registry'));
     const registry = await startRegistry(join(folder, 'registry'), REGISTRY);
@@ -35,8 +36,8 @@ function nameOf(round: number): string {
 }
 
 /**
- * Every round pulls an image of its own, and none is removed: ext4 takes seconds longer to make files where as many were
- * deleted a minute ago, whoever makes them.
+ * Pushes a new image for each round. Images are not removed, because ext4 takes seconds longer to create files shortly after
+ * many files were deleted.
  */
 async function fill(folder: string, registry: Registry, round: number): Promise<void> {
   const archive = join(folder, 'image.tar');
@@ -67,7 +68,7 @@ async function comparePulls(folder: string): Promise<void> {
   if (docker === null) console.log('  docker.io is not installed: no comparison');
   else {
     console.log(`  docker pull           ${summarize(theirs, 0)}`);
-    console.log(`  ratio of medians      ${(median(ours) / median(theirs)).toFixed(2)}   bar: 1.0`);
+    console.log(`  ratio of medians      ${(median(ours) / median(theirs)).toFixed(2)}   goal: 1.0`);
   }
-  console.log(`  memory above idle, MB ${summarize(grown, 0)}   bar: 80`);
+  console.log(`  memory above idle, MB ${summarize(grown, 0)}   goal: 80`);
 }

@@ -1,17 +1,17 @@
-// What the consensus can bear: writes and reads beside etcd, a large snapshot, a busy manager, and its memory.
+// The consensus of managers: writes and reads compared with etcd, a large snapshot, a busy manager, and its memory.
 import { etcdVersion } from './raft/etcd.ts';
 import { benchMemory } from './raft/memory.ts';
 import { benchScheduling } from './raft/scheduling.ts';
 import { benchSnapshot } from './raft/snapshot.ts';
 import { compareThroughput } from './raft/throughput.ts';
 
-/** Measures and prints everything; takes some minutes. SKEP_BENCH_PARTS chooses among the parts. */
+/** Runs all parts, which takes some minutes, or those in SKEP_BENCH_PARTS. */
 export async function benchRaft(): Promise<void> {
   const version = await etcdVersion();
   console.log(
     version === undefined
       ? 'consensus; etcd is not installed: no comparison (apt-get install etcd-server)'
-      : `consensus, beside etcd ${version}`,
+      : `consensus, compared with etcd ${version}`,
   );
   const parts: Readonly<Record<string, () => Promise<void>>> = {
     throughput: () => compareThroughput(version !== undefined),

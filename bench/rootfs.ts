@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { copyFile, mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** A root file system with nothing but a static busybox, in a new folder below `folder`. */
+/** Creates a root file system with a static busybox in `folder`. */
 export async function makeRootfs(folder: string): Promise<string> {
   const layer = join(folder, 'layer');
   await mkdir(join(layer, 'bin'), { recursive: true });
@@ -12,7 +12,7 @@ export async function makeRootfs(folder: string): Promise<string> {
   return layer;
 }
 
-/** The bytes of a tar of it. */
+/** Returns a tar archive of the root file system. */
 export function packRootfs(layer: string): Uint8Array {
   return execFileSync('tar', ['--create', '--directory', layer, '.'], { maxBuffer: 64 * 1024 * 1024 });
 }

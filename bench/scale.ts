@@ -17,7 +17,9 @@ async function grow(network: 'host' | 'overlay'): Promise<void> {
     return seconds.toFixed(2);
   };
   const row = (what: string, ours: string, docker: string) =>
-    console.log(`  ${what.padEnd(22)} ${network.padEnd(8)} ${ours.padStart(6)} s   Docker then: ${docker} s`);
+    console.log(
+      `  ${what.padEnd(22)} ${network.padEnd(8)} ${ours.padStart(6)} s   Docker in November: ${docker} s`,
+    );
   row(
     'first task running',
     await step([...create, 'sleeper:1', 'sleep', '100000'], 1),
@@ -36,7 +38,7 @@ async function grow(network: 'host' | 'overlay'): Promise<void> {
   await skep('h1', ['service', 'rm', name]);
 }
 
-/** Brings up three hosts, measures, and takes them down again. */
+/** Prints how long a service on three hosts takes to grow. */
 export async function benchScale(): Promise<void> {
   await withBenchCluster(1, 2, async (folder) => {
     const archive = join(folder, 'sleeper.tar');
@@ -44,7 +46,7 @@ export async function benchScale(): Promise<void> {
     await requireCommand(['sh', script, archive, '1']);
     await Promise.all(HOSTS.map((host) => skep(host, ['image', 'import', archive, 'sleeper:1'])));
     await skep('h1', ['network', 'create', '--driver', 'overlay', 'back']);
-    console.log('growing a service on three hosts, the command line included');
+    console.log('scaling a service on three hosts, including the start of the command line');
     await grow('host');
     await grow('overlay');
   });

@@ -4,7 +4,7 @@ import { mkdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
-import { cgroupParentFolders, readCgroupLayout } from '../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../agent/executor/core/cgroup-plan.ts';
 import { createExecutor } from '../agent/executor/executor-factory.ts';
 import { projectRoot } from '../cli/project.ts';
 import { connect } from '../proto/rpc.ts';
@@ -14,26 +14,26 @@ import {
   endChild,
   makeRunFolder,
   startApart,
-  startHere,
+  startProgram,
   untilAnswers,
 } from './peer-programs.ts';
 
 const START_TIMEOUT_MS = 30_000;
 const run = promisify(execFile);
 
-/** A daemon in no swarm. */
+/** A daemon without a swarm. */
 export interface SkepDaemon {
   readonly pid: number;
   readonly runRoot: string;
-  /** Of its socket, as gRPC writes it. */
+  /** The address of its socket for gRPC. */
   readonly address: string;
-  /** Runs the command line against it; what that printed. */
+  /** Runs a `skep` command with this daemon, and returns its output. */
   skep(...argv: readonly string[]): Promise<string>;
   close(): Promise<void>;
 }
 
-/** Starts a daemon with a data root of its own; `apart`: in a network namespace of its own, else in this one. */
-export async function startSkepDaemon(folder: string, apart: boolean): Promise<SkepDaemon> {
+/** Starts a daemon with a new data root, and in a new network namespace if `isSeparate` is true. */
+export async function startSkepDaemon(folder: string, isSeparate: boolean): Promise<SkepDaemon> {
   const runRoot = join(folder, 'run');
   await mkdir(folder, { recursive: true });
   makeRunFolder(runRoot);
@@ -48,9 +48,9 @@ export async function startSkepDaemon(folder: string, apart: boolean): Promise<S
     '--cgroup-parent',
     cgroupParent,
   ];
-  const child: ChildProcess = apart
+  const child: ChildProcess = isSeparate
     ? startApart([program, ...options], logPath)
-    : startHere([program, ...options], logPath);
+    : startProgram([program, ...options], logPath);
   const socket = join(runRoot, 'skep.sock');
   const address = `unix:${socket}`;
   const local = connect(localMethods, address, credentials.createInsecure());
@@ -68,7 +68,7 @@ export async function startSkepDaemon(folder: string, apart: boolean): Promise<S
     await executor.shutdownKeeper();
     executor.close();
     const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
-    for (const group of cgroupParentFolders(layout, cgroupParent)) if (existsSync(group)) rmdirSync(group);
+    for (const group of cgroupFolders(layout, cgroupParent)) if (existsSync(group)) rmdirSync(group);
     dropRunFolder(runRoot);
   };
   try {
@@ -84,6 +84,6 @@ export async function startSkepDaemon(folder: string, apart: boolean): Promise<S
   } catch (thrown) {
     await close().catch(() => undefined);
     const text = await readFile(logPath, 'utf8');
-    throw new Error(`the daemon does not come up: ${text.slice(-2_000)}`, { cause: thrown });
+    throw new Error(`the daemon does not start: ${text.slice(-2_000)}`, { cause: thrown });
   }
 }

@@ -7,24 +7,24 @@ import { containerMethods, localMethods } from '../proto/services.ts';
 import { findProcess } from './memory/processes.ts';
 import { startSkepDaemon } from './skep-daemon.ts';
 
-/** A daemon in no swarm, driven over its socket. */
+/** A daemon without a swarm that is used over its socket. */
 export interface SkepNode {
   readonly calls: Connection<typeof containerMethods>['call'];
   readonly daemonPid: number;
   readonly keeperPid: number;
-  /** Creates, starts, waits for the end of, and removes a container, on the bridge network. */
+  /** Runs a container on the bridge network, and waits for its removal. */
   run(argv: readonly string[]): Promise<void>;
-  /** Starts a container that goes on; its id. */
+  /** Starts a container in the background, and returns its ID. */
   start(argv: readonly string[], health?: HealthCheck): Promise<string>;
-  /** Runs a program in a container to its end. */
+  /** Runs a program in a container. */
   exec(id: string, argv: readonly string[]): Promise<void>;
-  /** Ends and removes a container that was started. */
+  /** Stops and removes a container. */
   remove(id: string): Promise<void>;
   close(): Promise<void>;
 }
 
 const IMAGE = 'bench:latest';
-const NO_BOUND = { timeoutMs: Number.POSITIVE_INFINITY };
+const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY };
 
 function specOf(argv: readonly string[], autoRemove: boolean, health?: HealthCheck): LocalContainerSpec {
   const container = { ...blankTaskSpec(IMAGE).container, command: argv };
@@ -55,7 +55,7 @@ async function exec(calls: SkepNode['calls'], id: string, argv: readonly string[
   if (exitCode !== 0) throw new Error(`the program ended with ${exitCode}`);
 }
 
-/** A node of its own with an image of this root file system. */
+/** Starts a separate node with an image of this root file system. */
 export async function startSkepNode(folder: string, rootfsTar: Uint8Array): Promise<SkepNode> {
   const daemon = await startSkepDaemon(folder, true);
   const { address } = daemon;
@@ -86,7 +86,7 @@ export async function startSkepNode(folder: string, rootfsTar: Uint8Array): Prom
       keeperPid: await findProcess(['skep-keeper', daemon.runRoot]),
       run: async (argv) => {
         const { id } = await calls.create({ spec: specOf(argv, true) });
-        const removed = calls.wait({ reference: id, condition: 'removed' }, NO_BOUND);
+        const removed = calls.wait({ reference: id, condition: 'removed' }, NO_TIMEOUT);
         await calls.start({ reference: id });
         await removed;
       },

@@ -1,4 +1,4 @@
-// An image of 100 MB on one node until it is on eight others, without a registry, beside eight `docker pull`s.
+// Copying an image of 100 MB from one node to eight others, without a registry, compared with eight `docker pull`s.
 import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -17,14 +17,14 @@ const OTHERS = 8;
 const ROUNDS = 3;
 const LAYERS = 5;
 const TOTAL_BYTES = 100e6;
-/** How the part in a network of its own hears what the first part measured. */
+/** Passes the result of the first part to the process of the second part, which runs in a separate network. */
 const OURS = 'SKEP_BENCH_SPREAD_MS';
 
 async function requireImage(host: string, reference: string): Promise<void> {
   await connectLocal(PLAYGROUND, host).inspectImage({ reference });
 }
 
-/** A service on every host of an image that only the first one has: until its container runs everywhere. */
+/** Measures how long a global service takes to start if only the first host has its image. */
 async function spreadRound(folder: string, round: number): Promise<number> {
   const reference = `spread:${round}`;
   const archive = join(folder, `image-${round}.tar`);
@@ -90,15 +90,15 @@ async function pullTheirs(folder: string): Promise<readonly number[]> {
   }
 }
 
-/** Prints the time until an image is on eight more hosts and its container runs there, and that of eight pulls. */
+/** Prints how long the image takes to run on eight other hosts, and the duration of eight pulls. */
 export async function benchSpread(): Promise<void> {
-  const told = process.env[OURS];
-  if (told === undefined) {
+  const previous = process.env[OURS];
+  if (previous === undefined) {
     const folder = await mkdtemp(join(tmpdir(), 'skep-bench-'));
     try {
       const ours = await spreadOurs(folder);
       console.log('an image of 100 MB from one host to eight others, ms');
-      console.log(`  skep, no registry, until its containers run   ${summarize(ours, 0)}`);
+      console.log(`  skep, no registry, including container starts ${summarize(ours, 0)}`);
       process.env[OURS] = String(median(ours));
     } finally {
       await rm(folder, { recursive: true, force: true });
@@ -109,8 +109,8 @@ export async function benchSpread(): Promise<void> {
   }
   await inOwnNetwork('spread', async (folder) => {
     const theirs = await pullTheirs(folder);
-    console.log(`  eight docker pulls at once from one registry  ${summarize(theirs, 0)}`);
+    console.log(`  eight parallel docker pulls from one registry ${summarize(theirs, 0)}`);
     const ratio = Number(process.env[OURS]) / median(theirs);
-    console.log(`  ratio of medians                              ${ratio.toFixed(2)}   bar: 0.5`);
+    console.log(`  ratio of medians                              ${ratio.toFixed(2)}   goal: 0.5`);
   });
 }

@@ -1,9 +1,9 @@
-// What a deploy of a large stack costs: the decisions in this process, then the whole way with three managers.
+// Deploying a large stack: first the decisions in this process, then the complete command with three managers.
 import { createControlApi } from '../manager/api/control-api.ts';
 import { type Effort, effortOf, nextId, startCluster } from './control-plane/cluster-in-memory.ts';
 import { threadMs } from './control-plane/thread-time.ts';
+import { benchDeployCommand } from './stack/deploy-command.ts';
 import { readSample, sampleRequest } from './stack/sample-stack.ts';
-import { benchWholeWay } from './stack/whole-way.ts';
 
 const NODES = 5;
 const CONFIGS = 50;
@@ -12,12 +12,12 @@ const SIZES = [100, 1_000] as const;
 function show(what: string, services: number, { processorMs, longestTurnMs }: Effort): void {
   const each = (processorMs / services).toFixed(2);
   console.log(
-    `  ${what}: ${processorMs.toFixed(0)} ms of processor time, ${each} for each service, longest turn ${longestTurnMs.toFixed(0)} ms`,
+    `  ${what}: ${processorMs.toFixed(0)} ms of processor time, ${each} per service, longest event loop turn ${longestTurnMs.toFixed(0)} ms`,
   );
 }
 
 async function benchDecisions(services: number): Promise<void> {
-  console.log(`${services} services and ${CONFIGS} configs, the leader alone, with the first tasks placed`);
+  console.log(`${services} services and ${CONFIGS} configs, only the leader, until all tasks have a node`);
   const sample = { services, configs: CONFIGS };
   const startedAtMs = threadMs();
   readSample(sample);
@@ -46,8 +46,7 @@ async function benchDecisions(services: number): Promise<void> {
   cluster.close();
 }
 
-/** Prints what deploys cost, and how that grows. */
 export async function benchStack(): Promise<void> {
   for (const services of SIZES) await benchDecisions(services);
-  await benchWholeWay(SIZES[0], CONFIGS);
+  await benchDeployCommand(SIZES[0], CONFIGS);
 }

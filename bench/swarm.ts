@@ -1,4 +1,4 @@
-// Skep beside Docker in swarm mode, on test hosts of one machine, by the same words on both command lines.
+// Skep compared with Docker in swarm mode, on test hosts of one machine, with the same commands.
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { requireCommand } from '../cli/playground/command.ts';
@@ -9,7 +9,7 @@ import { DOCKER_HELP, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND } from './playground-hosts.ts';
 import { DOCKER_PLAYGROUND, startDockerPeer } from './swarm/docker-peer.ts';
 import type { Peer } from './swarm/peer.ts';
-import { compareServiceLife } from './swarm/service-life.ts';
+import { compareServiceChanges } from './swarm/service-changes.ts';
 import { startSkepPeer } from './swarm/skep-peer.ts';
 import { compareWithSecret } from './swarm/with-secret.ts';
 
@@ -33,8 +33,8 @@ async function withPeers(
   }
 }
 
-/** Does `work`. Whoever interrupts a run of many minutes is left with nothing of it either. */
-async function orTidyUp(folder: string, work: () => Promise<void>): Promise<void> {
+/** Runs `work`, and removes the playgrounds and the folder if the user interrupts it. */
+async function withCleanup(folder: string, work: () => Promise<void>): Promise<void> {
   const end = async (): Promise<void> => {
     await Promise.allSettled([BENCH_PLAYGROUND, DOCKER_PLAYGROUND].map(down));
     await rm(folder, { recursive: true, force: true });
@@ -49,7 +49,7 @@ async function orTidyUp(folder: string, work: () => Promise<void>): Promise<void
   try {
     await work();
   } catch (thrown) {
-    // It fails as its hosts are gone.
+    // After an interruption, `work` fails because its hosts are removed.
     await ending;
     throw thrown;
   } finally {
@@ -57,7 +57,6 @@ async function orTidyUp(folder: string, work: () => Promise<void>): Promise<void
   }
 }
 
-/** Prints times, processor times and ratios. */
 export async function benchSwarm(): Promise<void> {
   if (!isInstalled('dockerd')) return console.log(DOCKER_HELP);
   await withFolder(async (folder) => {
@@ -66,8 +65,8 @@ export async function benchSwarm(): Promise<void> {
     for (const [index, archive] of archives.entries()) {
       await requireCommand(['sh', script, archive, String(index + 1)]);
     }
-    await orTidyUp(folder, async () => {
-      await withPeers(2, archives, (skep, docker) => compareServiceLife(skep, docker, ROUNDS));
+    await withCleanup(folder, async () => {
+      await withPeers(2, archives, (skep, docker) => compareServiceChanges(skep, docker, ROUNDS));
       await withPeers(4, archives, (skep, docker) => compareWithSecret(skep, docker, ROUNDS, folder));
     });
   });

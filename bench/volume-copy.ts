@@ -1,4 +1,4 @@
-// Copies of a volume to another node, beside `rsync -a` over SSH on the same loopback.
+// Copying a volume to another node, compared with `rsync -a` over SSH on the same loopback device.
 import { execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -21,7 +21,7 @@ const SSH_START_MS = 500;
 
 const run = promisify(execFile);
 
-/** Prints how long a copy of one large file takes, and one of many small files. */
+/** Prints the duration of copies with one large file, and with many small files. */
 export async function benchVolumeCopy(): Promise<void> {
   await inOwnNetwork('volume-copy', async (folder) => {
     const nodes = await startMovingNodes(folder);
@@ -44,10 +44,12 @@ export async function benchVolumeCopy(): Promise<void> {
           await rm(copy, { recursive: true });
         }
         await nodes.from.remove('data', { force: true });
-        console.log(`copy of a volume, ${name}, ${ROUNDS} rounds in turn, milliseconds, median (least–most)`);
+        console.log(
+          `copy of a volume, ${name}, ${ROUNDS} alternating rounds, milliseconds, median (least–most)`,
+        );
         console.log(`  skep      ${summarize(ours, 0)}`);
         console.log(`  rsync -a  ${summarize(theirs, 0)}`);
-        console.log(`  ratio     ${(median(ours) / median(theirs)).toFixed(2)}   bar: 1.0`);
+        console.log(`  ratio     ${(median(ours) / median(theirs)).toFixed(2)}   goal: 1.0`);
       }
     } finally {
       await ssh.close();
@@ -73,7 +75,7 @@ async function writeSmallFiles(folder: string): Promise<void> {
   }
 }
 
-/** Starts an SSH server with keys of its own. */
+/** Starts an SSH server with new keys. */
 async function startSsh(folder: string): Promise<{ readonly command: string; close(): Promise<void> }> {
   const [hostKey, userKey] = [join(folder, 'host-key'), join(folder, 'user-key')];
   for (const key of [hostKey, userKey]) await run('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);

@@ -8,8 +8,8 @@ async function nft(host: string, argv: readonly string[], input = ''): Promise<s
 }
 
 /**
- * Does `work` while the hosts have no rule of netfilter and so track no connection: what is left is the way itself, the
- * floor under everything that leads the same way. The rules are back before their daemons look at them, once a minute.
+ * Runs `work` without firewall rules on the hosts, and so without connection tracking. This gives the maximum that any rules
+ * could reach. `work` must take less than a minute, because the daemons would then restore their rules.
  */
 export async function withoutRules<T>(hosts: readonly string[], work: () => Promise<T>): Promise<T> {
   const rules = new Map<string, string>();

@@ -1,7 +1,7 @@
 import type { Context } from './context.ts';
 import type { SkepCommand } from './usage.ts';
 
-/** Adds commands to their parent. It may skip those that `words`, the command line after the parent, do not call. */
+/** `words` is the command line after the parent; commands that it does not call can be omitted. */
 export type AddCommands = (
   parent: SkepCommand,
   context: Context,
@@ -9,7 +9,6 @@ export type AddCommands = (
 ) => void | Promise<void>;
 
 export interface CommandPart {
-  /** The names and aliases of the commands. */
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
 }
@@ -25,8 +24,8 @@ export async function addCalledCommands(
   words: readonly string[],
 ): Promise<void> {
   const [name, ...others] = words;
-  const meant = parts.filter(({ names }) => name !== undefined && names.includes(name));
-  for (const { load } of meant.length > 0 ? meant : parts) {
-    await (await load())(parent, context, meant.length > 0 ? others : []);
+  const called = parts.filter(({ names }) => name !== undefined && names.includes(name));
+  for (const { load } of called.length > 0 ? called : parts) {
+    await (await load())(parent, context, called.length > 0 ? others : []);
   }
 }

@@ -12,10 +12,13 @@ import type { TerminalSize } from '../proto/messages.ts';
 import type { MethodTable, RpcClient } from '../proto/method.ts';
 import type { NodeServices } from '../proto/node-services.ts';
 import type { holdingsMethods } from '../proto/services.ts';
+import type { RemoteDaemon } from './remote/remote-socket.ts';
 
 export const DEFAULT_HOST = 'unix:///run/skep/skep.sock';
 /** A starting daemon waits for its disk and, in a cluster, for the managers. */
 export const SWARM_CALL_TIMEOUT_MS = 120_000;
+/** For calls that wait for a container, or transfer any amount of data. */
+export const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY };
 
 /** A command's access to its environment, other than the daemon. */
 export interface Terminal {
@@ -42,11 +45,8 @@ export interface Terminal {
   onSignals(names: readonly NodeJS.Signals[], callback: (name: NodeJS.Signals) => void): () => void;
   /** Reads a line from the terminal without echo. */
   readSecret(prompt: string): Promise<string>;
-  /** Reads a line from the terminal. */
   readLine(prompt: string): Promise<string>;
-  /** True when standard input is a terminal. */
   readonly inputIsTerminal: boolean;
-  /** True when standard output is a terminal. */
   readonly outputIsTerminal: boolean;
   /** True when standard output is a terminal that can redraw lines. */
   readonly interactive: boolean;
@@ -66,24 +66,39 @@ type NodeClients = { readonly [Name in keyof NodeServices]: () => RpcClient<Node
 export type ControlClient = ReturnType<NodeClients['control']>;
 export type ContainersClient = ReturnType<NodeClients['containers']>;
 
-/** The context of every command. */
 export interface Context extends NodeClients {
   readonly terminal: Terminal;
   /** Returns the address of the daemon as given by the user. */
   host(): string;
+  /** Converts a URL of the daemon's loopback address to one that works on this machine. */
+  localUrl(url: string): Promise<string>;
   /** Sets the exit code of a command that ends without an error. */
   exitWith(code: number): void;
 }
 
-/** Converts `unix:///run/x` to gRPC's `unix:/run/x`; rejects TCP addresses, which carry no identity. */
-export function toGrpcAddress(host: string): string {
+/** Returns the path in `unix:///run/x`; rejects TCP addresses, which carry no identity. */
+function socketPathOf(host: string): string {
   const path = /^unix:(?:\/\/)?(\/.+)$/.exec(host)?.[1] ?? (host.startsWith('/') ? host : undefined);
   if (path === undefined) {
     throw new SkepError('INVALID_ARGUMENT', `invalid address of a Skep daemon "${host}"`, {
-      help: `use a unix socket, for example ${DEFAULT_HOST}`,
+      help: `use a unix socket or a server, for example ${DEFAULT_HOST} or ssh://root@server`,
     });
   }
-  return `unix:${path}`;
+  return path;
+}
+
+function isRemote(host: string): boolean {
+  return host.startsWith('ssh://');
+}
+
+/** Throws for a command that reads or changes the machine on which it runs. */
+export function requireOwnMachine(context: Context, command: string): void {
+  const host = context.host();
+  if (!isRemote(host)) return;
+  const [server = ''] = host.slice('ssh://'.length).split(',');
+  throw new SkepError('FAILED_PRECONDITION', `${command} only works on the machine of the daemon`, {
+    help: `for the server: ssh ${server} ${command}; for this machine: skep --host ${DEFAULT_HOST} ${command.replace('skep ', '')}`,
+  });
 }
 
 export function createContext(
@@ -91,10 +106,19 @@ export function createContext(
   host: () => string,
   exitWith: (code: number) => void,
 ): Context {
+  let daemon: Promise<RemoteDaemon> | undefined;
+  const openRemote = () => {
+    daemon ??= import('./remote/remote-socket.ts').then(({ openRemoteDaemon }) =>
+      openRemoteDaemon(host(), terminal.environment),
+    );
+    return daemon;
+  };
   const lazily = <Table extends MethodTable>(table: CallTable<Table>): (() => RpcClient<Table>) => {
     let client: RpcClient<Table> | undefined;
     return () => {
-      client ??= connectLocally(table, toGrpcAddress(host()));
+      client ??= isRemote(host())
+        ? connectLocally(table, host(), async () => (await openRemote()).socketPath)
+        : connectLocally(table, `unix:${socketPathOf(host())}`);
       return client;
     };
   };
@@ -102,6 +126,7 @@ export function createContext(
     terminal,
     host,
     exitWith,
+    localUrl: async (url) => (isRemote(host()) ? (await openRemote()).localUrl(url) : url),
     control: lazily<NodeServices['control']>(controlCalls),
     local: lazily<NodeServices['local']>(localCalls),
     containers: lazily<NodeServices['containers']>(containersCalls),
@@ -109,13 +134,4 @@ export function createContext(
     networks: lazily<NodeServices['networks']>(nodeNetworksCalls),
     holdings: lazily<typeof holdingsMethods>(holdingsCalls),
   };
-}
-
-/** Reports whether nothing answers at the socket, as opposed to an error response. */
-export function isUnreachable(thrown: unknown, host: string): boolean {
-  return (
-    thrown instanceof SkepError &&
-    thrown.code === 'UNAVAILABLE' &&
-    thrown.message.startsWith(`cannot reach ${toGrpcAddress(host)}`)
-  );
 }

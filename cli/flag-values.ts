@@ -19,25 +19,21 @@ export function flagName(key: string): string {
   return `--${key.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
 }
 
-/** Returns the error for an invalid value. */
 export function refuseValue(key: string, text: string): Refuse {
   return (why, help) =>
     new UsageError(`invalid value "${text}" for ${flagName(key)}${why === '' ? '' : `: ${why}`}`, help);
 }
 
-/** Returns the value of a flag; undefined without it. */
 export function textFlag(flags: Flags, key: string): string | undefined {
   const value = flags[key];
   return typeof value === 'string' ? value : undefined;
 }
 
-/** Returns all values of a flag. */
 export function listFlag(flags: Flags, key: string): readonly string[] {
   const value = flags[key];
   return Array.isArray(value) ? value : [];
 }
 
-/** Returns undefined without the flag. */
 export function booleanFlag(flags: Flags, key: string): boolean | undefined {
   const value = flags[key];
   return typeof value === 'boolean' ? value : undefined;
@@ -57,7 +53,6 @@ function readFlag<Value>(
   return text === undefined ? undefined : read(text, refuseValue(key, text));
 }
 
-/** Returns a duration in milliseconds. */
 export function durationFlag(flags: Flags, key: string): number | undefined {
   return readFlag(flags, key, readDuration);
 }

@@ -1,5 +1,6 @@
 import { type Command, CommanderError } from 'commander';
 import { describeError } from '../lib/errors.ts';
+import { UnreachableDaemon } from '../proto/local-call.ts';
 import { addCalledCommands, type CommandPart } from './command-parts.ts';
 import { BUILDER_PARTS } from './commands/builder/builder.ts';
 import { CONTAINER_PARTS } from './commands/container/container.ts';
@@ -7,8 +8,9 @@ import { IMAGE_PARTS } from './commands/image/image.ts';
 import { addNetwork } from './commands/network/network.ts';
 import { addService } from './commands/service/service.ts';
 import { addStack } from './commands/stack/stack.ts';
-import { type Context, createContext, DEFAULT_HOST, isUnreachable, type Terminal } from './context.ts';
+import { type Context, createContext, DEFAULT_HOST, type Terminal } from './context.ts';
 import { clientVersion } from './project.ts';
+import { addressOfCluster, readSavedClusters } from './remote/saved-clusters.ts';
 import {
   commandPath,
   FAILURE_EXIT_CODE,
@@ -21,17 +23,30 @@ import {
 
 function buildProgram(terminal: Terminal, exitWith: (code: number) => void) {
   const program = new SkepCommand('skep');
-  const host = () => program.opts<{ host?: string }>().host ?? terminal.environment.SKEP_HOST ?? DEFAULT_HOST;
+  const host = () =>
+    program.opts<{ host?: string }>().host ??
+    terminal.environment.SKEP_HOST ??
+    currentCluster(terminal.environment) ??
+    DEFAULT_HOST;
   const context = createContext(terminal, host, exitWith);
   program
     .description('Skep runs services on a swarm of hosts.')
     .version(`Skep version ${clientVersion()}`, '-v, --version', 'Print the version')
-    .option('-H, --host <address>', `Socket of the daemon (default ${DEFAULT_HOST}, or SKEP_HOST)`)
+    .option(
+      '-H, --host <address>',
+      `Daemon: a unix socket or ssh://USER@HOST (default SKEP_HOST, or ${DEFAULT_HOST})`,
+    )
     .enablePositionalOptions();
   return { program, context };
 }
 
-/** Returns the command line with all commands loaded. */
+/** Returns the address of the cluster that `skep cluster use` selected, if any. */
+function currentCluster(environment: Terminal['environment']): string | undefined {
+  const { current, clusters } = readSavedClusters(environment);
+  const cluster = current === undefined ? undefined : clusters[current];
+  return cluster === undefined ? undefined : addressOfCluster(cluster);
+}
+
 export async function wholeProgram(terminal: Terminal): Promise<SkepCommand> {
   const { program, context } = buildProgram(terminal, () => undefined);
   await addCommands(program, context, []);
@@ -82,10 +97,10 @@ function printError(thrown: unknown, context: Context, called: SkepCommand): num
     terminal.writeError(`Error: ${describeError(thrown)}${hint}\n`);
     return USAGE_EXIT_CODE;
   }
-  if (isUnreachable(thrown, context.host())) {
+  if (thrown instanceof UnreachableDaemon) {
     const why =
       thrown instanceof Error && thrown.message.includes('EACCES')
-        ? 'Only root has access.'
+        ? 'Only root and members of the group skep have access.'
         : 'Is skepd running?';
     terminal.writeError(`Error: Cannot connect to the Skep daemon at ${context.host()}. ${why}\n`);
     return FAILURE_EXIT_CODE;
@@ -125,6 +140,11 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
   { names: ['service'], load: async () => addService },
   { names: ['task'], load: async () => (await import('./commands/task/task.ts')).addTask },
   { names: ['stack'], load: async () => addStack },
+  { names: ['cluster'], load: async () => (await import('./commands/cluster/cluster.ts')).addCluster },
+  { names: ['machine'], load: async () => (await import('./commands/cluster/machine.ts')).addMachine },
+  { names: ['deploy'], load: async () => (await import('./commands/deploy/deploy.ts')).addDeployFolder },
+  { names: ['git'], load: async () => (await import('./commands/git/git.ts')).addGit },
+  { names: ['gitops'], load: async () => (await import('./commands/gitops/gitops.ts')).addGitops },
   {
     names: ['compose'],
     load: async () => (await import('./commands/compose/compose.ts')).addCompose,
@@ -156,12 +176,31 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
 ];
 
 /** The sections of `skep --help`; other commands come last. */
-const HELP_PARTS: readonly (readonly [title: string, names: readonly string[]])[] = [
+const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]])[] = [
   [
     'Common Commands:',
-    ['service', 'stack', 'node', 'run', 'exec', 'ps', 'logs', 'top', 'build', 'pull', 'push', 'images'],
+    [
+      'service',
+      'stack',
+      'deploy',
+      'git',
+      'gitops',
+      'node',
+      'run',
+      'exec',
+      'ps',
+      'logs',
+      'top',
+      'build',
+      'pull',
+      'push',
+      'images',
+    ],
   ],
-  ['Swarm Commands:', ['swarm', 'task', 'secret', 'config', 'certificate', 'dashboard', 'context']],
+  [
+    'Swarm Commands:',
+    ['cluster', 'machine', 'swarm', 'task', 'secret', 'config', 'certificate', 'dashboard', 'context'],
+  ],
   [
     'Management Commands:',
     ['container', 'image', 'network', 'volume', 'compose', 'builder', 'system', 'playground'],
@@ -171,17 +210,14 @@ const OTHER_COMMANDS = 'Commands:';
 
 /** Arranges the help of `skep` in sections, with one line per command and without its arguments. */
 function arrangeHelp(program: SkepCommand): void {
-  const placeOf = (name: string): readonly [part: number, place: number] => {
-    const part = HELP_PARTS.findIndex(([, names]) => names.includes(name));
-    return part < 0 ? [HELP_PARTS.length, 0] : [part, HELP_PARTS[part]?.[1].indexOf(name) ?? 0];
-  };
+  const order = HELP_SECTIONS.flatMap(([, names]) => names);
+  const positionOf = (command: Command) =>
+    order.includes(command.name()) ? order.indexOf(command.name()) : order.length;
   for (const command of program.commands) {
-    command.helpGroup(HELP_PARTS[placeOf(command.name())[0]]?.[0] ?? OTHER_COMMANDS);
+    const section = HELP_SECTIONS.find(([, names]) => names.includes(command.name()));
+    command.helpGroup(section?.[0] ?? OTHER_COMMANDS);
   }
-  const arranged = program.commands.toSorted((left, right) => {
-    const [[leftPart, leftPlace], [rightPart, rightPlace]] = [placeOf(left.name()), placeOf(right.name())];
-    return leftPart - rightPart || leftPlace - rightPlace;
-  });
+  const arranged = program.commands.toSorted((left, right) => positionOf(left) - positionOf(right));
   (program.commands as Command[]).splice(0, arranged.length, ...arranged);
   program.configureHelp({ subcommandTerm: (command) => [command.name(), ...command.aliases()].join('|') });
 }
@@ -201,7 +237,6 @@ function calledWords(argv: readonly string[]): readonly string[] {
   return [];
 }
 
-/** Adds the commands that a command line may call. */
 export async function addCommands(
   program: SkepCommand,
   context: Context,

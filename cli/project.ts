@@ -31,12 +31,10 @@ function findProject(): Project {
   throw new SkepError('INTERNAL', 'cannot find the package.json of Skep above its command line');
 }
 
-/** Returns the version in Skep's package.json. */
 export function clientVersion(): string {
   return findProject().version;
 }
 
-/** Returns the installation directory of Skep. */
 export function projectRoot(): string {
   return findProject().root;
 }

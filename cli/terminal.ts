@@ -19,9 +19,9 @@ function readTypedLine(editor: Interface): Promise<string> {
 
 /** Reads a line without echo: the line editor draws on a stream that discards everything. */
 function readSecret(prompt: string): Promise<string> {
-  const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const editor = createInterface({ input: process.stdin, output: nowhere, terminal: true });
-  // The echo is only off from here on.
+  const discarding = new Writable({ write: (_chunk, _encoding, done) => done() });
+  const editor = createInterface({ input: process.stdin, output: discarding, terminal: true });
+  // The terminal echoes keys until the editor exists.
   process.stderr.write(prompt);
   return readTypedLine(editor).finally(() => process.stderr.write('\n'));
 }
@@ -91,7 +91,6 @@ function openStandardOutput(): NodeJS.WriteStream {
   });
 }
 
-/** Returns the terminal or pipes of this process. */
 export function processTerminal(): Terminal {
   const output = startTextOutput(1, openStandardOutput);
   const errors = startTextOutput(2, () => process.stderr);
@@ -133,7 +132,6 @@ export function processTerminal(): Terminal {
   };
 }
 
-/** The minimum interval between redraws. */
 const REDRAW_PAUSE_MS = 100;
 
 /** Lines at the bottom of a terminal that are redrawn, below lines that stay. */
@@ -141,29 +139,29 @@ interface LivePicture {
   /** Replaces the lines, but not too soon after the last time unless `now` is set. */
   show(draw: () => readonly string[], now?: boolean): void;
   /** Writes permanent lines above the picture. */
-  say(lines: readonly string[]): void;
+  print(lines: readonly string[]): void;
 }
 
-function rewritten(lines: readonly string[]): string {
+function overwriteLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\x1b[K\n`).join('');
 }
 
-/** Returns a picture for a terminal. No line may be as wide as the terminal. */
+/** No line may be as wide as the terminal. */
 export function createLivePicture(write: (text: string) => void, nowMs: () => number): LivePicture {
   let drawn: readonly string[] = [];
   let drawnAtMs = Number.NEGATIVE_INFINITY;
-  const back = () => (drawn.length === 0 ? '' : `\x1b[${drawn.length}A`);
+  const moveUp = () => (drawn.length === 0 ? '' : `\x1b[${drawn.length}A`);
   return {
     show: (draw, now = false) => {
       if (!now && nowMs() - drawnAtMs < REDRAW_PAUSE_MS) return;
       drawnAtMs = nowMs();
       const lines = draw();
       // Lines are overwritten rather than cleared, to avoid flicker.
-      write(`${back()}${rewritten(lines)}${lines.length < drawn.length ? '\x1b[J' : ''}`);
+      write(`${moveUp()}${overwriteLines(lines)}${lines.length < drawn.length ? '\x1b[J' : ''}`);
       drawn = lines;
     },
-    say: (lines) => {
-      if (lines.length > 0) write(`${back()}${rewritten(lines)}${rewritten(drawn)}`);
+    print: (lines) => {
+      if (lines.length > 0) write(`${moveUp()}${overwriteLines(lines)}${overwriteLines(drawn)}`);
     },
   };
 }
@@ -187,7 +185,6 @@ export async function untilInterrupted<Result>(
   }
 }
 
-/** Output as text or as a stream. */
 interface TextOutput {
   write(text: string): void;
   readonly stream: NodeJS.WriteStream;

@@ -2,9 +2,7 @@ import { Command, Option } from 'commander';
 import { SkepError, UsageError } from '../lib/errors.ts';
 import { parseTruth } from '../lib/text/units.ts';
 
-/** Invalid usage. */
 export const USAGE_EXIT_CODE = 2;
-/** The command failed. */
 export const FAILURE_EXIT_CODE = 1;
 /** 128 + SIGINT, as in shells. */
 export const INTERRUPTED_EXIT_CODE = 130;

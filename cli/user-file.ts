@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { SkepError } from '../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../lib/text/user-text.ts';
+import type { Terminal } from './context.ts';
 
 /** Reads a file or standard input. Throws RESOURCE_EXHAUSTED when it is too large; `what` names it. */
 export async function readUserBytes(
@@ -22,7 +23,15 @@ export async function readUserText(
   return decodeUserText(await readUserBytes(pieces, what, maxBytes), what);
 }
 
-/** Returns the text of a file; undefined when it does not exist. `what` names it in errors. */
+const MAX_PASSWORD_BYTES = 64 * 1024;
+
+/** Reads a password or token from standard input, without the line ending after it. */
+export async function readPasswordInput({ readInput }: Pick<Terminal, 'readInput'>): Promise<string> {
+  const text = await readUserText(readInput(), 'the password on standard input', MAX_PASSWORD_BYTES);
+  return text.replace(/\r?\n$/, '');
+}
+
+/** `what` names the file in errors. */
 export async function readFileIfThere(path: string, what: string): Promise<string | undefined> {
   try {
     return await readUserText(createReadStream(path), what);

@@ -10,11 +10,13 @@ import { type CountingPuller, createImagePuller } from '../agent/pull/create-ima
 import type { NodeFacts } from '../agent/request/container-request.ts';
 import { resumeLeftovers } from '../agent/volume/backup/volume-users.ts';
 import { createVolumeStore, type VolumeStore } from '../agent/volume/volume-store.ts';
+import { SkepError } from '../lib/errors.ts';
 import type { Log, Seams } from '../lib/seams.ts';
+import type { AskAuthority } from '../manager/ca/sites/acme-client.ts';
 import { systemClock, systemRandom } from '../platform/system-clock.ts';
 import { createRegistryClient } from '../registry/create-registry-client.ts';
-import type { RegistryClient } from '../registry/registry-client.ts';
-import { type AuthorityConnection, connectAuthorities } from './certificates/ask-authority.ts';
+import type { RegistryClient, RegistrySettings } from '../registry/registry-client.ts';
+import { createTransport, NoAnswer, type Transport } from '../registry/transport.ts';
 import { readContainerDefaults } from './containers/container-defaults.ts';
 import { registrySettings } from './images/image-options.ts';
 import { createNodeIngress, type NodeIngress } from './ingress/node-ingress.ts';
@@ -54,7 +56,6 @@ export function imageFolder({ dataRoot }: DaemonOptions): string {
   return join(dataRoot, 'image');
 }
 
-/** Returns the folder of the writable layers of tasks. */
 export function writableFolder({ dataRoot }: DaemonOptions): string {
   return join(dataRoot, 'containers');
 }
@@ -96,7 +97,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
     cgroupParent,
     log,
   });
-  // These belong to a single run; the permanent files of local containers are elsewhere.
+  // Leftovers belong to a single run; the permanent files of local containers are elsewhere.
   await executor.cleanLeftovers([]);
   await resumeLeftovers(executor, pausedFolder(options), log);
   const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
@@ -143,4 +144,40 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
 export interface NodeSeams extends Seams {
   readonly options: DaemonOptions;
   readonly engine: Engine;
+}
+
+/** The longest time without data in an answer. */
+const STALL_TIMEOUT_MS = 30_000;
+/** A chain of certificates has a few kilobytes. */
+const MAX_ANSWER_BYTES = 1024 * 1024;
+
+interface AuthorityConnection {
+  readonly ask: AskAuthority;
+  close(): Promise<void>;
+}
+
+/**
+ * Connects to authorities for certificates, like to registries: through the proxies of the environment, with the roots of
+ * the system, and those in the folders of the settings.
+ */
+export function connectAuthorities({
+  certificateFolders,
+}: Pick<RegistrySettings, 'certificateFolders'>): AuthorityConnection {
+  let transport: Transport | undefined;
+  return {
+    async ask({ method, url, headers, body }, signal) {
+      transport ??= createTransport({ insecure: [], mirrors: [], certificateFolders }, STALL_TIMEOUT_MS);
+      const target = new URL(url);
+      try {
+        const request = { method, url: target, trust: 'checked', headers, signal } as const;
+        const answer = await transport.send(body === undefined ? request : { ...request, body });
+        const text = new TextDecoder().decode(await answer.collect(MAX_ANSWER_BYTES));
+        return { status: answer.status, text, header: answer.header };
+      } catch (thrown) {
+        if (!(thrown instanceof NoAnswer)) throw thrown;
+        throw new SkepError('UNAVAILABLE', `${target.host} does not answer`, { cause: thrown.failure });
+      }
+    },
+    close: async () => transport?.close(),
+  };
 }

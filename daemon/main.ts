@@ -1,5 +1,6 @@
 import { describeError } from '../lib/errors.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
+import { releaseIdleMemory } from '../platform/idle-memory.ts';
 import { parseDaemonOptions } from './options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
@@ -8,6 +9,8 @@ const STOP_TIMEOUT_MS = 10_000;
 /** Tells the supervisor not to restart the daemon; also in docs/skepd.service. */
 const STOPPED_EXIT_CODE = 80;
 const ANSWER_MS = 200;
+const COLLECT_AFTER_MS = 10_000;
+const MAX_COLLECTED_BYTES = 64_000_000;
 const ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** Writes each message as a line to standard error: time, level, sentence, then `key=value` fields. */
@@ -22,7 +25,7 @@ function createDaemonLog(minimum: LogLevel): Log {
 }
 
 /** After the first signal, the daemon finishes its work. */
-function stopWhenTold(daemon: Daemon): void {
+function stopOnSignal(daemon: Daemon): void {
   let stopping = false;
   const stop = (message: string, fields: Readonly<Record<string, string>>, exitCode: number) => {
     if (stopping) return;
@@ -49,6 +52,11 @@ function stopWhenTold(daemon: Daemon): void {
   });
 }
 
+/** An idle daemon would keep the garbage of its start for hours. With a large state, the collection would take too long. */
+function collectGarbage(): void {
+  if (process.memoryUsage().heapUsed < MAX_COLLECTED_BYTES) globalThis.gc?.();
+}
+
 const options = parseDaemonOptions(process.argv);
 const log = createDaemonLog(options.logLevel);
 
@@ -64,7 +72,14 @@ if (process.getuid?.() !== 0) {
   process.exit(1);
 }
 
-startDaemon(options, log).then(stopWhenTold, (thrown: unknown) => {
-  process.stderr.write(`skepd: ${describeError(thrown)}\n`);
-  process.exit(1);
-});
+startDaemon(options, log).then(
+  (daemon) => {
+    stopOnSignal(daemon);
+    setTimeout(collectGarbage, COLLECT_AFTER_MS).unref();
+    releaseIdleMemory();
+  },
+  (thrown: unknown) => {
+    process.stderr.write(`skepd: ${describeError(thrown)}\n`);
+    process.exit(1);
+  },
+);

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 
 import { describeError, SkepError } from '../lib/errors.ts';
 
-/** Reads the file of an option. Throws FAILED_PRECONDITION with the option and `help`. */
+/** Throws FAILED_PRECONDITION with the option and `help`. */
 export async function readOptionFile(option: string, path: string, help: string): Promise<string> {
   try {
     return await readFile(path, 'utf8');

@@ -6,6 +6,7 @@ import { DEFAULT_API_PORT } from '../lib/defaults.ts';
 import type { LogDriver } from '../lib/domain/container-spec.ts';
 import type { GenericResource } from '../lib/domain/objects.ts';
 import { describeError, SkepError } from '../lib/errors.ts';
+import { parseBlock, parseBlock6 } from '../lib/network/ip-address.ts';
 import type { LogLevel } from '../lib/seams.ts';
 import {
   formatGenericResource,
@@ -14,9 +15,12 @@ import {
 } from '../lib/services/generic-resource.ts';
 import { LOG_DRIVER_NAMES, parseLogDriver } from '../lib/validation/log-driver.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './cluster/etcd-access.ts';
-import { addDashboardOptions, type DashboardPlace, dashboardPlaceOf } from './dashboard/dashboard-options.ts';
+import {
+  addDashboardOptions,
+  type DashboardSettings,
+  dashboardSettingsOf,
+} from './dashboard/dashboard-options.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './images/image-options.ts';
-import { addWebOptions, type WebOptions, webOptionsOf } from './ingress/web-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics/metrics-options.ts';
 
 export interface DaemonOptions extends ImageOptions {
@@ -26,7 +30,7 @@ export interface DaemonOptions extends ImageOptions {
   readonly dockerSocket: string;
   /** `host:port` of Docker's API for remote clients with a certificate, on managers; empty = none. */
   readonly dockerTcp: string;
-  readonly dashboard: DashboardPlace;
+  readonly dashboard: DashboardSettings;
   /** The parent of every container's group, in each hierarchy. */
   readonly cgroupParent: string;
   /** Default of `swarm init` and `swarm join`. */
@@ -55,17 +59,17 @@ export interface DaemonOptions extends ImageOptions {
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
-function addLabel(text: string, labels: Record<string, string>): Record<string, string> {
-  const split = text.indexOf('=');
-  if (split <= 0) throw new InvalidArgumentError('A label must have the form key=value.');
-  return { ...labels, [text.slice(0, split)]: text.slice(split + 1) };
+/** Returns the parser of a repeatable option with values such as `key=value`. */
+function pairParser(problem: string) {
+  return (text: string, pairs: Record<string, string>): Record<string, string> => {
+    const split = text.indexOf('=');
+    if (split <= 0) throw new InvalidArgumentError(problem);
+    return { ...pairs, [text.slice(0, split)]: text.slice(split + 1) };
+  };
 }
 
-function addLogOption(text: string, options: Record<string, string>): Record<string, string> {
-  const split = text.indexOf('=');
-  if (split <= 0) throw new InvalidArgumentError('A log option must have the form name=value.');
-  return { ...options, [text.slice(0, split)]: text.slice(split + 1) };
-}
+const addLabel = pairParser('A label must have the form key=value.');
+const addLogOption = pairParser('A log option must have the form name=value.');
 
 function parseLevel(text: string): LogLevel {
   const level = LEVELS.find((candidate) => candidate === text);
@@ -79,21 +83,21 @@ export function parseGenericDevices(
   resources: readonly GenericResource[],
 ): readonly GenericDevices[] {
   return texts.map((text) => {
-    const refuse = (why: string): SkepError =>
+    const invalid = (why: string): SkepError =>
       new SkepError('INVALID_ARGUMENT', `generic device "${text}": ${why}`, {
         help: 'for example --node-generic-resource GPU=UUID1 --generic-device GPU=UUID1:/dev/nvidia0,/dev/nvidiactl',
       });
     const colon = text.indexOf(':');
-    if (colon < 0) throw refuse('expected KIND=NAME:/dev/x[,/dev/y]');
+    if (colon < 0) throw invalid('expected KIND=NAME:/dev/x[,/dev/y]');
     const { kind, name, count } = parseGenericResource(text.slice(0, colon));
-    if (name === undefined) throw refuse('only a named resource can have devices');
+    if (name === undefined) throw invalid('only a named resource can have devices');
     const known = resources.map(formatGenericResource);
     if (!known.includes(formatGenericResource({ kind, name, count }))) {
-      throw refuse(`the node has no generic resource ${kind}=${name}`);
+      throw invalid(`the node has no generic resource ${kind}=${name}`);
     }
     const paths = text.slice(colon + 1).split(',');
     if (paths.some((path) => !/^\/./.test(path) && !isNamedDevice(path)))
-      throw refuse('expected absolute paths or names such as nvidia.com/gpu=0');
+      throw invalid('expected absolute paths or names such as nvidia.com/gpu=0');
     return { kind, name, paths };
   });
 }
@@ -116,7 +120,6 @@ function genericOf(
   }
 }
 
-/** Returns the command line of skepd with its options. */
 export function daemonCommand(): Command {
   return addWebOptions(
     addMetricsOptions(addDashboardOptions(addEtcdOptions(addImageOptions(new Command('skepd'))))),
@@ -153,7 +156,7 @@ export function daemonCommand(): Command {
     .option('--seccomp-profile <file>', 'default system call filter of containers, or "unconfined"', '')
     .option(
       '--userns-remap <user[:group]>',
-      'map the users of containers: "default", or the owner of the IDs',
+      'map container users to the subordinate IDs of this user ("default" = skepmap)',
       '',
     )
     .option('--log-level <level>', LEVELS.join(', '), parseLevel, 'info');
@@ -185,7 +188,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     runRoot: options.runRoot,
     dockerSocket: options.dockerSocket,
     dockerTcp: options.dockerTcp,
-    dashboard: dashboardPlaceOf(command),
+    dashboard: dashboardSettingsOf(command),
     cgroupParent: options.cgroupParent,
     listenAddress: options.listenAddr,
     advertiseAddress: options.advertiseAddr,
@@ -206,4 +209,49 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     web: webOptionsOf(command),
     ...imageOptionsOf(command),
   };
+}
+
+interface WebOptions {
+  /** Networks of load balancers before this node, which report the addresses of clients. */
+  readonly trustedProxies: readonly string[];
+  /** True when these load balancers send the PROXY protocol. */
+  readonly usesProxyProtocol: boolean;
+}
+
+function addWebOptions(command: Command): Command {
+  return command
+    .option(
+      '--trusted-proxy <network>',
+      'load balancer before this node, whose X-Forwarded-For names the client: 10.0.0.0/24 (repeatable)',
+      append,
+      [],
+    )
+    .option('--proxy-protocol', 'web requests from the trusted proxies begin with the PROXY protocol');
+}
+
+/** Adds the length that stands for a single address. */
+function asNetwork(text: string): string {
+  if (text.includes('/')) return text;
+  return `${text}/${text.includes(':') ? 128 : 32}`;
+}
+
+/** Exits when the options are invalid. */
+function webOptionsOf(command: Command): WebOptions {
+  const { trustedProxy, proxyProtocol } = command.opts<{
+    readonly trustedProxy: readonly string[];
+    readonly proxyProtocol?: boolean;
+  }>();
+  const trustedProxies = trustedProxy.map(asNetwork);
+  const wrong = trustedProxies.findIndex(
+    (network) => parseBlock(network) === undefined && parseBlock6(network) === undefined,
+  );
+  if (wrong !== -1) {
+    command.error(
+      `--trusted-proxy ${trustedProxy[wrong]}: expected an address or a network, such as 10.0.0.0/24`,
+    );
+  }
+  if (proxyProtocol === true && trustedProxies.length === 0) {
+    command.error('--proxy-protocol needs --trusted-proxy, because other clients could send a false address');
+  }
+  return { trustedProxies, usesProxyProtocol: proxyProtocol === true };
 }

@@ -1,15 +1,14 @@
 import { link, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import type { LocalContainers } from '../agent/container/local-containers.ts';
 import { runs, stopSignalOf } from '../agent/container/local-context.ts';
 import { type StoppedContainer, stopAll } from '../agent/supervisor/stop-all.ts';
-import { beginStop, nextDrainStep, SETTLE_MS, type StopProgress } from '../agent/worker/core/drain-step.ts';
-import { lookAtSockets } from '../agent/worker/open-connections.ts';
+import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from '../agent/worker/core/drain-step.ts';
+import { readOpenSockets } from '../agent/worker/open-connections.ts';
 import type { TaskContainer } from '../agent/worker/worker.ts';
 import type { Task } from '../lib/domain/objects.ts';
 import { describeError, SkepError } from '../lib/errors.ts';
-import { explainStartFailure, requireAbleMachine } from '../lib/host-check/start-refusal.ts';
+import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Clock, Log } from '../lib/seams.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/nft-version.ts';
@@ -28,13 +27,13 @@ import type { calledNodeMethods } from '../proto/tunnel-services.ts';
 import { createMembership, type Membership } from './cluster/membership.ts';
 import { containerFileHandlers } from './containers/container-file-handlers.ts';
 import { containerHandlers } from './containers/container-handlers.ts';
-import { elsewhereOf, routeContainers } from './containers/container-router.ts';
+import { remoteContainersOf, routeContainers } from './containers/container-router.ts';
 import { openNodeContainers } from './containers/node-containers.ts';
 import { volumeHandlers } from './containers/volume-handlers.ts';
 import { controlOnSocket } from './control/control-calls.ts';
 import { openDockerSockets } from './control/docker-sockets.ts';
 import { localHandlers } from './control/local-handlers.ts';
-import { listenOnSocket, requireUnusedSocket } from './control/local-socket.ts';
+import { findGroupId, listenOnSocket, requireUnusedSocket, USER_GROUP } from './control/local-socket.ts';
 import { holdingsOfNodes } from './dashboard/ask-node.ts';
 import { createDashboard } from './dashboard/dashboard.ts';
 import { holdingsOfNode } from './dashboard/node-holdings.ts';
@@ -44,7 +43,7 @@ import { buildCacheOf, buildHandlers, openNodeBuilder } from './images/build-han
 import { findDistributions, findOwnImages } from './images/image-distribution.ts';
 import { imageHandlers } from './images/image-handlers.ts';
 import { registrySettings } from './images/image-options.ts';
-import { startImageUpkeep } from './images/image-use.ts';
+import { startImageUpkeep, type UpkeepDependencies } from './images/image-use.ts';
 import { pullHandlers } from './images/pull-handlers.ts';
 import { openMetrics } from './metrics/open-metrics.ts';
 import { networkHandlers, refuseNamesOfNode } from './networks/network-handlers.ts';
@@ -93,34 +92,38 @@ async function serveNode(
   const onThisNode = { engine, membership, networks, containers: containers.context };
   const events = followNode({ ...onThisNode, nowMs: systemClock.nowMs });
   ends.push(async () => events.close());
-  const stop = stoppingOnce({ engine, membership, containers, clock: systemClock, log }, onStopped);
+  const stop = createStop({ engine, membership, containers, clock: systemClock, log }, onStopped);
   const control = refuseNamesOfNode(
     controlOnSocket(membership.requireManager, async () => membership.active()?.agent.session.described()),
     networks,
   );
   server.serve(controlMethods, control);
   const { context } = containers;
-  const own = containerHandlers({ context, fileHandlers: containerFileHandlers(engine, context) });
-  const elsewhere = () => elsewhereOf(membership);
-  const routed = routeContainers(own, elsewhere);
-  server.serve(containerMethods, routed);
+  const ownContainers = containerHandlers({ context, fileHandlers: containerFileHandlers(engine, context) });
+  const remoteContainers = () => remoteContainersOf(membership);
+  const routedContainers = routeContainers(ownContainers, remoteContainers);
+  server.serve(containerMethods, routedContainers);
   const builder = await openNodeBuilder({ options, engine, ...seams });
   const buildCache = buildCacheOf(builder);
   const pulling = pullHandlers({ engine, clock: systemClock });
   const others = { ...pulling, ...buildHandlers(builder) };
   const images = imageHandlers({ engine, membership, containers, buildCache }, others);
   server.serve(imageMethods, images);
-  const onNode = networkHandlers({ engine, networks, containers: context });
-  server.serve(nodeNetworksMethods, onNode);
-  const held = holdingsOfNode({
-    ...{ containers: own, volumes: volumeHandlers(engine, membership), networks: onNode, images },
-    ...{ dataRoot: options.dataRoot, layerFolders: [context.taskLayersFolder, context.folder] },
+  const networkCalls = networkHandlers({ engine, networks, containers: context });
+  server.serve(nodeNetworksMethods, networkCalls);
+  const ownHoldings = holdingsOfNode({
+    containers: ownContainers,
+    volumes: volumeHandlers(engine, membership),
+    networks: networkCalls,
+    images,
+    dataRoot: options.dataRoot,
+    layerFolders: [context.taskLayersFolder, context.folder],
     nowMs: systemClock.nowMs,
   });
-  answers = { ...own, ...held };
-  const holdings = holdingsOfNodes({ control, own: held, elsewhere });
+  answers = { ...ownContainers, ...ownHoldings };
+  const holdings = holdingsOfNodes({ control, own: ownHoldings, remoteContainers });
   server.serve(holdingsMethods, holdings);
-  const services = { control, containers: routed, holdings };
+  const services = { control, containers: routedContainers, holdings };
   const dashboard = createDashboard({ options, membership, services, ...seams });
   ends.push(() => dashboard.close());
   const local = localHandlers({ options, engine, membership, containers, events, dashboard, stop });
@@ -130,18 +133,24 @@ async function serveNode(
   containers.begin();
   const upkeep = startImageUpkeep({ options, engine, membership, containers, clock: systemClock, log });
   ends.push(async () => upkeep.close());
-  await listenOnSocket(server.listener, socketPath);
+  await listenOnSocket(server.listener, socketPath, { groupId: await findGroupId(USER_GROUP) });
   ends.push(async () => {
     server.close();
     await rm(socketPath, { force: true });
   });
   const distribution = findDistributions({ engine, control });
   const calls = {
-    ...{ control, local, containers: routed, images, networks: onNode },
+    control,
+    local,
+    containers: routedContainers,
+    images,
+    networks: networkCalls,
     taskOf: (taskId: string) => taskOnNode(membership, taskId),
-    ownImageId: findOwnImages(engine.images),
+    localImageId: findOwnImages(engine.images),
     registries: registrySettings(options),
-    ...{ distribution, buildCache: builder.cachedSteps, volumeBytes: engine.volumes.usedBytes },
+    distribution,
+    buildCache: builder.cachedSteps,
+    volumeBytes: engine.volumes.usedBytes,
   };
   const dockerSockets = await openDockerSockets(options, calls, { membership, ...seams });
   ends.push(() => dockerSockets.close());
@@ -152,7 +161,7 @@ async function serveNode(
 
 /** Starts the daemon: engine, remembered membership and local socket. Rejects with a single sentence. */
 export async function startDaemon(options: DaemonOptions, log: Log): Promise<Daemon> {
-  requireAbleMachine({ kernelRelease: release(), nftVersion: await readNftVersion() });
+  requireSupportedMachine({ kernelRelease: release(), nftVersion: await readNftVersion() });
   return start(options, log).catch(async (thrown: unknown) => {
     const disks = await Promise.all([options.dataRoot, options.runRoot].map(readDiskFacts)).catch(() => []);
     throw explainStartFailure(thrown, disks);
@@ -202,20 +211,17 @@ async function startTimeOf(pid: number): Promise<string | null> {
   }
 }
 
-/**
- * Locks the data root; the returned function unlocks it. Takes over the lock of a dead process. Throws
- * FAILED_PRECONDITION with the process that holds it.
- */
+/** Takes over the lock of a dead process. Throws FAILED_PRECONDITION with the process that holds the lock. */
 export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void>> {
   await mkdir(dataRoot, { recursive: true, mode: 0o700 });
   const path = join(dataRoot, 'skepd.lock');
-  const mine = `${path}.${process.pid}`;
-  await writeFile(mine, JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }));
+  const ownLock = `${path}.${process.pid}`;
+  await writeFile(ownLock, JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }));
   try {
     for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
       try {
         // Creating a link is atomic, so two daemons that start at once cannot both get the lock.
-        await link(mine, path);
+        await link(ownLock, path);
         return () => rm(path, { force: true });
       } catch (thrown) {
         if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
@@ -225,15 +231,13 @@ export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void
         throw new SkepError(
           'FAILED_PRECONDITION',
           `data root ${dataRoot} is in use by another skepd (process ${holder.pid})`,
-          {
-            help: 'stop that daemon, or use another --data-root',
-          },
+          { help: 'stop that daemon, or use another --data-root' },
         );
       }
       await rm(path, { force: true });
     }
   } finally {
-    await rm(mine, { force: true });
+    await rm(ownLock, { force: true });
   }
   throw new SkepError('UNAVAILABLE', `cannot lock data root ${dataRoot}: other processes keep locking it`);
 }
@@ -248,15 +252,9 @@ async function readHolder(path: string): Promise<{ pid: number; startTime: strin
 
 /** Managers inform all nodes within moments; otherwise a shutdown does not wait for them. */
 const MAX_WITHDRAWAL_MS = 5_000;
-const LOOK_PERIOD_MS = 50;
+const CHECK_PERIOD_MS = 50;
 
-interface StoppingNode {
-  readonly engine: Engine;
-  readonly membership: Membership;
-  readonly containers: LocalContainers;
-  readonly clock: Clock;
-  readonly log: Log;
-}
+type StoppingNode = Omit<UpkeepDependencies, 'options'>;
 
 /** Waits until the managers' network state, which all nodes get at once, no longer has this node's tasks. */
 async function untilWithdrawn({ engine, clock }: StoppingNode): Promise<void> {
@@ -268,8 +266,8 @@ async function untilWithdrawn({ engine, clock }: StoppingNode): Promise<void> {
       .backends.some(
         ({ nodeId, serviceId, ready }) => nodeId === network.nodeId() && serviceId !== '' && ready,
       );
-  while (isServing() && clock.nowMs() < untilMs) await pause(clock, LOOK_PERIOD_MS);
-  await pause(clock, SETTLE_MS);
+  while (isServing() && clock.nowMs() < untilMs) await pause(clock, CHECK_PERIOD_MS);
+  await pause(clock, TRANSIT_MS);
 }
 
 /** Waits for open connections of a task to end, as long as its service allows. */
@@ -278,10 +276,10 @@ async function drain(clock: Clock, { task, container }: TaskContainer): Promise<
   for (;;) {
     const nowMs = clock.nowMs();
     const step = nextDrainStep({ spec: task.spec, stop, withdrawn: true, nowMs });
-    if (step.kind === 'over') return;
+    if (step.kind === 'drained') return;
     if (step.kind === 'noteWithdrawn') stop = { ...stop, withdrawnAtMs: nowMs };
     else if (step.kind === 'wait') await pause(clock, Math.max(1, step.untilMs - nowMs));
-    else stop = { ...stop, looked: { atMs: nowMs, ...(await lookAtSockets(container.pid)) } };
+    else stop = { ...stop, lastCheck: { atMs: nowMs, ...(await readOpenSockets(container.pid)) } };
   }
 }
 
@@ -303,11 +301,11 @@ async function stopNode(node: StoppingNode): Promise<void> {
     ? untilWithdrawn(node)
     : Promise.resolve();
   const ofTasks = tasks.map(
-    (each): StoppedContainer => ({
-      id: each.container.id,
-      signal: each.stopSignal,
-      graceMs: each.task.spec.container.stopGracePeriodMs,
-      drained: withdrawn.then(() => drain(clock, each)),
+    (entry): StoppedContainer => ({
+      id: entry.container.id,
+      signal: entry.stopSignal,
+      graceMs: entry.task.spec.container.stopGracePeriodMs,
+      drained: withdrawn.then(() => drain(clock, entry)),
     }),
   );
   const ofNode = [...context.records.values()].filter(runs).map(
@@ -324,7 +322,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
 }
 
 /** Returns a function that stops the node only once; calls `onStopped` when nothing is running any more. */
-function stoppingOnce(node: StoppingNode, onStopped: () => void): () => Promise<void> {
+function createStop(node: StoppingNode, onStopped: () => void): () => Promise<void> {
   let stopping: Promise<void> | null = null;
   return () => {
     stopping ??= stopNode(node).finally(onStopped);

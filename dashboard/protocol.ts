@@ -2,7 +2,6 @@
 // `all`, then sends changes, and answers calls. A page that reads too slowly gets `all` again, which replaces its
 // state.
 
-/** The path of the WebSocket. */
 export const LIVE_PATH = '/live';
 /** `POST` ends the session. */
 export const LOGOUT_PATH = '/logout';
@@ -61,7 +60,19 @@ export interface ServiceRow {
   readonly files: readonly string[];
   /** Names of its volumes. */
   readonly volumes: readonly string[];
+  /** Why the service has its number of replicas, and since when; only if it scales itself. */
+  readonly scaling?: { readonly text: string; readonly changedAtMs: number };
   readonly update?: { readonly state: string; readonly message: string; readonly startedAtMs: number };
+  /** Only for services that run at certain times. */
+  readonly schedule?: {
+    /** With the time zone, unless that is UTC. */
+    readonly times: string;
+    /** Absent while suspended. */
+    readonly nextAtMs?: number;
+    readonly isSuspended: boolean;
+    /** The result of the last run: `failed (3)`; empty before the first one. */
+    readonly last: string;
+  };
 }
 
 export interface TaskRow {
@@ -109,6 +120,7 @@ export interface Tables {
   readonly networks: readonly NetworkRow[];
   readonly files: readonly FileRow[];
 }
+
 export type TableName = keyof Tables;
 
 export type ServerMessage =
@@ -130,7 +142,6 @@ export type ServerMessage =
       /** Ids. */
       readonly gone: Partial<Readonly<Record<TableName, readonly string[]>>>;
     }
-  /** The result of a call with a single answer. */
   | { readonly kind: 'answer'; readonly call: number; readonly value: unknown }
   /** One message of a stream, which ends with `end` or `refused`. */
   | { readonly kind: 'item'; readonly call: number; readonly value: unknown }
@@ -191,6 +202,10 @@ export const CALLS = {
   updateService: 'operator',
   rollBackService: 'operator',
   rebalanceService: 'operator',
+  runService: 'operator',
+  suspendService: 'operator',
+  promoteService: 'operator',
+  abortService: 'operator',
   removeService: 'operator',
   updateNode: 'operator',
   removeNode: 'operator',

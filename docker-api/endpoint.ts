@@ -1,13 +1,12 @@
 import type { Platform, RegistryLogin } from '../lib/domain/image.ts';
 import type { Task } from '../lib/domain/objects.ts';
 import type { ErrorCode } from '../lib/errors.ts';
+import type { TerminalSize } from '../proto/messages.ts';
 import type { Call, Handlers } from '../proto/method.ts';
 import type { NodeServices } from '../proto/node-services.ts';
 import type { Fields } from './json/fields.ts';
 import type { Query } from './query.ts';
-import type { BuildTable } from './server/build-table.ts';
 import type { ExecTable } from './server/exec-table.ts';
-import type { FirstSizes } from './server/first-sizes.ts';
 import type { FirstStreams } from './server/first-streams.ts';
 
 /** The node's API on its socket. */
@@ -15,7 +14,6 @@ type NodeHandlers = { readonly [Name in keyof NodeServices]: Handlers<NodeServic
 
 /** In-process calls, without encoding. */
 export interface NodeCalls extends NodeHandlers {
-  /** Returns the task of a container on this node; undefined without one. */
   readonly taskOf: (taskId: string) => Task | undefined;
   /** Returns an image's data in a registry. Throws NOT_FOUND, UNAUTHENTICATED, UNAVAILABLE. */
   readonly distribution: (
@@ -24,7 +22,7 @@ export interface NodeCalls extends NodeHandlers {
     call: Call,
   ) => Promise<ImageDistribution>;
   /** Returns the ID of a local image; undefined when it came from a registry or does not exist. */
-  readonly ownImageId: (reference: string) => string | undefined;
+  readonly localImageId: (reference: string) => string | undefined;
   readonly registries: RegistryRules;
   /** Measures the size of a volume, which reads all of it. */
   readonly volumeBytes: (name: string) => Promise<number>;
@@ -49,7 +47,6 @@ export interface ImageDistribution {
   readonly platforms: readonly Platform[];
 }
 
-/** The daemon's registry settings. */
 export interface RegistryRules {
   readonly mirrors: readonly string[];
   /** Hosts and networks. */
@@ -112,7 +109,7 @@ export interface Route {
   readonly answer: Endpoint;
   /** Unsupported parts of Docker's endpoint; absent = none. */
   readonly missing?: string;
-  /** Error statuses that differ from refusal-status.ts. */
+  /** Error statuses that differ from refusal-text.ts. */
   readonly statuses?: Readonly<Partial<Record<ErrorCode, number>>>;
 }
 
@@ -122,4 +119,55 @@ export interface MissingRoute {
   readonly path: string;
   /** The alternative, without a full stop. */
   readonly instead: string;
+}
+
+/** Running builds by the client's name for them. */
+interface BuildTable {
+  /** Returns a signal that aborts with the caller or when the build is canceled; `done` removes the build. */
+  add(name: string, caller: AbortSignal): { readonly signal: AbortSignal; done(): void };
+  cancel(name: string): void;
+}
+
+/** Docker's clients cancel a build with another request. */
+export function createBuildTable(): BuildTable {
+  const builds = new Set<{ readonly name: string; readonly cancelled: AbortController }>();
+  return {
+    add: (name, caller) => {
+      const build = { name, cancelled: new AbortController() };
+      if (name !== '') builds.add(build);
+      return {
+        signal: AbortSignal.any([caller, build.cancelled.signal]),
+        done: () => void builds.delete(build),
+      };
+    },
+    cancel: (name) => {
+      for (const build of builds) if (build.name === name) build.cancelled.abort();
+    },
+  };
+}
+
+/** The maximum number of remembered containers, oldest removed first. */
+const MAX_SIZES = 4_096;
+
+/** Terminal sizes given when a container is created, for its first stream. */
+interface FirstSizes {
+  add(containerId: string, size: TerminalSize): void;
+  /** Returns the size once; undefined without one. */
+  take(containerId: string): TerminalSize | undefined;
+}
+
+export function createFirstSizes(): FirstSizes {
+  const sizes = new Map<string, TerminalSize>();
+  return {
+    add: (containerId, size) => {
+      const [oldest] = sizes.keys();
+      if (sizes.size >= MAX_SIZES && oldest !== undefined) sizes.delete(oldest);
+      sizes.set(containerId, size);
+    },
+    take: (containerId) => {
+      const size = sizes.get(containerId);
+      sizes.delete(containerId);
+      return size;
+    },
+  };
 }

@@ -1,7 +1,8 @@
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument } from '../lib/errors.ts';
+import { negatedLabelTest } from '../lib/text/labels.ts';
+import { isObject } from './json/fields.ts';
 import { parseJson } from './json/json-text.ts';
 
-/** The filters of a list by name. */
 export interface Filters {
   /** Returns an empty list without the filter. */
   values(name: string): readonly string[];
@@ -12,33 +13,28 @@ export interface Filters {
 const YES: ReadonlySet<string> = new Set(['1', 'true']);
 const NO: ReadonlySet<string> = new Set(['0', 'false']);
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 /** Accepts `["a", "b"]`, or `{"a": true, "b": true}` from old clients. */
 function valuesOf(name: string, value: unknown): readonly string[] {
   if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
   if (isObject(value) && Object.values(value).every((item) => typeof item === 'boolean'))
     return Object.entries(value).flatMap(([item, isWanted]) => (isWanted === true ? [item] : []));
-  throw new SkepError('INVALID_ARGUMENT', `the filter ${name} must be a list of strings`);
+  throw invalidArgument(`the filter ${name} must be a list of strings`);
 }
 
-/** Returns `label` and `label!` in the node's format: `key!=value` must not match. */
+/** Returns the node's tests for `label` and `label!`: `key!=value` matches objects without that label. */
 export function labelTests(filters: Filters): readonly string[] {
-  const without = filters.values('label!').map((label) => label.replace(/^([^=]*)(=|$)/s, '$1!$2'));
-  return [...filters.values('label'), ...without];
+  return [...filters.values('label'), ...filters.values('label!').map(negatedLabelTest)];
 }
 
-/** Parses the parameter `filters`. Throws INVALID_ARGUMENT for names that are not in `known`. */
+/** Throws INVALID_ARGUMENT for names that are not in `known`. */
 export function filtersOf(text: string, known: readonly string[]): Filters {
   const parsed = text.trim() === '' ? {} : parseJson(text, 'filters');
-  if (!isObject(parsed)) throw new SkepError('INVALID_ARGUMENT', 'filters must be an object of lists');
+  if (!isObject(parsed)) throw invalidArgument('filters must be an object of lists');
   const byName = new Map(Object.entries(parsed).map(([name, value]) => [name, valuesOf(name, value)]));
   for (const name of byName.keys()) {
     if (known.includes(name)) continue;
-    throw new SkepError('INVALID_ARGUMENT', `invalid filter '${name.slice(0, 60)}'`, {
-      help: `use ${known.filter((one) => !one.startsWith('_')).join(', ')}`,
+    throw invalidArgument(`invalid filter '${name.slice(0, 60)}'`, {
+      help: `use ${known.filter((other) => !other.startsWith('_')).join(', ')}`,
     });
   }
   const values = (name: string) => byName.get(name) ?? [];
@@ -49,7 +45,7 @@ export function filtersOf(text: string, known: readonly string[]): Filters {
       if (words.length === 0) return undefined;
       if (words.every((value) => YES.has(value))) return true;
       if (words.every((value) => NO.has(value))) return false;
-      throw new SkepError('INVALID_ARGUMENT', `invalid filter '${name}=${words.join(',').slice(0, 60)}'`, {
+      throw invalidArgument(`invalid filter '${name}=${words.join(',').slice(0, 60)}'`, {
         help: 'use true or false',
       });
     },

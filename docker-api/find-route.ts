@@ -1,4 +1,4 @@
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument, notFound, SkepError } from '../lib/errors.ts';
 import { MAX_API_VERSION, requireApiVersion } from './api-version.ts';
 import type { MissingRoute, Route } from './endpoint.ts';
 
@@ -29,25 +29,26 @@ function decodePath(path: string): string {
   try {
     return decodeURIComponent(path);
   } catch (cause) {
-    throw new SkepError('INVALID_ARGUMENT', 'the path is not a valid URL', { cause });
+    throw invalidArgument('the path is not a valid URL', { cause });
   }
 }
 
-/** Returns a router for supported and unsupported endpoints. */
 export function createRouter(routes: readonly Route[], missing: readonly MissingRoute[]): FindRoute {
-  const served = routes.map((route) => ({ route, ...patternOf(route) }));
-  const unserved = missing.map((route) => ({ route, ...patternOf(route) }));
+  const supportedPatterns = routes.map((route) => ({ route, ...patternOf(route) }));
+  const missingPatterns = missing.map((route) => ({ route, ...patternOf(route) }));
   return (method, encoded) => {
-    const whole = decodePath(encoded);
-    const [, said, rest = whole] = /^\/v(\d[\d.]*)(\/.*)$/s.exec(whole) ?? [];
-    const version = said === undefined ? MAX_API_VERSION : requireApiVersion(said);
-    for (const { route, method: wanted, expression } of served) {
+    const fullPath = decodePath(encoded);
+    const [, versionText, rest = fullPath] = /^\/v(\d[\d.]*)(\/.*)$/s.exec(fullPath) ?? [];
+    const version = versionText === undefined ? MAX_API_VERSION : requireApiVersion(versionText);
+    for (const { route, method: wanted, expression } of supportedPatterns) {
       const match = wanted === method ? expression.exec(rest) : null;
       if (match !== null) return { route, version, parameters: { ...match.groups } };
     }
-    const known = unserved.find((one) => one.method === method && one.expression.test(rest));
-    if (known === undefined) throw new SkepError('NOT_FOUND', 'page not found');
-    const { path, instead } = known.route;
+    const found = missingPatterns.find(
+      (pattern) => pattern.method === method && pattern.expression.test(rest),
+    );
+    if (found === undefined) throw notFound('page not found');
+    const { path, instead } = found.route;
     throw new SkepError('UNIMPLEMENTED', `Skep does not serve ${method} ${path}: ${instead}`);
   };
 }

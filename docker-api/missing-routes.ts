@@ -3,7 +3,6 @@ import type { MissingRoute } from './endpoint.ts';
 const PLUGINS =
   'Skep does not support plugins: networks, volumes and logs are built in or use mounts on the node';
 
-/** Docker's endpoints that Skep does not support, with alternatives. */
 export const MISSING_ROUTES: readonly MissingRoute[] = [
   {
     method: 'PUT',

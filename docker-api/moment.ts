@@ -1,22 +1,18 @@
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument } from '../lib/errors.ts';
 import { parseMoment } from '../lib/time/moment.ts';
 
 /** Parses a point in time in milliseconds; undefined for an empty text and for `0`. Throws INVALID_ARGUMENT. */
-export function momentOf(name: string, text: string, nowMs: number): number | undefined {
+export function parseTime(name: string, text: string, nowMs: number): number | undefined {
   if (text === '' || text === '0') return undefined;
   const momentMs = parseMoment(text, nowMs);
   if (momentMs !== undefined) return momentMs;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    `${name} must be a time, not ${JSON.stringify(text.slice(0, 60))}`,
-    {
-      help: 'use seconds since 1970, a date, or an age such as 10m',
-    },
-  );
+  throw invalidArgument(`${name} must be a time, not ${JSON.stringify(text.slice(0, 60))}`, {
+    help: 'use seconds since 1970, a date, or an age such as 10m',
+  });
 }
 
 /** Returns the earliest time of a filter `until`; undefined without it. Throws INVALID_ARGUMENT. */
 export function untilOf(texts: readonly string[], nowMs: number): number | undefined {
-  const moments = texts.map((text) => momentOf('until', text, nowMs) ?? 0);
+  const moments = texts.map((text) => parseTime('until', text, nowMs) ?? 0);
   return moments.length === 0 ? undefined : Math.min(...moments);
 }

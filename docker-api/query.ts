@@ -1,4 +1,4 @@
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument } from '../lib/errors.ts';
 
 const NO: ReadonlySet<string> = new Set(['', '0', 'no', 'false', 'none']);
 
@@ -25,10 +25,7 @@ export function queryOf(search: string): Query {
       const value = text(name).trim();
       if (value === '') return undefined;
       if (/^-?\d{1,15}$/.test(value)) return Number(value);
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `${name} must be an integer, not ${JSON.stringify(value.slice(0, 60))}`,
-      );
+      throw invalidArgument(`${name} must be an integer, not ${JSON.stringify(value.slice(0, 60))}`);
     },
   };
 }

@@ -11,7 +11,6 @@ export function refusalText(thrown: unknown): string {
   return describeError(thrown).replace(DOCKER_WORDS, 'No such $1').replace(SHARED_COMMANDS, 'docker ');
 }
 
-/** Docker's HTTP status for each error. */
 export const STATUS_OF_ERROR: Readonly<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   NOT_FOUND: 404,

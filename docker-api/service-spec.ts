@@ -1,7 +1,6 @@
 import { UNCONFINED } from '../lib/containers/seccomp-profile.ts';
 import type { ContainerSpec, Mount, VolumeDriver } from '../lib/domain/container-spec.ts';
 import type {
-  EndpointSpec,
   FileReferences,
   GenericResources,
   PortConfig,
@@ -17,7 +16,7 @@ import { NANOSECONDS_PER_MS } from '../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../lib/validation/volume-driver.ts';
 import { healthJson } from './json/health-json.ts';
 
-// Service specifications in the JSON of Docker's API (ServiceSpec, version 1.50). All fields are set, including
+// Service specifications in the JSON of Docker's API (ServiceSpec). All fields are set, including
 // defaults, except for lists and missing parts.
 
 type Json = Readonly<Record<string, unknown>>;
@@ -73,7 +72,7 @@ function appArmorJson({ apparmorProfile }: ContainerSpec): Json {
 }
 
 /** Docker has no field for the file type. */
-function labelJson({ selinux }: ContainerSpec): Json | null {
+function selinuxJson({ selinux }: ContainerSpec): Json | null {
   if (selinux === undefined) return null;
   const { disabled = false, user = '', role = '', type = '', level = '' } = selinux;
   return { Disable: disabled, User: user, Role: role, Type: type, Level: level };
@@ -81,19 +80,18 @@ function labelJson({ selinux }: ContainerSpec): Json | null {
 
 function privilegesJson(container: ContainerSpec): Json {
   const { noNewPrivileges = false, seccompProfile } = container;
-  const seccomp =
-    seccompProfile === undefined
-      ? undefined
-      : seccompProfile === UNCONFINED
-        ? { Mode: 'unconfined' }
-        : { Mode: 'custom', Profile: Buffer.from(seccompProfile).toString('base64') };
   return {
     CredentialSpec: null,
-    SELinuxContext: labelJson(container),
+    SELinuxContext: selinuxJson(container),
     NoNewPrivileges: noNewPrivileges,
-    ...(seccomp === undefined ? {} : { Seccomp: seccomp }),
+    ...(seccompProfile === undefined ? {} : { Seccomp: seccompJson(seccompProfile) }),
     ...appArmorJson(container),
   };
+}
+
+function seccompJson(profile: string): Json {
+  if (profile === UNCONFINED) return { Mode: 'unconfined' };
+  return { Mode: 'custom', Profile: Buffer.from(profile).toString('base64') };
 }
 
 /** Clients see the same ID for every version of a secret or config. */
@@ -179,7 +177,6 @@ function policyJson(policy: UpdatePolicy): Json {
   };
 }
 
-/** Returns the task template of a service. */
 export function taskSpecJson(task: TaskSpec): Json {
   const { container, limits, reservations, placement, networks } = task;
   return {
@@ -219,7 +216,6 @@ function modeJson(mode: ServiceMode): Json {
   }
 }
 
-/** Returns published ports, requested or actual. */
 export function portsJson(ports: readonly PortConfig[]): readonly Json[] {
   return ports.map(({ protocol, targetPort, publishedPort, publishMode }) => ({
     Protocol: protocol,
@@ -227,10 +223,6 @@ export function portsJson(ports: readonly PortConfig[]): readonly Json[] {
     ...(publishedPort === 0 ? {} : { PublishedPort: publishedPort }),
     PublishMode: publishMode,
   }));
-}
-
-function endpointJson({ mode, ports }: EndpointSpec): Json {
-  return withoutEmpty({ Mode: mode, Ports: portsJson(ports) });
 }
 
 /** Returns a service specification in Docker's format, without fields that Docker does not have. */
@@ -242,6 +234,6 @@ export function serviceSpecJson(spec: ServiceSpec): Json {
     Mode: modeJson(spec.mode),
     UpdateConfig: policyJson(spec.update),
     RollbackConfig: policyJson(spec.rollback),
-    EndpointSpec: endpointJson(spec.endpoint),
+    EndpointSpec: withoutEmpty({ Mode: spec.endpoint.mode, Ports: portsJson(spec.endpoint.ports) }),
   };
 }

@@ -1,4 +1,4 @@
-/** Every error code. Scripts match on the codes, so they are never renamed. `docs/errors.md` explains each. */
+/** Scripts match on the codes, so they are never renamed. `docs/errors.md` explains each. */
 export const ERROR_CODES = [
   'INVALID_ARGUMENT',
   'NOT_FOUND',
@@ -48,6 +48,20 @@ export class SkepError extends Error {
   }
 }
 
+type ErrorOptions = ConstructorParameters<typeof SkepError>[2];
+
+export function invalidArgument(message: string, options?: ErrorOptions): SkepError {
+  return new SkepError('INVALID_ARGUMENT', message, options);
+}
+
+export function failedPrecondition(message: string, options?: ErrorOptions): SkepError {
+  return new SkepError('FAILED_PRECONDITION', message, options);
+}
+
+export function notFound(message: string, options?: ErrorOptions): SkepError {
+  return new SkepError('NOT_FOUND', message, options);
+}
+
 /** A command that exited with a code other than 0: the cause of a SkepError with more context. */
 export class CommandFailure extends Error {
   readonly argv: readonly string[];
@@ -87,10 +101,11 @@ export function toSkepError(thrown: unknown): SkepError {
   return new SkepError('INTERNAL', error.message, { cause: error });
 }
 
-/** Returns the error for work that was canceled. */
 export function toCancellation(signal: AbortSignal): SkepError {
   if (signal.reason instanceof SkepError) return signal.reason;
-  return new SkepError('CANCELLED', 'canceled before it finished', { cause: signal.reason });
+  return new SkepError('CANCELLED', 'the operation was cancelled before it finished', {
+    cause: signal.reason,
+  });
 }
 
 /** Returns one line for the user: the message, each cause that adds something, and the hint. */

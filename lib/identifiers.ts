@@ -22,27 +22,26 @@ export function shortId(id: string): string {
   return id.replace(/^sha256:/, '').slice(0, SHORT_ID_LENGTH);
 }
 
-/** Returns the place of a task in its service, which commands resolve to its newest task: `web.3`. */
-export function taskPlace({
-  serviceName,
-  slot,
-  nodeId,
-}: {
+interface PlacedTask {
   readonly serviceName: string;
   readonly slot: number;
   readonly nodeId: string;
-}): string {
-  return `${serviceName}.${slot > 0 ? slot : nodeId}`;
+  readonly sidecar?: string;
+}
+
+/** Returns the place of a task in its service, which commands resolve to its newest task: `web.3`, `web.3.SIDECAR`. */
+export function taskPlace({ serviceName, slot, nodeId, sidecar }: PlacedTask): string {
+  const place = `${serviceName}.${slot > 0 ? slot : nodeId}`;
+  return sidecar === undefined ? place : `${place}.${sidecar}`;
 }
 
 /** Returns the name of a task: `web.3.<id>`, or `web.<node id>.<id>` for a global service. */
-export function taskName(task: {
-  readonly id: string;
-  readonly serviceName: string;
-  readonly slot: number;
-  readonly nodeId: string;
-}): string {
+export function taskName(task: PlacedTask & { readonly id: string }): string {
   return `${taskPlace(task)}.${task.id}`;
+}
+
+export function idInTaskName(name: string): string {
+  return name.slice(name.lastIndexOf('.') + 1);
 }
 
 /** Returns the name of a task or container without the ID of the task: `web.3`. */
@@ -52,7 +51,7 @@ export function withoutTaskId(name: string): string {
 
 /**
  * Returns the highest raft ID ever given to a manager, 0 for none: IDs are never reused (swarmkit `design/raft.md`).
- * Nodes count too, for clusters older than the counter.
+ * The IDs of the nodes count too, because older clusters have no `lastRaftId`.
  */
 export function highestRaftId(state: {
   readonly cluster: Cluster | undefined;

@@ -15,7 +15,7 @@ export function isSameData(left: unknown, right: unknown, depth = 0): boolean {
   if (depth > MAX_DEPTH) return false;
   if (Array.isArray(left) || Array.isArray(right)) {
     if (!Array.isArray(left) || !Array.isArray(right) || left.length !== right.length) return false;
-    return left.every((item, place) => isSameData(item, right[place], depth + 1));
+    return left.every((item, index) => isSameData(item, right[index], depth + 1));
   }
   const [one, other] = [left as Fields, right as Fields];
   return (
@@ -24,7 +24,6 @@ export function isSameData(left: unknown, right: unknown, depth = 0): boolean {
   );
 }
 
-/** A value that differs between two pieces of plain data. */
 export interface DataDifference {
   /** Field names from the top, separated by dots: `task.container.image`. */
   readonly path: string;

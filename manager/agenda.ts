@@ -6,7 +6,7 @@ import type { Decision, Focus, StoreView } from './store/store.ts';
 /** The delay for a requested time that has already passed, to prevent a busy loop. */
 const PAST_PAUSE_MS = 1_000;
 
-/** Used instead of an ID for a time that concerns everything. */
+/** Used instead of an ID for the time of a check of all objects. */
 const ALL = '';
 
 /** What a controller must check next: changed, unfinished or due objects. A new leader starts with everything. */
@@ -23,7 +23,7 @@ export interface Agenda {
   isAuditing(): boolean;
   /** Reports whether the last pass was incomplete. */
   hasMore(): boolean;
-  /** Returns the next due time; undefined when only a change matters. */
+  /** Returns the next due time; undefined if only a change can cause a check. */
   dueAtMs(): number | undefined;
 }
 
@@ -31,7 +31,6 @@ export function createAgenda(): Agenda {
   let mark: Bookmark | undefined;
   let unfinished: readonly string[] = [];
   let waitsFor: Decision['waitsFor'];
-  /** Of the last focus. */
   let isWide = true;
   let isAuditDue = false;
   let isAuditing = false;
@@ -97,9 +96,9 @@ export function createAgenda(): Agenda {
     note(decision, nowMs) {
       if (isAuditing) unaudited = decision.unfinished ?? [];
       else unfinished = decision.unfinished ?? [];
-      // A partial pass does not know what the others wait for.
-      const isMore = !isWide && waitsFor === 'anything';
-      waitsFor = isMore ? waitsFor : (decision.waitsFor ?? (isWide ? undefined : waitsFor));
+      // A partial pass does not know what the other services wait for, so it never reduces this.
+      if (isWide) waitsFor = decision.waitsFor;
+      else if (waitsFor !== 'anything') waitsFor = decision.waitsFor ?? waitsFor;
       const { wakeAtMs } = decision;
       const wakes = decision.wakes ?? (wakeAtMs === undefined ? [] : [[ALL, wakeAtMs] as const]);
       for (const [id, atMs] of wakes) {

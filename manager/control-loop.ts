@@ -1,6 +1,7 @@
 import { describeError } from '../lib/errors.ts';
 import type { Clock, Log } from '../lib/seams.ts';
-import { createNextLook } from '../lib/time/timing.ts';
+import type { LoadWindows } from '../lib/services/load-windows.ts';
+import { createDelayedRun } from '../lib/time/timing.ts';
 import { type Agenda, createAgenda } from './agenda.ts';
 import { plainView } from './store/core/plain-view.ts';
 import type { Decide, Store } from './store/store.ts';
@@ -13,7 +14,6 @@ const MIN_PAUSE_MS = 10;
 const RETRY_MS = 1_000;
 const AUDIT_PERIOD_MS = 5 * 60_000;
 
-/** The log message when an audit finds a missed decision. */
 export const OVERLOOKED = 'A controller missed a decision.';
 
 export interface Controller {
@@ -27,6 +27,7 @@ export interface ControlLoopDependencies {
   readonly controllers: readonly Controller[];
   readonly clock: Clock;
   readonly newId: () => string;
+  readonly loads?: LoadWindows;
   readonly log: Log;
   /** The interval at which every controller checks everything. */
   readonly auditPeriodMs?: number;
@@ -36,7 +37,6 @@ export interface ControlLoop {
   close(): void;
 }
 
-/** A controller with its agenda. */
 interface ScheduledController {
   readonly controller: Controller;
   readonly agenda: Agenda;
@@ -50,15 +50,15 @@ interface ScheduledController {
  */
 export function startControlLoop(dependencies: ControlLoopDependencies): ControlLoop {
   const { store, clock, log, auditPeriodMs = AUDIT_PERIOD_MS } = dependencies;
-  const seats = dependencies.controllers.map((controller) => ({ controller, agenda: createAgenda() }));
+  const scheduled = dependencies.controllers.map((controller) => ({ controller, agenda: createAgenda() }));
   let closed = false;
   let running = false;
   let changed = false;
   let auditAtMs = clock.nowMs() + auditPeriodMs;
-  const next = createNextLook(clock, run);
+  const nextRun = createDelayedRun(clock, run);
 
   function nextWakeMs(): number {
-    const due = seats.map(({ agenda }) => agenda.dueAtMs() ?? Number.POSITIVE_INFINITY);
+    const due = scheduled.map(({ agenda }) => agenda.dueAtMs() ?? Number.POSITIVE_INFINITY);
     return Math.min(auditAtMs, ...due);
   }
 
@@ -68,36 +68,36 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
     changed = false;
     if (clock.nowMs() >= auditAtMs) {
       auditAtMs = clock.nowMs() + auditPeriodMs;
-      for (const { agenda } of seats) agenda.audit();
+      for (const { agenda } of scheduled) agenda.audit();
     }
-    const outcome = await Promise.allSettled(seats.map((seat) => pass(dependencies, seat)));
+    const outcome = await Promise.allSettled(scheduled.map((entry) => pass(dependencies, entry)));
     running = false;
     const failed = outcome.some((result) => result.status === 'rejected');
-    if (failed) next.in(RETRY_MS);
-    else if (changed) next.in(COALESCE_MS);
-    else if (seats.some(({ agenda }) => agenda.hasMore())) next.in(0);
-    else next.in(Math.max(MIN_PAUSE_MS, nextWakeMs() - clock.nowMs()));
+    if (failed) nextRun.in(RETRY_MS);
+    else if (changed) nextRun.in(COALESCE_MS);
+    else if (scheduled.some(({ agenda }) => agenda.hasMore())) nextRun.in(0);
+    else nextRun.in(Math.max(MIN_PAUSE_MS, nextWakeMs() - clock.nowMs()));
   }
 
   const unwatch = store.watch(() => {
     if (changed) return;
     changed = true;
-    if (!running) next.in(COALESCE_MS);
+    if (!running) nextRun.in(COALESCE_MS);
   });
   log('debug', 'The control loop is running.', { controllers: dependencies.controllers.length });
-  next.in(0);
+  nextRun.in(0);
   return {
     close() {
       closed = true;
       unwatch();
-      next.close();
+      nextRun.close();
     },
   };
 }
 
-/** Runs one pass of a controller. Passes started in one turn share a log entry, and each sees the earlier ones. */
+/** Passes started in one turn share a log entry, and each sees the earlier ones. */
 async function pass(
-  { store, clock, newId, log }: ControlLoopDependencies,
+  { store, clock, newId, loads, log }: ControlLoopDependencies,
   { controller, agenda }: ScheduledController,
 ): Promise<void> {
   try {
@@ -105,15 +105,11 @@ async function pass(
       const nowMs = clock.nowMs();
       const focus = agenda.next(view, nowMs);
       if (focus === undefined) return [];
-      const seen = agenda.isAuditing() ? plainView(view) : view;
-      const decision = controller.decide(seen, { nowMs, newId }, focus);
+      const source = agenda.isAuditing() ? plainView(view) : view;
+      const decision = controller.decide(source, { nowMs, newId, ...(loads && { loads }) }, focus);
       agenda.note(decision, nowMs);
       if (agenda.isAuditing() && decision.changes.length > 0) {
-        const { name } = controller;
-        log('warn', OVERLOOKED, {
-          controller: name,
-          changes: decision.changes.length,
-        });
+        log('warn', OVERLOOKED, { controller: controller.name, changes: decision.changes.length });
       }
       return decision.changes;
     });

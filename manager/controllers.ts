@@ -1,14 +1,18 @@
 import { decideAllocation } from './allocator/allocation.ts';
 import type { Controller } from './control-loop.ts';
+import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
+import { decideDeployCommands } from './orchestrator/deploy-commands.ts';
 import { decideFiles } from './orchestrator/file-versions.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
 import { decideOrphans, decideReaper, decideRevisions } from './orchestrator/reaper.ts';
 import { rebalanceBy } from './orchestrator/rebalance.ts';
+import { decideReleases } from './orchestrator/releases.ts';
 import { decideReplicated } from './orchestrator/replicated.ts';
 import { decideRestart } from './orchestrator/restart.ts';
+import { decideSchedules } from './orchestrator/schedules.ts';
 import { decideStacks } from './orchestrator/stacks.ts';
 import { decideUpdate } from './orchestrator/update.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
@@ -24,7 +28,11 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'backups', decide: decideBackups },
   { name: 'constraints', decide: decideConstraints },
   { name: 'files', decide: decideFiles },
+  { name: 'schedules', decide: decideSchedules },
+  { name: 'deploy-commands', decide: decideDeployCommands },
+  { name: 'releases', decide: decideReleases },
   { name: 'update', decide: decideUpdate },
+  { name: 'autoscale', decide: decideAutoscale },
   { name: 'rebalance', decide: rebalanceBy(planRebalance) },
   { name: 'restart', decide: decideRestart },
   { name: 'replicated', decide: decideReplicated },

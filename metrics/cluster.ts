@@ -9,7 +9,6 @@ import {
 import type { Distribution } from '../lib/time/histogram.ts';
 import { each, type Family, type FamilyDefinition, single } from './family.ts';
 
-/** The leader's numbers for the tasks of one service. */
 export interface ServiceTally {
   readonly service: string;
   readonly wanted: number;
@@ -23,7 +22,6 @@ export interface ServiceTally {
   readonly updateState: string;
 }
 
-/** A certificate of web sites. */
 export interface SiteCertificateFacts {
   readonly name: string;
   readonly source: string;
@@ -45,8 +43,8 @@ export interface ClusterFacts {
   readonly startSeconds: Distribution;
 }
 
-const OF_CLUSTER = { labels: [], toldBy: 'leader' } as const;
-const OF_SERVICE = { labels: ['service'], type: 'gauge', toldBy: 'leader' } as const;
+const OF_CLUSTER = { labels: [], reportedBy: 'leader' } as const;
+const OF_SERVICE = { labels: ['service'], type: 'gauge', reportedBy: 'leader' } as const;
 
 const NODES: FamilyDefinition = {
   ...OF_CLUSTER,
@@ -59,7 +57,7 @@ const NODE_READY: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_node_ready',
   type: 'gauge',
-  help: '1 for each node that the leader hears of.',
+  help: '1 for each node that is ready, 0 for each other node.',
   labels: ['hostname', 'node_id'],
 };
 const VOTERS: FamilyDefinition = {
@@ -72,7 +70,7 @@ const REACHABLE: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_managers_reachable',
   type: 'gauge',
-  help: 'Those of them that the leader hears of, itself too. It takes more than half.',
+  help: 'Voting managers that the leader reaches, including itself. The quorum is more than half of all voting managers.',
 };
 const WANTED: FamilyDefinition = {
   ...OF_SERVICE,
@@ -82,22 +80,22 @@ const WANTED: FamilyDefinition = {
 const READY: FamilyDefinition = {
   ...OF_SERVICE,
   name: 'skep_service_tasks_ready',
-  help: 'Tasks that run, pass their health check, and are on a node that is heard of.',
+  help: 'Tasks that run, pass their health check, and are on a reachable node.',
 };
 const RESTARTS: FamilyDefinition = {
   ...OF_SERVICE,
   name: 'skep_service_restarts',
-  help: 'Restarts that led to the tasks of now; a change of the service begins anew.',
+  help: 'Restarts that preceded the current tasks. An update of the service resets the number.',
 };
 const QUICK_FAILURES: FamilyDefinition = {
   ...OF_SERVICE,
   name: 'skep_service_quick_failures',
-  help: 'Failures in a row of tasks that had not run for long, in the slot that has the most: a crash loop.',
+  help: 'Consecutive tasks that failed soon after their start, in the slot with the most. A high number is a crash loop.',
 };
 const OUT_OF_MEMORY: FamilyDefinition = {
   ...OF_SERVICE,
   name: 'skep_service_tasks_out_of_memory',
-  help: 'Tasks that ended at their memory limit, of those that the managers still know.',
+  help: 'Tasks that were killed at their memory limit, including ended tasks that the managers still store.',
 };
 const UPDATE: FamilyDefinition = {
   ...OF_SERVICE,
@@ -109,7 +107,7 @@ const TASKS: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_tasks',
   type: 'gauge',
-  help: 'Tasks by state, with the old ones that the managers still know.',
+  help: 'Tasks by state, including ended tasks that the managers still store.',
   labels: ['state'],
 };
 const SCHEDULING: FamilyDefinition = {
@@ -117,21 +115,21 @@ const SCHEDULING: FamilyDefinition = {
   name: 'skep_task_scheduling_seconds',
   type: 'histogram',
   unit: 'seconds',
-  help: 'From the moment that a task is made until it has a node.',
+  help: 'Time from the creation of a task until it is assigned to a node.',
 };
 const STARTING: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_task_start_seconds',
   type: 'histogram',
   unit: 'seconds',
-  help: 'From the moment that a task is made until it runs, with the time for its image.',
+  help: 'Time from the creation of a task until it runs, including the download of its image.',
 };
 const CERTIFICATE_EXPIRY: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_site_certificate_expiry_timestamp_seconds',
   type: 'gauge',
   unit: 'seconds',
-  help: 'When the certificate of a web site ends, since 1970. `source` is acme, own or local.',
+  help: 'Expiry time of the certificate of a web site, in seconds since 1970. `source` is acme, own or local.',
   labels: ['certificate', 'source'],
 };
 const CERTIFICATE_FAILURES: FamilyDefinition = {
@@ -145,7 +143,7 @@ const OBJECTS: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_store_objects',
   type: 'gauge',
-  help: 'What the managers keep, by kind.',
+  help: 'Objects in the store of the managers, by kind.',
   labels: ['kind'],
 };
 
@@ -155,7 +153,7 @@ export const CLUSTER_DEFINITIONS = [
   ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, OBJECTS],
 ];
 
-/** Counts the tasks of a service; `wanted` and `running` are the numbers of `service ls`. */
+/** Counts the tasks of a service; `wanted` is the desired number of `service ls`. */
 export function tallyService(
   { spec, updateStatus }: Service,
   tasks: readonly Task[],

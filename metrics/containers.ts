@@ -3,7 +3,7 @@ import { each, type Family, type FamilyDefinition } from './family.ts';
 /** The resource usage of a running container, from its control group and link. */
 export interface ContainerFacts {
   readonly name: string;
-  /** Empty for a standalone container, like the task. */
+  /** Empty for a standalone container; so is `task`. */
   readonly service: string;
   readonly task: string;
   readonly cpuTimeMs: number;
@@ -17,7 +17,7 @@ export interface ContainerFacts {
   readonly writtenBytes: number;
 }
 
-const OF_CONTAINER = { labels: ['container', 'service', 'task'], toldBy: 'node' } as const;
+const OF_CONTAINER = { labels: ['container', 'service', 'task'], reportedBy: 'node' } as const;
 
 const CPU: FamilyDefinition = {
   ...OF_CONTAINER,
@@ -31,20 +31,20 @@ const MEMORY: FamilyDefinition = {
   name: 'skep_container_memory_bytes',
   type: 'gauge',
   unit: 'bytes',
-  help: 'Memory as `skep stats` shows it: without the file cache that the kernel would give up first.',
+  help: 'Memory usage as in `skep stats`, without the inactive file cache.',
 };
 const LIMIT: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_memory_limit_bytes',
   type: 'gauge',
   unit: 'bytes',
-  help: "Its limit; the node's memory where there is none.",
+  help: 'Memory limit of the container; without a limit, the memory of the node.',
 };
 const OOM_KILLS: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_oom_kills',
   type: 'counter',
-  help: 'Processes that the kernel ended at the memory limit, while the container itself goes on.',
+  help: 'Processes that the kernel killed at the memory limit while the container continued to run.',
 };
 const PROCESSES: FamilyDefinition = {
   ...OF_CONTAINER,
@@ -57,28 +57,28 @@ const RECEIVED: FamilyDefinition = {
   name: 'skep_container_network_receive_bytes',
   type: 'counter',
   unit: 'bytes',
-  help: 'What came over the network.',
+  help: 'Bytes received over the network.',
 };
 const SENT: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_network_transmit_bytes',
   type: 'counter',
   unit: 'bytes',
-  help: 'What it sent.',
+  help: 'Bytes sent over the network.',
 };
 const READ: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_disk_read_bytes',
   type: 'counter',
   unit: 'bytes',
-  help: 'Read from disks. With control groups of version 1 only of containers with a limit or weight of I/O.',
+  help: 'Bytes read from disks. With cgroup v1, only for containers with an I/O limit or weight.',
 };
 const WRITTEN: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_disk_written_bytes',
   type: 'counter',
   unit: 'bytes',
-  help: 'The same for what it wrote.',
+  help: 'Bytes written to disks. With cgroup v1, only for containers with an I/O limit or weight.',
 };
 
 const READERS: readonly (readonly [FamilyDefinition, (facts: ContainerFacts) => number])[] = [

@@ -5,7 +5,6 @@ import { INGRESS_DEFINITIONS } from './ingress.ts';
 import { MANAGER_DEFINITIONS } from './manager.ts';
 import { NODE_DEFINITIONS } from './node.ts';
 
-/** All metric families. */
 export const DEFINITIONS: readonly FamilyDefinition[] = [
   ...NODE_DEFINITIONS,
   ...CONTAINER_DEFINITIONS,

@@ -4,7 +4,7 @@ import type { Distribution } from '../lib/time/histogram.ts';
 export type MetricUnit = 'seconds' | 'bytes';
 
 /** Who reports a family: every node, every manager, or only the leader. */
-export type Teller = 'node' | 'manager' | 'leader';
+export type Reporter = 'node' | 'manager' | 'leader';
 
 /** A metric family, as described in scrapes and in the manual. */
 export interface FamilyDefinition {
@@ -14,7 +14,7 @@ export interface FamilyDefinition {
   readonly unit?: MetricUnit;
   readonly help: string;
   readonly labels: readonly string[];
-  readonly toldBy: Teller;
+  readonly reportedBy: Reporter;
 }
 
 export interface Sample {
@@ -28,20 +28,20 @@ export interface Family {
   readonly samples: readonly Sample[];
 }
 
-/** Returns a family without labels, and no sample without a value. */
+/** Returns a family without labels; undefined as the value means no sample. */
 export function single(definition: FamilyDefinition, value: number | Distribution | undefined): Family {
   return { definition, samples: value === undefined ? [] : [{ labels: [], value }] };
 }
 
 /** Returns a family with a sample for each item that has a value. */
-export function each<Thing>(
+export function each<Item>(
   definition: FamilyDefinition,
-  things: Iterable<Thing>,
-  read: (thing: Thing) => { readonly labels: readonly string[]; readonly value: number | undefined },
+  items: Iterable<Item>,
+  read: (item: Item) => { readonly labels: readonly string[]; readonly value: number | undefined },
 ): Family {
   const samples: Sample[] = [];
-  for (const thing of things) {
-    const { labels, value } = read(thing);
+  for (const item of items) {
+    const { labels, value } = read(item);
     if (value !== undefined) samples.push({ labels, value });
   }
   return { definition, samples };

@@ -1,7 +1,6 @@
 import type { Distribution } from '../lib/time/histogram.ts';
 import { each, type Family, type FamilyDefinition, type Sample } from './family.ts';
 
-/** The web requests for a service that arrived at this node. */
 export interface IngressFacts {
   /** Empty for requests that belong to no service. */
   readonly service: string;
@@ -16,16 +15,16 @@ export interface IngressFacts {
 const REQUESTS: FamilyDefinition = {
   name: 'skep_ingress_requests',
   type: 'counter',
-  help: 'Web requests for the domains of a service that this node answered, by the class of their status: 2xx. Without a service: requests for unknown domains, and invalid ones.',
+  help: 'Web requests that this node answered, by service and status class, such as 2xx. Invalid requests and those for unknown domains have no service.',
   labels: ['service', 'status'],
-  toldBy: 'node',
+  reportedBy: 'node',
 };
 const ERRORS: FamilyDefinition = {
   name: 'skep_ingress_errors',
   type: 'counter',
-  help: 'Web requests without a complete answer. Reason: no_task (none was ready), connection (a task refused it), timeout, answer (invalid or cut off), client (it ended the connection), refused (invalid, or against a rule).',
+  help: 'Web requests without a complete response. Reasons: no_task (no task was ready), connection (a task refused the connection), timeout, answer (the response was invalid or incomplete), client (the client closed the connection), refused (the request was invalid or denied by a rule).',
   labels: ['service', 'reason'],
-  toldBy: 'node',
+  reportedBy: 'node',
 };
 const RESPONSE: FamilyDefinition = {
   name: 'skep_ingress_response_seconds',
@@ -33,14 +32,14 @@ const RESPONSE: FamilyDefinition = {
   unit: 'seconds',
   help: 'Time until a task began to answer a web request.',
   labels: ['service'],
-  toldBy: 'node',
+  reportedBy: 'node',
 };
 const OPEN: FamilyDefinition = {
   name: 'skep_ingress_open_requests',
   type: 'gauge',
-  help: 'Web requests and WebSockets of a service that are open at this node.',
+  help: 'Open web requests and WebSockets of a service on this node.',
   labels: ['service'],
-  toldBy: 'node',
+  reportedBy: 'node',
 };
 
 export const INGRESS_DEFINITIONS = [REQUESTS, ERRORS, RESPONSE, OPEN];

@@ -1,7 +1,6 @@
 import type { Distribution } from '../lib/time/histogram.ts';
 import { type Family, type FamilyDefinition, single } from './family.ts';
 
-/** The state of a manager. */
 export interface ManagerFacts {
   readonly isLeader: boolean;
   /** True when this manager knows a leader. */
@@ -17,44 +16,44 @@ export interface ManagerFacts {
   };
 }
 
-const OF_MANAGER = { labels: [], toldBy: 'manager' } as const;
+const OF_MANAGER = { labels: [], reportedBy: 'manager' } as const;
 
 const IS_LEADER: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_manager_is_leader',
   type: 'gauge',
-  help: '1 on the manager that leads.',
+  help: '1 on the leader, 0 on other managers.',
 };
 const HAS_LEADER: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_manager_has_leader',
   type: 'gauge',
-  help: '1 while this manager knows who leads; without a leader nothing changes.',
+  help: '1 while this manager knows the leader. Without a leader, nothing can be changed.',
 };
 const LEADER_CHANGES: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_manager_leader_changes',
   type: 'counter',
-  help: 'How often somebody took the lead since this manager started.',
+  help: 'Number of elected leaders since this manager started.',
 };
 const TERM: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_consensus_term',
   type: 'gauge',
-  help: 'Grows with every election; a revision where etcd keeps the state.',
+  help: 'Raft term, which grows with every election. With an external store, a revision of etcd.',
 };
 const COMMITTED: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_consensus_committed_entries',
   type: 'counter',
-  help: 'Log entries that a majority holds, as far as this manager knows.',
+  help: 'Log entries that a majority of managers has stored, as far as this manager knows.',
 };
 const DISK: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_consensus_disk_write_seconds',
   type: 'histogram',
   unit: 'seconds',
-  help: 'How long the disk takes for a write of the log, each of which a change has to wait for.',
+  help: 'Duration of writes to the raft log on disk. Every change waits for such a write.',
 };
 const STORE_INDEX: FamilyDefinition = {
   ...OF_MANAGER,
@@ -64,7 +63,13 @@ const STORE_INDEX: FamilyDefinition = {
 };
 
 export const MANAGER_DEFINITIONS = [
-  ...[IS_LEADER, HAS_LEADER, LEADER_CHANGES, TERM, COMMITTED, DISK, STORE_INDEX],
+  IS_LEADER,
+  HAS_LEADER,
+  LEADER_CHANGES,
+  TERM,
+  COMMITTED,
+  DISK,
+  STORE_INDEX,
 ];
 
 export function managerFamilies(facts: ManagerFacts): readonly Family[] {

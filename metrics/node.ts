@@ -1,6 +1,6 @@
+import { MS_PER_SECOND } from '../lib/text/units.ts';
 import { each, type Family, type FamilyDefinition, single } from './family.ts';
 
-/** The state of a node and its daemon. */
 export interface NodeFacts {
   readonly version: string;
   readonly hostname: string;
@@ -13,7 +13,6 @@ export interface NodeFacts {
   readonly cpuSeconds: number;
   readonly residentBytes: number;
   readonly startedAtMs: number;
-  /** Transferred bytes of images by peer and direction. */
   readonly imageBytes: readonly {
     readonly peer: string;
     readonly direction: string;
@@ -22,19 +21,17 @@ export interface NodeFacts {
   /** Tracked connections and their limit; undefined without connection tracking. */
   readonly connections: number | undefined;
   readonly maxConnections: number | undefined;
-  /** New connections by service name. */
   readonly serviceConnections: readonly { readonly service: string; readonly connections: number }[];
-  /** Items of the network state by kind. */
   readonly networkItems: readonly { readonly kind: string; readonly count: number }[];
 }
 
-const OF_NODE = { labels: [], toldBy: 'node' } as const;
+const OF_NODE = { labels: [], reportedBy: 'node' } as const;
 
 const NODE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_node',
   type: 'info',
-  help: 'The node and its version of Skep; outside a swarm it has neither id nor role.',
+  help: 'The node and its version of Skep. Outside a swarm, it has no node_id and no role.',
   labels: ['version', 'hostname', 'node_id', 'role'],
 };
 const CERTIFICATE: FamilyDefinition = {
@@ -42,54 +39,54 @@ const CERTIFICATE: FamilyDefinition = {
   name: 'skep_node_certificate_expiry_timestamp_seconds',
   type: 'gauge',
   unit: 'seconds',
-  help: 'When the certificate of the node ends, since 1970. It is renewed long before that.',
+  help: 'Expiry time of the node certificate, in seconds since 1970. It is renewed long before.',
 };
 const DATA_SIZE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_data_filesystem_size_bytes',
   type: 'gauge',
   unit: 'bytes',
-  help: 'Size of the file system that holds images, state, volumes and logs.',
+  help: 'Size of the file system with images, state, volumes and logs.',
 };
 const DATA_AVAILABLE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_data_filesystem_available_bytes',
   type: 'gauge',
   unit: 'bytes',
-  help: 'What is left of it.',
+  help: 'Free space in the file system with images, state, volumes and logs.',
 };
 const IMAGES: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_image_transfer_bytes',
   type: 'counter',
   unit: 'bytes',
-  help: 'Layers of images as they travelled: peer is node or registry, direction is sent or received.',
+  help: 'Transferred bytes of image layers. `peer` is node or registry, `direction` is sent or received.',
   labels: ['peer', 'direction'],
 };
 const NETWORK: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_network_items',
   type: 'gauge',
-  help: 'What the node knows of the network: other nodes, networks, services, and tasks that are reached there; ready ones take connections.',
+  help: 'Entries in the network state of the node, by kind: nodes, networks, services, tasks, and ready_tasks, which receive connections.',
   labels: ['kind'],
 };
 const CONNECTIONS: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_network_connections',
   type: 'gauge',
-  help: 'Connections that the kernel of the node tracks, of all services and programs.',
+  help: 'Connections that the kernel of the node tracks, for all services and programs.',
 };
 const MAX_CONNECTIONS: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_network_connections_limit',
   type: 'gauge',
-  help: 'So many it can track; new ones are dropped beyond that.',
+  help: 'Maximum number of tracked connections. Beyond it, the kernel drops new connections.',
 };
 const SERVICE_CONNECTIONS: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_service_connections',
   type: 'counter',
-  help: 'Connections that began at this node to a published port or the virtual address of a service; of UDP, flows. A service that had none here is left out.',
+  help: 'Connections (for UDP, flows) that this node accepted for a published port or virtual IP address of a service. Services without connections are omitted.',
   labels: ['service'],
 };
 const CPU: FamilyDefinition = {
@@ -111,7 +108,7 @@ const STARTED: FamilyDefinition = {
   name: 'process_start_time_seconds',
   type: 'gauge',
   unit: 'seconds',
-  help: 'When skepd started, since 1970.',
+  help: 'Start time of skepd, in seconds since 1970.',
 };
 
 export const NODE_DEFINITIONS = [
@@ -119,8 +116,6 @@ export const NODE_DEFINITIONS = [
   ...[CONNECTIONS, MAX_CONNECTIONS, SERVICE_CONNECTIONS],
   ...[CPU, RESIDENT, STARTED],
 ];
-
-const MS_PER_SECOND = 1_000;
 
 function seconds(ms: number | undefined): number | undefined {
   return ms === undefined ? undefined : ms / MS_PER_SECOND;

@@ -29,8 +29,8 @@ function boundText(bound: number): string {
 
 function labelsText(names: readonly string[], values: readonly string[], bound?: string): string {
   let text = '';
-  for (const [place, name] of names.entries()) {
-    const value = values[place] ?? '';
+  for (const [index, name] of names.entries()) {
+    const value = values[index] ?? '';
     if (value !== '') text += `${text === '' ? '' : ','}${name}="${escapeText(value)}"`;
   }
   if (bound !== undefined) text += `${text === '' ? '' : ','}le="${bound}"`;
@@ -40,21 +40,21 @@ function labelsText(names: readonly string[], values: readonly string[], bound?:
 function distributionText(
   { name, labels }: FamilyDefinition,
   values: readonly string[],
-  told: Distribution,
+  distribution: Distribution,
 ): string {
-  const { bounds, counts, sum } = told;
+  const { bounds, counts, sum } = distribution;
   let text = '';
   let soFar = 0;
-  for (const [place, count] of counts.entries()) {
+  for (const [index, count] of counts.entries()) {
     soFar += count;
-    const bound = boundText(bounds[place] ?? Number.POSITIVE_INFINITY);
+    const bound = boundText(bounds[index] ?? Number.POSITIVE_INFINITY);
     text += `${name}_bucket${labelsText(labels, values, bound)} ${soFar}\n`;
   }
   const own = labelsText(labels, values);
   return `${text}${name}_count${own} ${soFar}\n${name}_sum${own} ${numberText(sum)}\n`;
 }
 
-/** Returns the name of a family's samples. Those of a histogram have more suffixes. */
+/** The samples of a histogram have more suffixes. */
 export function sampleNameOf({ name, type }: FamilyDefinition): string {
   if (type === 'counter') return `${name}_total`;
   return type === 'info' ? `${name}_info` : name;
@@ -67,18 +67,18 @@ function headText(definition: FamilyDefinition, format: TextFormat): string {
     const unitLine = unit === undefined ? '' : `# UNIT ${name} ${unit}\n`;
     return `# TYPE ${name} ${type}\n${unitLine}# HELP ${name} ${escapeText(help)}\n`;
   }
-  const whole = sampleNameOf(definition);
+  const sampleName = sampleNameOf(definition);
   const plain = help.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
-  return `# HELP ${whole} ${plain}\n# TYPE ${whole} ${type === 'info' ? 'gauge' : type}\n`;
+  return `# HELP ${sampleName} ${plain}\n# TYPE ${sampleName} ${type === 'info' ? 'gauge' : type}\n`;
 }
 
-/** Formats labels once for each item, because several families use the same. */
+/** Returns a function that formats labels and reuses the text, because successive families have the same labels. */
 function createLabelling(): (names: readonly string[], values: readonly string[]) => string {
-  let present: readonly string[] = [];
+  let current: readonly string[] = [];
   const texts = new Map<readonly string[], string>();
   return (names, values) => {
-    if (names !== present) texts.clear();
-    present = names;
+    if (names !== current) texts.clear();
+    current = names;
     let text = texts.get(values);
     if (text === undefined) {
       text = labelsText(names, values);
@@ -114,16 +114,16 @@ export function* metricsPieces(families: readonly Family[], format: TextFormat):
 
 /** Returns the format for an `Accept` header: OpenMetrics only when a supported version is named. */
 export function formatFor(accept: string | undefined): TextFormat {
-  let wanted = { format: 'prometheus' as TextFormat, quality: 0 };
+  let best = { format: 'prometheus' as TextFormat, quality: 0 };
   for (const range of (accept ?? '').split(',')) {
     const [type = '', ...parameters] = range.split(';').map((part) => part.trim().toLowerCase());
     const parameterOf = (name: string) =>
       parameters.find((parameter) => parameter.startsWith(`${name}=`))?.slice(name.length + 1);
     const quality = Number(parameterOf('q') ?? 1);
     const version = parameterOf('version')?.replaceAll('"', '');
-    const isOpen = type === 'application/openmetrics-text' && (version ?? '1.0.0') === '1.0.0';
-    if (!isOpen && type !== 'text/plain') continue;
-    if (quality > wanted.quality) wanted = { format: isOpen ? 'openmetrics' : 'prometheus', quality };
+    const isOpenMetrics = type === 'application/openmetrics-text' && (version ?? '1.0.0') === '1.0.0';
+    if (!isOpenMetrics && type !== 'text/plain') continue;
+    if (quality > best.quality) best = { format: isOpenMetrics ? 'openmetrics' : 'prometheus', quality };
   }
-  return wanted.format;
+  return best.format;
 }

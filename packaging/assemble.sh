@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: assemble.sh [--uncompressed] SKEP.tgz FOLDER amd64|arm64…
-# Makes of npm's package, which is what was built and tested, a Debian package and an archive for each processor, in
-# FOLDER. Two runs for one commit give the same bytes. `--uncompressed` is for who has no time, as tests.
+# Creates a Debian package and an archive for each architecture in FOLDER, from the npm package, which was built and
+# tested. Two runs for one commit create the same bytes. `--uncompressed` saves time in tests.
 set -eu
 umask 022
 compression=xz
@@ -16,20 +16,20 @@ cd "$(dirname "$0")/.."
 
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || true)}
 if [ -z "$SOURCE_DATE_EPOCH" ]; then
-  echo "package: there is no git repository to tell the time of the sources: set SOURCE_DATE_EPOCH" >&2
+  echo "package: cannot read the time of the last commit without a git repository: set SOURCE_DATE_EPOCH" >&2
   exit 1
 fi
 export SOURCE_DATE_EPOCH
 version=$(node -p 'require("./package.json").version')
 fetched=$PWD/build/package
 work=$fetched/assembling.$$
-# What a run left that was killed.
+# Remove the folders of runs that were killed.
 for folder in "$fetched"/assembling.*; do [ -e "/proc/${folder##*.}" ] || rm -rf "$folder"; done
 mkdir "$work"
 trap 'rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
 
-# What both processors have in common: Skep as npm packs it, and what tells of it to systemd, man and shells.
+# Creates the files for all architectures: the npm package, the systemd unit, man pages and shell completions.
 lay_out_common() {
   library=$common/usr/lib/skep
   documents=$common/usr/share/doc/skep
@@ -39,13 +39,13 @@ lay_out_common() {
   tar --extract --file "$npm_package" --directory "$library" --strip-components=1
   for document in ARCHITECTURE.md CHANGELOG.md README.md docs; do mv "$library/$document" "$documents/"; done
   for launcher in skep skepd skep-runtime; do
-    own_node <"bin/$launcher" >"$library/bin/$launcher"
+    use_included_node <"bin/$launcher" >"$library/bin/$launcher"
     ln -s "../lib/skep/bin/$launcher" "$common/usr/bin/$launcher"
   done
   rm "$library/bin/needs-node.sh"
   sed 's|^ExecStart=skepd|ExecStart=/usr/bin/skepd|; /^# In .*npm put it/d' docs/skepd.service >"$common/usr/lib/systemd/system/skepd.service"
   cp packaging/skepd.conf "$common/etc/skep/"
-  # What keeps other programs of the machine off Skep's links, rules and routes.
+  # Settings that stop other programs from changing Skep's links, rules and routes.
   cp -R packaging/host/usr "$common/"
   cp packaging/end-node.sh packaging/selinux.sh packaging/completion/complete "$library/packaging/"
   cp packaging/completion/skep.bash "$common/usr/share/bash-completion/completions/skep"
@@ -57,14 +57,14 @@ lay_out_common() {
   find "$common/usr/share/man" -type f -exec gzip -9n {} +
 }
 
-# The launchers of npm's package look for a Node; a package has its own.
-own_node() {
+# Changes a launcher of the npm package, which searches for Node.js, to use the one in this package.
+use_included_node() {
   sed -e '/needs-node\.sh/d' -e 's|command -v node >/dev/null && exec node |exec /usr/lib/skep/bin/node |' -e 's|^exec node |exec /usr/lib/skep/bin/node |'
 }
 
 write_copyright() {
   echo "Skep is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0"
-  echo "The terms of the npm packages in /usr/lib/skep/node_modules are beside each of them."
+  echo "The licenses of the npm packages are in their folders below /usr/lib/skep/node_modules."
   for library in "$common/usr/lib/skep/build/copyright"/*; do
     printf '\n\n==== %s, part of the native programs ====\n\n' "$(basename "$library")"
     cat "$library"
@@ -73,7 +73,7 @@ write_copyright() {
   cat "$1/LICENSE"
 }
 
-# What goes into one processor's packages: $root.
+# Creates all files for one architecture in $root.
 lay_out() {
   cp -a "$common" "$root"
   node=$(echo "$fetched/node-linux-$1"-*)
@@ -110,7 +110,7 @@ make_archive() {
   install -m 755 packaging/archive/install.sh packaging/archive/remove.sh "$work/$folder/"
   set_times "$work/$folder"
   tar --create --file "$work/$folder.tar" --directory "$work" --sort=name --format=gnu --owner=0 --group=0 --numeric-owner "$folder"
-  # gzip is what every machine has.
+  # Every machine has gzip.
   [ "$compression" = none ] || gzip -n "$work/$folder.tar"
   mv "$work/$folder".tar* "$output/"
   rm -r "${work:?}/$folder"

@@ -1,17 +1,17 @@
 #!/bin/sh
 # usage: end-node.sh [CONTROL-GROUP [RUN-FOLDER]]
-# Ends what the daemon leaves running on purpose: the keeper with all containers, and what the kernel was told of their
-# networks. Called when Skep is taken off the machine or its node is reset. Says what it removes, a line for each thing,
-# and ends with 1 when processes are left. Data stays.
+# Stops the keeper and all containers, which continue without the daemon on purpose, and removes their networks from the
+# kernel. Runs when Skep is removed from the machine, or when its node is reset. Prints a line for each removed object,
+# and exits with 1 when processes are still running. Keeps all data.
 set -u
 left=0
 group=${1:-/skep}
 run=${2:-/run/skep}
 
-# In a folder that is to be another machine's root nothing runs, and what runs is not its own.
+# In a chroot, such as an image that is being built, all running processes belong to another system.
 [ "$(stat --format=%d:%i /proc/1/root/ 2>/dev/null)" = "$(stat --format=%d:%i /)" ] || exit 0
 
-# Processes with these arguments on this machine, not those of test hosts, which have namespaces of their own.
+# Prints the PIDs of processes whose arguments contain a text. Skips test hosts, which have other mount namespaces.
 find_processes() {
   own=$(readlink /proc/self/ns/mnt)
   for process in /proc/[0-9]*; do
@@ -24,12 +24,12 @@ find_keeper() {
   find_processes "skep-keeper --socket $run/keeper.sock "
 }
 
-# A database wants to end by itself. Also has the daemon stay away, which would start another keeper.
+# Gives containers time to shut down, then stops the daemon, which would otherwise start another keeper.
 stop_containers() {
   socket=$run/skep.sock
-  # Whatever SKEP_HOST says: it may be another node.
+  # Ignores SKEP_HOST, which may select another node.
   [ ! -S "$socket" ] || /usr/lib/skep/bin/skep --host "unix://$socket" system stop 2>/dev/null
-  # A test host sees the systemd of the machine, whose daemon is another one.
+  # A test host sees the systemd of the machine, which manages another daemon.
   [ "$run" != /run/skep ] || [ "$(cat /proc/1/comm)" != systemd ] || systemctl stop skepd.service 2>/dev/null
 }
 
@@ -46,12 +46,12 @@ end_keeper() {
   if [ "$tries" -gt 0 ]; then
     echo "process skep-keeper, with its containers"
   else
-    echo "skep: the keeper does not end; a restart of the machine ends its containers" >&2
+    echo "skep: cannot stop the keeper; restart the machine to stop its containers" >&2
     left=1
   fi
 }
 
-# The daemon ends it with its containers, unless the daemon was gone already.
+# Stops HAProxy. The daemon usually does this with its containers, unless it was no longer running.
 end_web_server() {
   servers=$(find_processes "-S $run/web/master.sock,")
   [ -z "$servers" ] && return
@@ -60,13 +60,13 @@ end_web_server() {
   echo "process haproxy, with its connections"
 }
 
-# In every hierarchy, whichever version it has. Groups that still hold a process stay, and are named.
+# Removes the control groups in all hierarchies of cgroups v1 and v2. Reports those that still contain processes.
 clear_groups() {
   for hierarchy in /sys/fs/cgroup /sys/fs/cgroup/*; do
     [ -e "$hierarchy/cgroup.procs" ] && [ -d "$hierarchy$group" ] || continue
     find "$hierarchy$group" -depth -type d -exec rmdir {} + 2>/dev/null
     if [ -d "$hierarchy$group" ]; then
-      echo "skep: processes are left in the control group $hierarchy$group" >&2
+      echo "skep: processes are still running in the control group $hierarchy$group" >&2
       left=1
     else
       echo "control group $hierarchy$group"
@@ -74,7 +74,7 @@ clear_groups() {
   done
 }
 
-# The chains of iptables let Skep's packets through where Docker or ufw drop what they do not know.
+# The iptables chains accept Skep's packets, which Docker or ufw would otherwise drop.
 clear_firewall() {
   nft list tables 2>/dev/null | while read -r _ family name; do
     case $name in
@@ -91,12 +91,12 @@ clear_firewall() {
   done
 }
 
-# 83 and 84 are the protocols that Skep's routes and rules bear.
+# Skep's routes and rules have the protocol numbers 83 and 84.
 clear_networks() {
   command -v ip >/dev/null || return 0
   for family in -4 -6; do
     for protocol in 83 84; do
-      # `show protocol` lists those of the kernel too.
+      # `show protocol` would also list the rules of the kernel.
       rules=$(ip "$family" rule show | grep -c "proto $protocol\$")
       [ "$rules" -eq 0 ] || { ip "$family" rule flush protocol "$protocol" && echo "$rules routing rules (ip $family)"; }
       routes=$(ip "$family" route show table all protocol "$protocol" 2>/dev/null | wc -l)
@@ -111,7 +111,7 @@ clear_networks() {
   done
 }
 
-# Secrets are in file systems of their own there.
+# Secrets are in separate file systems below this folder, which are unmounted first.
 clear_sockets() {
   sed -n "s|^[^ ]* [^ ]* [^ ]* [^ ]* \($run/[^ ]*\) .*|\1|p" /proc/self/mountinfo | sort -r | while read -r folder; do
     umount "$folder" && echo "mount $folder"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # usage: native.sh amd64|arm64
-# Builds the native programs as packages hold them, static, so that they run on any Linux: build/package/ARCHITECTURE/.
-# Does only what is older than its sources.
+# Builds the native programs of packages in build/package/ARCHITECTURE/, if they are older than their sources. They are
+# static, so that they run on any Linux.
 set -eu
 cd "$(dirname "$0")/.."
 architecture=$1
@@ -14,7 +14,7 @@ output=$fetched/$architecture
 compiler=$machine-linux-gnu-gcc
 mkdir -p "$output/isa-l" "$output/include"
 
-# Without debugging data, and with nothing in it but what reads and writes gzip.
+# Only includes the functions for gzip, without debugging data.
 make -s -j "$(nproc)" -C "$fetched/isa-l" -f Makefile.unx lib units=igzip host_cpu="$machine" CC="$compiler" \
   O="$output/isa-l" lib_name="$output/libisal.a" >"$output/isa-l.log" 2>&1 || { tail -n 20 "$output/isa-l.log" >&2; exit 1; }
 ln -sfn "$fetched/isa-l/include" "$output/include/isa-l"
@@ -24,7 +24,7 @@ if [ "$architecture" = arm64 ]; then
   libraries=$fetched/arm64-libraries/usr
   options="$options -isystem $libraries/include -isystem $libraries/include/$machine-linux-gnu -L$libraries/lib/$machine-linux-gnu"
 fi
-# That of this machine is static as it is.
+# The keeper of this machine's build is already static.
 if [ "$architecture" = amd64 ]; then
   cp build/skep-keeper "$output/skep-keeper.$$"
   mv "$output/skep-keeper.$$" "$output/skep-keeper"

@@ -1,16 +1,16 @@
 #!/bin/sh
 # usage: selinux.sh load|unload
-# Has the SELinux policy of Debian know Skep and its containers, or forget them, and gives Skep's files the labels that
-# follow. On other machines it does nothing. Loading what is loaded takes a second, everything else half a minute.
+# Adds Skep and its containers to the SELinux policy of Debian, or removes them, and relabels Skep's files. Does nothing on
+# other systems. Takes half a minute, or a second if the module is already loaded.
 set -eu
 module=/usr/share/selinux/packages/skep.cil
 
 command -v semodule >/dev/null && [ -e /etc/selinux/config ] || exit 0
 type=$(sed -n 's/^SELINUXTYPE=//p' /etc/selinux/config)
-# Other distributions have names and rules of their own.
+# The policies of other distributions have different names and rules.
 [ "$type" = default ] && [ -d /var/lib/selinux/default ] || exit 0
 
-# Versions before 3.4 tell no checksums: they load it again.
+# Versions before 3.4 print no checksums, so the module is always loaded again.
 list_modules() { semodule --store=default --list-modules=full "$@" 2>/dev/null; }
 
 label() {

@@ -1,7 +1,6 @@
 import { access, type FileHandle, mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import path, { join } from 'node:path';
-import type { Network } from '../lib/domain/objects.ts';
-import { SkepError, systemCodeOf } from '../lib/errors.ts';
+import { systemCodeOf } from '../lib/errors.ts';
 
 /** Most of these files contain secrets or private data. */
 const FILE_MODE = 0o600;
@@ -10,7 +9,7 @@ const FILE_MODE = 0o600;
 export type FileContent = string | Uint8Array | readonly Uint8Array[];
 
 export interface NewFileOptions {
-  /** False when a power failure may lose the file without harm. */
+  /** False if the file may get lost in a power failure. */
   readonly durably?: boolean;
   readonly mode?: number;
 }
@@ -20,7 +19,7 @@ export interface ReplaceOptions extends NewFileOptions {
   readonly temporary?: string;
 }
 
-/** Syncs a folder: only then a new, renamed or removed file survives a crash. */
+/** Syncs a folder, so that new, renamed and removed files in it survive a power failure. */
 export async function syncFolder(folder: string): Promise<void> {
   const handle = await open(folder, 'r');
   try {
@@ -63,8 +62,8 @@ export async function writeNewFile(
 }
 
 /**
- * Replaces a file atomically, readable only by its owner. After a crash there is the new file, the old one, or none,
- * but never a part. The new one is on disk when this resolves; a failure leaves only the old one.
+ * Replaces a file atomically. A crash leaves the new file or the old one, but never a part. When this resolves, the new
+ * file is on the disk. After an error, the old one stays.
  */
 export async function replaceFile(
   file: string,
@@ -74,7 +73,7 @@ export async function replaceFile(
   try {
     await writeNewFile(temporary, content, options).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
-      // A crash left it, perhaps with other permissions.
+      // The file is left from a crash, and may have other permissions.
       await rm(temporary);
       await writeNewFile(temporary, content, options);
     });
@@ -86,7 +85,7 @@ export async function replaceFile(
   if (options.durably !== false) await syncFolder(path.dirname(file));
 }
 
-/** Creates a file that nobody can read before it has its owner and mode. The file must not exist. */
+/** Creates a file that other users cannot read until it has its owner and mode. The file must not exist. */
 export async function writePrivate(
   path: string,
   content: string | Uint8Array,
@@ -102,7 +101,6 @@ export async function writePrivate(
   }
 }
 
-/** Reports whether a path exists, following links. */
 export function pathExists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
@@ -118,26 +116,6 @@ export async function nullIfMissing<Result>(call: Promise<Result>): Promise<Resu
     if (systemCodeOf(thrown) === 'ENOENT') return null;
     throw thrown;
   }
-}
-
-/** Errors for a network that is in use or was removed meanwhile. */
-const EXPECTED_ERRORS: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'NOT_FOUND']);
-
-/** Removes unused swarm networks and returns their names; the managers refuse the others. */
-export async function removeUnused(
-  candidates: readonly Network[],
-  remove: (reference: string) => Promise<unknown>,
-): Promise<readonly string[]> {
-  const removed: string[] = [];
-  for (const { id, spec } of candidates) {
-    try {
-      await remove(id);
-      removed.push(spec.name);
-    } catch (thrown) {
-      if (!(thrown instanceof SkepError && EXPECTED_ERRORS.has(thrown.code))) throw thrown;
-    }
-  }
-  return removed;
 }
 
 const READ_AT_ONCE = 64;
@@ -172,7 +150,7 @@ export async function readRecords<Stored>(
   return found;
 }
 
-/** Reads a folder of JSON records, created when missing. Removes incomplete writes, which nobody relies on. */
+/** Reads the JSON records in a folder, which is created if necessary. Removes incomplete files of a crash. */
 export async function readRecordFolder<Stored>(
   folder: string,
   unreadable: (path: string, thrown: unknown) => unknown,

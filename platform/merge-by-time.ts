@@ -1,6 +1,6 @@
 import type { Clock } from '../lib/seams.ts';
 
-/** While following, an idle log delays the lines of the others by at most this time. */
+/** With `follow`, lines wait at most this long for earlier lines of an idle log. */
 const QUIET_MS = 100;
 
 interface Timed {
@@ -24,11 +24,11 @@ function readMore<Line>(reader: Reader<Line>): void {
     if (result.done === true) reader.isDone = true;
     else reader.lines = result.value;
   });
-  // The error is reported to whoever awaits it.
+  // Errors are handled where the promise is awaited.
   reader.next.catch(() => undefined);
 }
 
-/** Returns lines in order of time, until one log that may have earlier ones is empty. */
+/** Returns lines in order of time, up to the point where a log without lines may still get an earlier one. */
 function takeInOrder<Line extends Timed>(readers: readonly Reader<Line>[]): readonly Line[] {
   const taken: Line[] = [];
   const heads = readers.map((reader) => ({ reader, at: 0 }));
@@ -57,24 +57,24 @@ function takeInOrder<Line extends Timed>(readers: readonly Reader<Line>[]): read
   return taken;
 }
 
-/** Resolves when one of the reads or the time limit, if any, has ended. */
-async function waitForOne(reads: readonly Promise<void>[], clock: Clock, boundMs?: number): Promise<boolean> {
-  if (boundMs === undefined) {
+/** Returns true when one of the reads has ended, false after the time limit. */
+async function waitForOne(reads: readonly Promise<void>[], clock: Clock, limitMs?: number): Promise<boolean> {
+  if (limitMs === undefined) {
     await Promise.race(reads);
     return true;
   }
   let cancel = () => {};
-  const isOver = new Promise<false>((resolve) => {
-    cancel = clock.schedule(boundMs, () => resolve(false));
+  const timeout = new Promise<false>((resolve) => {
+    cancel = clock.schedule(limitMs, () => resolve(false));
   });
   try {
-    return await Promise.race([...reads.map((read) => read.then(() => true)), isOver]);
+    return await Promise.race([...reads.map((read) => read.then(() => true)), timeout]);
   } finally {
     cancel();
   }
 }
 
-/** Merges the lines of several logs by time. With `follow`, lines of idle logs are returned when written. */
+/** Merges the lines of logs by time. With `follow`, the next line of an idle log may come too late for the order. */
 export async function* mergeByTime<Line extends Timed>(
   sources: readonly AsyncGenerator<readonly Line[]>[],
   follow: boolean,

@@ -10,10 +10,10 @@ export interface ProgramOptions {
   readonly argv0?: string;
   /** Standard input, which the program need not read. */
   readonly input?: string;
-  /** After this time the program is killed. It is not waited for when it cannot end, as a mount of a silent server. */
+  /** The program is killed after this time. The call ends even if the program cannot, as with an unreachable disk. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
-  /** True: the program may leave processes that keep its outputs open. They are not waited for. */
+  /** True if the program may start others that keep its outputs open. The call does not wait for them. */
   readonly mayLeaveProcesses?: boolean;
   /** Limit of each output; absent = 4,096. */
   readonly maxCharacters?: number;
@@ -29,7 +29,7 @@ export interface ProgramEnd {
 
 const MAX_OUTPUT_CHARACTERS = 4_096;
 const KILL_MS = 1_000;
-/** For what an ended program wrote last. */
+/** The time for reading the last output of a program after its end. */
 const LAST_OUTPUT_MS = 200;
 
 /** Runs a program to its end, successful or not. Rejects with INTERNAL when it cannot start or was aborted. */
@@ -43,12 +43,12 @@ export function runToEnd(
     timeoutMs,
     maxCharacters = MAX_OUTPUT_CHARACTERS,
     mayLeaveProcesses,
-    ...given
+    ...spawnOptions
   } = options;
   return new Promise((resolve, reject) => {
     const child = spawn(path, words, {
       env: { PATH: process.env.PATH, LC_ALL: 'C' },
-      ...given,
+      ...spawnOptions,
       stdio: 'pipe',
       ...(timeoutMs === undefined ? {} : { timeout: timeoutMs }),
       killSignal: 'SIGKILL',
@@ -81,10 +81,7 @@ export function runToEnd(
   });
 }
 
-/**
- * Runs a program and returns its standard output. Rejects with the first line of standard error when it fails:
- * RESOURCE_EXHAUSTED for a full disk, INTERNAL otherwise.
- */
+/** Rejects with the first line of standard error: RESOURCE_EXHAUSTED for a full disk, INTERNAL otherwise. */
 export async function runProgram(
   path: string,
   words: readonly string[],

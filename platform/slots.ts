@@ -2,10 +2,7 @@ import { SkepError, toCancellation } from '../lib/errors.ts';
 
 /** Limits concurrent work; waiters are served in order. */
 export interface Slots {
-  /**
-   * Runs the work once a slot is free. Throws `toCancellation` of an aborted signal while waiting, and
-   * RESOURCE_EXHAUSTED when too many wait.
-   */
+  /** Throws `toCancellation` of an aborted signal while waiting, and RESOURCE_EXHAUSTED when too many wait. */
   run<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result>;
 }
 
@@ -46,7 +43,7 @@ export function createSlots(count: number, maxWaiting = MAX_WAITING): Slots {
         return await work();
       } finally {
         const [next] = waiting;
-        // The slot is passed on directly, so that nobody can take it in between.
+        // The next waiter gets the slot directly, so that no new caller can take it.
         if (next === undefined) free++;
         else next();
       }

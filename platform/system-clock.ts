@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomFillSync } from 'node:crypto';
 import type { Clock, Random } from '../lib/seams.ts';
 
 export const systemClock: Clock = {
@@ -11,9 +11,25 @@ export const systemClock: Clock = {
 
 const FRACTION_RANGE = 2 ** 48;
 
+/** Small requests share a call of the generator, which takes longer than everything else for a new ID. */
+const MAX_SMALL_BYTES = 64;
+const pool = new Uint8Array(4_096);
+let used = pool.length;
+
+function smallRandomBytes(length: number): Uint8Array {
+  if (used + length > pool.length) {
+    randomFillSync(pool);
+    used = 0;
+  }
+  const bytes = pool.slice(used, used + length);
+  pool.fill(0, used, used + length);
+  used += length;
+  return bytes;
+}
+
 /** The machine's randomness, suitable for secrets. */
 export const systemRandom: Random = {
-  bytes: (length) => randomBytes(length),
+  bytes: (length) => (length <= MAX_SMALL_BYTES ? smallRandomBytes(length) : randomBytes(length)),
   fraction: () => randomBytes(6).readUIntBE(0, 6) / FRACTION_RANGE,
 };
 
@@ -29,6 +45,11 @@ export function pause(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     const cancel = clock.schedule(delayMs, finish);
     signal?.addEventListener('abort', finish);
   });
+}
+
+export async function rejectWhenAborted(signal: AbortSignal): Promise<never> {
+  await untilAborted(signal);
+  throw signal.reason;
 }
 
 export function untilAborted(signal: AbortSignal): Promise<void> {

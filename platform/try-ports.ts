@@ -1,5 +1,6 @@
-import { connect } from 'node:net';
-import type { TriedPort } from '../lib/host-check/peer-check.ts';
+import { connect, type Socket } from 'node:net';
+import { systemCodeOf } from '../lib/errors.ts';
+import type { TestedPort } from '../lib/host-check/peer-check.ts';
 
 /** A lost packet is sent again after one second, and after three. */
 const CONNECT_TIMEOUT_MS = 4_000;
@@ -17,7 +18,51 @@ function isReached(host: string, port: number): Promise<boolean> {
   });
 }
 
+/** The times at which a connection is tried, because single packets may get lost. */
+const ATTEMPTS_AT_MS = [0, 100, 250];
+/** Enough for a connection around the world. */
+const MAX_ANSWER_MS = 500;
+
+/** A timer that is later than this shows that this process is busy. */
+const MAX_LATE_MS = 50;
+
+/** `refused` means that the machine runs, but nothing listens on the port. */
+export type PortState = 'open' | 'refused' | 'silent';
+
+/** Connects to a port. The kernel of a running machine answers even when all programs are busy. */
+export function findPortState(
+  host: string,
+  port: number,
+  answerTimeoutMs = MAX_ANSWER_MS,
+): Promise<PortState> {
+  return new Promise((resolve) => {
+    const sockets: Socket[] = [];
+    const end = (state: PortState) => {
+      for (const timer of timers) clearTimeout(timer);
+      for (const socket of sockets) socket.destroy();
+      resolve(state);
+    };
+    const attempt = () => {
+      const socket = connect({ host, port });
+      sockets.push(socket);
+      socket.once('connect', () => end('open'));
+      socket.on('error', (thrown) => {
+        if (systemCodeOf(thrown) === 'ECONNREFUSED') end('refused');
+      });
+    };
+    const timers = ATTEMPTS_AT_MS.map((atMs) => setTimeout(attempt, atMs));
+    const startedAtMs = performance.now();
+    const giveUp = () => {
+      // If this process was busy, it may have missed the answer.
+      const lateByMs = performance.now() - startedAtMs - answerTimeoutMs;
+      end(lateByMs > MAX_LATE_MS ? 'open' : 'silent');
+    };
+    // `setImmediate` lets answers that have already arrived come first.
+    timers.push(setTimeout(() => setImmediate(giveUp), answerTimeoutMs));
+  });
+}
+
 /** Opens and closes a connection to each of the ports at the same time. */
-export async function tryPorts(host: string, ports: readonly number[]): Promise<readonly TriedPort[]> {
+export async function tryPorts(host: string, ports: readonly number[]): Promise<readonly TestedPort[]> {
   return Promise.all(ports.map(async (port) => ({ port, reached: await isReached(host, port) })));
 }

@@ -1,4 +1,4 @@
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument } from '../lib/errors.ts';
 import type { Call, Method } from './method.ts';
 import { endSource } from './send-requests.ts';
 
@@ -45,6 +45,6 @@ export async function* untilCancelled(
 async function singleRequest(requests: AsyncGenerator<unknown>): Promise<unknown> {
   const first = await requests.next();
   await requests.return(undefined);
-  if (first.done === true) throw new SkepError('INVALID_ARGUMENT', 'the call has no request');
+  if (first.done === true) throw invalidArgument('the call has no request');
   return first.value;
 }

@@ -39,7 +39,7 @@ function* splitLists<T extends object>(message: T): Generator<T, void> {
 
 const TO_OBJECT_OPTIONS = { defaults: true, arrays: true, objects: true, longs: Number, enums: String };
 
-/** Returns a codec between plain data and a generated message. Only unset optional fields stay absent. */
+/** Only unset optional fields stay absent. */
 export function messageCodec<T extends object>(type: GeneratedMessage<T>): Codec<T> {
   const encode = (value: T): Uint8Array => type.encode(type.fromObject(value)).finish();
   return {

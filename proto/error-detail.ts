@@ -13,19 +13,20 @@ function causesOf(error: Error): string[] {
   return causes;
 }
 
-/** Converts an error to a message with its code, help, causes and exit code. */
 export function errorToDetail(thrown: unknown): ErrorDetail {
   const error = toSkepError(thrown);
   const { code, message, help, subject } = error;
   const exitCode = exitCodeOfError(error);
   return {
-    ...{ code, message, help, causes: causesOf(error) },
+    code,
+    message,
+    help,
+    causes: causesOf(error),
     ...(exitCode === undefined ? {} : { exitCode }),
     ...(subject === undefined ? {} : { subject }),
   };
 }
 
-/** Converts such a message to an error. */
 export function detailToError(detail: ErrorDetail): SkepError {
   const cause = detail.causes.reduceRight<Error | undefined>(
     (inner, message) => new Error(message, inner === undefined ? undefined : { cause: inner }),

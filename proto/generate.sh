@@ -1,11 +1,11 @@
 #!/bin/sh
-# Writes proto/generated/ from the .proto files: the classes, the types of what they encode, and the tables of methods.
+# Writes proto/generated/ from the .proto files: classes, types and tables of methods.
 # Run by `npm run build`.
 set -eu
 cd "$(dirname "$0")"
 mkdir -p generated
 
-# Whether the first file is missing or older than one of the others.
+# Reports whether the first file is missing or older than one of the others.
 is_stale() {
   [ "$(ls -t "$@" 2>/dev/null | head -n 1)" != "$1" ]
 }

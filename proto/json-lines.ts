@@ -16,7 +16,7 @@ export type Line =
   | { readonly error: ErrorDetail }
   | { readonly end: true };
 
-/** With different .proto files, both use gRPC instead, which tolerates unknown fields. */
+/** If caller and daemon have different .proto files, they use gRPC instead, which tolerates unknown fields. */
 export const GREETING = JSON.stringify({ contract: CONTRACT });
 
 /** `{"$bytes":[3]}` represents three bytes after the line. No field has this name, and maps contain only text. */
@@ -28,24 +28,23 @@ export interface ReceivedLine {
   readonly bytes: Buffer;
 }
 
-function toJson(value: unknown, behind: Uint8Array[]): unknown {
+function toJson(value: unknown, bytesAfter: Uint8Array[]): unknown {
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.map((item) => toJson(item, behind));
+  if (Array.isArray(value)) return value.map((item) => toJson(item, bytesAfter));
   if (value instanceof Uint8Array) {
-    behind.push(value);
+    bytesAfter.push(value);
     return { $bytes: [value.length] };
   }
-  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toJson(inner, behind)]));
+  return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toJson(inner, bytesAfter)]));
 }
 
 /** Returns the bytes of a line, including those after it. */
 export function writeLine(line: Line): Buffer {
-  const behind: Uint8Array[] = [];
-  const text = JSON.stringify(toJson(line, behind));
-  return Buffer.concat([Buffer.from(`${text}\n`), ...behind]);
+  const bytesAfter: Uint8Array[] = [];
+  const text = JSON.stringify(toJson(line, bytesAfter));
+  return Buffer.concat([Buffer.from(`${text}\n`), ...bytesAfter]);
 }
 
-/** Parses the output of {@link writeLine}. */
 export function readLine({ text, bytes }: ReceivedLine): Line {
   if (text.search(BYTES) < 0) return JSON.parse(text);
   let start = 0;
@@ -57,12 +56,12 @@ export function readLine({ text, bytes }: ReceivedLine): Line {
   });
 }
 
-/** Splits data into lines. Throws RESOURCE_EXHAUSTED for one that is too long. */
+/** Throws RESOURCE_EXHAUSTED for a line that is too long. */
 export async function* linesOf(data: AsyncIterable<Buffer>): AsyncGenerator<ReceivedLine> {
   let pieces: Buffer[] = [];
   let heldBytes = 0;
   let text: string | undefined;
-  let bytesBehind = 0;
+  let bytesAfterLine = 0;
   for await (const chunk of data) {
     pieces.push(chunk);
     heldBytes += chunk.length;
@@ -70,7 +69,7 @@ export async function* linesOf(data: AsyncIterable<Buffer>): AsyncGenerator<Rece
       throw new SkepError('RESOURCE_EXHAUSTED', `a message is larger than ${MAX_MESSAGE_BYTES} bytes`);
     }
     // Join a long line only once, after its last piece.
-    if (text === undefined ? !chunk.includes(LINE_END) : heldBytes < bytesBehind) continue;
+    if (text === undefined ? !chunk.includes(LINE_END) : heldBytes < bytesAfterLine) continue;
     let held = Buffer.concat(pieces);
     for (;;) {
       if (text === undefined) {
@@ -78,11 +77,11 @@ export async function* linesOf(data: AsyncIterable<Buffer>): AsyncGenerator<Rece
         if (end < 0) break;
         text = held.toString('utf8', 0, end);
         held = held.subarray(end + 1);
-        bytesBehind = [...text.matchAll(BYTES)].reduce((sum, [, length]) => sum + Number(length), 0);
+        bytesAfterLine = [...text.matchAll(BYTES)].reduce((sum, [, length]) => sum + Number(length), 0);
       }
-      if (held.length < bytesBehind) break;
-      yield { text, bytes: held.subarray(0, bytesBehind) };
-      held = held.subarray(bytesBehind);
+      if (held.length < bytesAfterLine) break;
+      yield { text, bytes: held.subarray(0, bytesAfterLine) };
+      held = held.subarray(bytesAfterLine);
       text = undefined;
     }
     pieces = [held];

@@ -21,9 +21,14 @@ export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Tab
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 interface Callee extends CallShape {
-  /** In the form `unix:/path`. */
+  /** The daemon's address, for errors. */
   readonly address: string;
+  /** Returns the path of its socket. */
+  readonly openSocket: () => Promise<string>;
 }
+
+/** No daemon answers at the address, as opposed to an error of the daemon. */
+export class UnreachableDaemon extends SkepError {}
 
 function isBounded({ kind }: CallShape): boolean {
   return kind === 'unary' || kind === 'clientStream';
@@ -43,8 +48,8 @@ function send(
     end();
     return () => undefined;
   }
-  const write = async (request: unknown, over: AbortSignal): Promise<boolean> => {
-    if (!socket.write(writeLine({ request }))) await drained(socket, over);
+  const write = async (request: unknown, signal: AbortSignal): Promise<boolean> => {
+    if (!socket.write(writeLine({ request }))) await drained(socket, signal);
     return !socket.destroyed;
   };
   return sendRequests({ write, end }, given as AsyncIterable<unknown>, onFailure);
@@ -85,10 +90,11 @@ async function* exchange(
   const { address } = callee;
   const { signal, timeoutMs = isBounded(callee) ? DEFAULT_CALL_TIMEOUT_MS : Number.POSITIVE_INFINITY } =
     settings;
-  const socket = connectSocket(address.replace(/^unix:/, ''));
-  let ended: { readonly why: unknown } | undefined;
-  const endWith = (why: unknown): void => {
-    ended ??= { why };
+  const path = await callee.openSocket();
+  const socket = connectSocket(path);
+  let ended: { readonly reason: unknown } | undefined;
+  const endWith = (reason: unknown): void => {
+    ended ??= { reason };
     socket.destroy();
   };
   const cancel = () => endWith(new SkepError('CANCELLED', 'the call was cancelled'));
@@ -107,13 +113,13 @@ async function* exchange(
     } else {
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
       const { callThroughGrpc } = await import('./grpc-call.ts');
-      yield* callThroughGrpc(callee, given, settings);
+      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, given, settings);
     }
   } catch (thrown) {
-    if (ended !== undefined) throw ended.why;
+    if (ended !== undefined) throw ended.reason;
     if (thrown instanceof SkepError) throw thrown;
     const message = `cannot reach ${address}: ${ensureError(thrown).message}`;
-    throw new SkepError('UNAVAILABLE', message, { cause: thrown });
+    throw new UnreachableDaemon('UNAVAILABLE', message, { cause: thrown });
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener('abort', cancel);
@@ -122,21 +128,22 @@ async function* exchange(
   }
 }
 
-async function soleAnswer(answers: AsyncIterable<unknown>): Promise<unknown> {
+async function singleAnswer(answers: AsyncIterable<unknown>): Promise<unknown> {
   for await (const answer of answers) return answer;
   throw new SkepError('INTERNAL', 'the daemon ended the call without an answer');
 }
 
-/** Returns a client for `unix:/path` with lines of JSON, because loading gRPC takes longer than most commands. */
+/** Returns a client for a daemon with lines of JSON, because loading gRPC takes longer than most commands. */
 export function connectLocally<Table extends MethodTable>(
   table: CallTable<Table>,
   address: string,
+  openSocket: () => Promise<string> = async () => address.replace(/^unix:/, ''),
 ): RpcClient<Table> {
   const entries = Object.entries<CallShape>(table).map(([name, { kind, path }]) => {
-    const callee = { address, kind, path };
+    const callee = { address, openSocket, kind, path };
     const call = (given: unknown, settings?: CallSettings) => {
       const answers = exchange(callee, given, settings);
-      return isBounded(callee) ? soleAnswer(answers) : answers;
+      return isBounded(callee) ? singleAnswer(answers) : answers;
     };
     return [name, call];
   });

@@ -13,7 +13,7 @@ import { createSlot } from './slot.ts';
 
 /** A server on one socket, with lines of JSON for `skep` and gRPC for all others. */
 export interface LocalServer {
-  /** Adds the handlers of a table. The caller gets the complete errors of a handler. */
+  /** The caller gets the complete errors of a handler. */
   serve<Table extends MethodTable>(table: Table, handlers: Handlers<Table>): void;
   /** Not yet listening. */
   readonly listener: SocketServer;
@@ -62,7 +62,7 @@ export function createLocalServer(): LocalServer {
 async function answerCaller(socket: Socket, served: Served): Promise<void> {
   const abort = new AbortController();
   const { signal } = abort;
-  // Read one request ahead, to notice their end even when the handler does not read.
+  // Read one request ahead, to notice a disconnect even when the handler does not read.
   const received = createSlot<ReceivedLine>();
   const giveUp = (): void => {
     abort.abort();

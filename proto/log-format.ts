@@ -14,12 +14,11 @@ export const LOG_FORMAT = 7;
 export const SECOND_FORMAT = 6;
 
 const SECOND_KINDS: readonly StoreObjectKind[] = ['revision', 'secret', 'config', 'stack'];
-const THIRD_KINDS: readonly StoreObjectKind[] = ['volume', 'backup', 'certificate'];
+const THIRD_KINDS: readonly StoreObjectKind[] = ['volume', 'backup', 'certificate', 'repository'];
 
 /** The format that introduced volumes with a node, their backups, and web routes with certificates. */
 export const THIRD_FORMAT = 7;
 
-/** Returns the format that introduced this kind of object. */
 export function formatOfKind(kind: StoreObjectKind): number {
   if (THIRD_KINDS.includes(kind)) return THIRD_FORMAT;
   return SECOND_KINDS.includes(kind) ? SECOND_FORMAT : 0;

@@ -1,6 +1,6 @@
 import type { AssignmentItem, AssignmentItemKind, AssignmentMessage } from '../lib/domain/assignment.ts';
 import type { Change, StoreObject, Task } from '../lib/domain/objects.ts';
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument, SkepError } from '../lib/errors.ts';
 import { ownEntry } from '../lib/same-data.ts';
 import { mappedCodec, messageCodec } from './codec.ts';
 import {
@@ -15,7 +15,7 @@ import {
 import type { TaskEdit } from './task-edit.ts';
 
 export type * from './generated/skep.js';
-/** Names for messages whose own name means something else in the code that uses them. */
+/** Other names for messages, because the code that uses them has types with the same name. */
 export type {
   ContainerAttachment as ContainerAttachmentMessage,
   HealthProbe as HealthProbeMessage,
@@ -55,7 +55,7 @@ function changeFromWire(wire: WireChange): Change {
   if (wire.kind === 'remove') {
     return { kind: 'remove', objectKind: wire.objectKind as StoreObject['kind'], id: wire.id ?? '' };
   }
-  // Only the object is neither text nor a number.
+  // The object is the only field that is neither text nor a number.
   const object = Object.values(wire).find((value) => typeof value === 'object');
   if (wire.kind !== 'put' || object === undefined) {
     throw new SkepError('DATA_LOSS', `a transaction contains a change of unknown kind "${wire.kind}"`);
@@ -68,7 +68,7 @@ function loggedFromWire(wire: WireChange): Change | TaskEdit {
   return { kind: 'edit', task: wire.task, fields: wire.taskFields ?? 0, like: wire.like ?? '' };
 }
 
-/** Contains only whole objects, as in snapshots and backups; every version can read it. */
+/** The codec for snapshots and backups, which contain only whole objects, so that every version can read them. */
 export const transactionCodec = mappedCodec<Transaction, WireTransaction>(
   types.Transaction,
   ({ changes, proposedAtMs }) => ({ changes: changes.map(changeToWire), proposedAtMs }),
@@ -98,7 +98,7 @@ export type SwarmState = NodeInfo['swarmState'];
 function itemFromWire(wire: WireItem): AssignmentItem {
   const fields = ownEntry<Readonly<Record<string, true>>>(ITEM_FIELDS, wire.kind);
   if (fields === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `the assignments contain an item of unknown kind "${wire.kind}"`);
+    throw invalidArgument(`the assignments contain an item of unknown kind "${wire.kind}"`);
   }
   const kept = Object.keys(fields)
     .map((field) => [field, wire[field as keyof WireItem]] as const)
@@ -140,7 +140,17 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     ingress: true,
     encrypted: true,
   },
-  balancer: { kind: true, id: true, name: true, mode: true, vips: true, ports: true, routing: true },
+  balancer: {
+    kind: true,
+    id: true,
+    name: true,
+    mode: true,
+    vips: true,
+    ports: true,
+    routing: true,
+    split: true,
+    sleeps: true,
+  },
   certificate: { kind: true, id: true, names: true, pem: true },
   challenge: { kind: true, id: true, answer: true },
   backend: {
@@ -153,5 +163,6 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     hostname: true,
     ready: true,
     weight: true,
+    isNew: true,
   },
 };

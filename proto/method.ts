@@ -54,7 +54,6 @@ export function bidi<Request, Response>(
   return { kind: 'bidi', path, request, response };
 }
 
-/** The caller's properties for a handler. */
 export interface Call {
   /** The caller's verified certificate in DER; null without one and on unix sockets. */
   readonly peerCertificate: Uint8Array | null;

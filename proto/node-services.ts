@@ -6,7 +6,6 @@ import type {
   nodeNetworksMethods,
 } from './services.ts';
 
-/** The services on a node's local socket. */
 export interface NodeServices {
   readonly control: typeof controlMethods;
   readonly local: typeof localMethods;

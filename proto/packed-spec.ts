@@ -5,12 +5,11 @@ import { skep } from './generated/skep.js';
 
 const codec = messageCodec(skep.v1.ServiceSpec);
 
-/** Compresses a specification to base64, as most are rarely read; it keeps no reference to its message. */
+/** Compresses a specification as base64, to save memory, because most are rarely read. */
 export function packSpec(spec: ServiceSpec): string {
   return deflateRawSync(codec.encode(spec)).toString('base64');
 }
 
-/** Reverses `packSpec`. */
 export function unpackSpec(packed: string): ServiceSpec {
   return codec.decode(inflateRawSync(Buffer.from(packed, 'base64')));
 }

@@ -1,5 +1,5 @@
 import protobuf from 'protobufjs/minimal.js';
-import { SkepError } from '../lib/errors.ts';
+import { invalidArgument, type SkepError } from '../lib/errors.ts';
 import { type Codec, messageCodec } from './codec.ts';
 import {
   type RaftHello,
@@ -141,7 +141,7 @@ function snapshotFromWire({ index, term, confState }: RaftSnapshotHead): RaftSna
 }
 
 function unknownType(what: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `another manager sent an unknown ${what}`, {
+  return invalidArgument(`another manager sent an unknown ${what}`, {
     help: 'check that all managers run compatible versions',
   });
 }
@@ -151,7 +151,7 @@ const VARINT = 0;
 const BYTES = 2;
 const tag = (field: number, wireType: number): number => (field << 3) | wireType;
 
-/** Encodes a RaftFrame by hand, as frames are most messages and generated code checks every field. */
+/** Encodes a RaftFrame without generated code, which is slower. Most messages between managers are frames. */
 function encodeFrame({ messages }: RaftFrame): Uint8Array {
   const writer = protobuf.Writer.create();
   for (const message of messages) {

@@ -45,7 +45,6 @@ export {
 } from './method.ts';
 export { endSource } from './send-requests.ts';
 
-/** Converts an error to a gRPC status with its code, message, help and causes. */
 function errorToStatus(thrown: unknown): Partial<StatusObject> {
   const error = toSkepError(thrown);
   const metadata = new Metadata();
@@ -58,11 +57,11 @@ type AnyServerCall = Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext' | 
   on(event: 'cancelled', listener: () => void): unknown;
 };
 
-/** Computes the properties lazily, because they are slow and most handlers do not use them. */
+/** The properties of the call are computed on first use, because they are slow and rarely used. */
 function describeCall(call: AnyServerCall): Call {
   let abort: AbortController | undefined;
   let isCancelled = false;
-  // gRPC emits this for every ended call, even after an answer.
+  // gRPC emits this event at the end of every call, also after an answer.
   call.on('cancelled', () => {
     isCancelled = true;
     abort?.abort();
@@ -83,18 +82,18 @@ function describeCall(call: AnyServerCall): Call {
   };
 }
 
-/** Returns the requests. A handler may stop reading them and still answer. Throws CANCELLED on disconnect. */
+/** A handler may stop reading the requests and still answer. Throws CANCELLED on disconnect. */
 async function* requestsOf(stream: Readable, signal: AbortSignal): AsyncGenerator<unknown> {
-  const brokenOff = (cause?: unknown) => new SkepError('CANCELLED', 'the call was cancelled', { cause });
+  const cancelled = (cause?: unknown) => new SkepError('CANCELLED', 'the call was cancelled', { cause });
   try {
     yield* stream.iterator({ destroyOnReturn: false });
   } catch (thrown) {
-    throw brokenOff(thrown);
+    throw cancelled(thrown);
   }
   // HTTP/2 reports the end of a broken stream first and the error a moment later, so a complete-looking stream may be
   // truncated.
   await new Promise((resolve) => setImmediate(resolve));
-  if (signal.aborted) throw brokenOff();
+  if (signal.aborted) throw cancelled();
 }
 
 async function writeAll(
@@ -112,7 +111,7 @@ async function writeAll(
   }
 }
 
-/** Adds the handlers of a table to a gRPC server. The caller gets the complete errors of a handler. */
+/** The caller gets the complete errors of a handler. */
 export function serve<Table extends MethodTable>(
   server: Server,
   table: Table,
@@ -147,13 +146,13 @@ export function serve<Table extends MethodTable>(
         void writeAll(stream, () => handler(requests, call) as AsyncIterable<unknown>, call.signal);
       };
     } else {
-      const streaming = method.kind === 'clientStream';
+      const isStreaming = method.kind === 'clientStream';
       implementation[name] = (
         grpcCall: ServerUnaryCall<unknown, unknown> | ServerReadableStream<unknown, unknown>,
         answer: sendUnaryData<unknown>,
       ) => {
         const call = describeCall(grpcCall);
-        const request = streaming
+        const request = isStreaming
           ? requestsOf(grpcCall as ServerReadableStream<unknown, unknown>, call.signal)
           : (grpcCall as ServerUnaryCall<unknown, unknown>).request;
         void Promise.resolve()
@@ -176,8 +175,8 @@ function toMetadata(settings: CallSettings | undefined): Metadata {
   return metadata;
 }
 
-function toCallOptions(settings: CallSettings | undefined, bounded: boolean): CallOptions {
-  const timeoutMs = settings?.timeoutMs ?? (bounded ? DEFAULT_CALL_TIMEOUT_MS : undefined);
+function toCallOptions(settings: CallSettings | undefined, isBounded: boolean): CallOptions {
+  const timeoutMs = settings?.timeoutMs ?? (isBounded ? DEFAULT_CALL_TIMEOUT_MS : undefined);
   return timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY
     ? {}
     : { deadline: new Date(Date.now() + timeoutMs) };
@@ -187,7 +186,6 @@ interface Cancellable {
   cancel(): void;
 }
 
-/** Cancels a call when the signal aborts; the returned function disables this. */
 function cancelOnAbort(call: Cancellable, signal: AbortSignal | undefined): () => void {
   if (signal === undefined) return () => undefined;
   const cancel = () => call.cancel();
@@ -217,12 +215,12 @@ function callUnary(client: Client, address: string, method: Method) {
         metadata: toMetadata(settings),
         deadline: toCallOptions(settings, true).deadline ?? Number.POSITIVE_INFINITY,
         onDone: (outcome) => {
-          untie();
+          stopListening();
           if (outcome.kind === 'failed') reject(statusToError(outcome.failure, address, outcome.wasSent));
           else resolve(outcome.response);
         },
       });
-      const untie = cancelOnAbort(call, settings?.signal);
+      const stopListening = cancelOnAbort(call, settings?.signal);
     });
 }
 
@@ -236,7 +234,7 @@ function callServerStream(client: Client, address: string, method: Method) {
       toMetadata(settings),
       toCallOptions(settings, false),
     );
-    const untie = cancelOnAbort(stream, settings?.signal);
+    const stopListening = cancelOnAbort(stream, settings?.signal);
     // The stream may fail while nobody reads it; the loop below reports the error.
     stream.on('error', () => undefined);
     try {
@@ -244,7 +242,7 @@ function callServerStream(client: Client, address: string, method: Method) {
     } catch (thrown) {
       throw statusToError(thrown, address, wasSent(client, stream));
     } finally {
-      untie();
+      stopListening();
       stream.cancel();
     }
   };
@@ -252,8 +250,8 @@ function callServerStream(client: Client, address: string, method: Method) {
 
 function sinkOf(stream: Writable): RequestSink {
   return {
-    write: async (request, over) => {
-      if (!stream.write(request)) await drained(stream, over);
+    write: async (request, signal) => {
+      if (!stream.write(request)) await drained(stream, signal);
       return !stream.destroyed;
     },
     end: () => void stream.end(),
@@ -270,13 +268,13 @@ function callClientStream(client: Client, address: string, method: Method) {
         toMetadata(settings),
         toCallOptions(settings, true),
         (error, response) => {
-          untie();
+          stopListening();
           stop();
           if (error) reject(statusToError(error, address, wasSent(client, stream)));
           else resolve(response);
         },
       );
-      const untie = cancelOnAbort(stream, settings?.signal);
+      const stopListening = cancelOnAbort(stream, settings?.signal);
       stream.on('error', () => undefined);
       const stop = sendRequests(sinkOf(stream), requests, (thrown) => {
         stream.cancel();
@@ -297,7 +295,7 @@ function callBidi(client: Client, address: string, method: Method) {
       toMetadata(settings),
       toCallOptions(settings, false),
     );
-    const untie = cancelOnAbort(stream, settings?.signal);
+    const stopListening = cancelOnAbort(stream, settings?.signal);
     stream.on('error', () => undefined);
     let failure: { readonly thrown: unknown } | undefined;
     const stop = sendRequests(sinkOf(stream), requests, (thrown) => {
@@ -309,7 +307,7 @@ function callBidi(client: Client, address: string, method: Method) {
     } catch (thrown) {
       throw failure === undefined ? statusToError(thrown, address, wasSent(client, stream)) : failure.thrown;
     } finally {
-      untie();
+      stopListening();
       stop();
       stream.cancel();
     }
@@ -363,7 +361,7 @@ export async function encodeInTurns<T>(codec: Codec<T>, message: T): Promise<Uin
   return only !== undefined && pieces.length === 1 ? only : Buffer.concat(pieces);
 }
 
-const LOOK_MS = 50;
+const CHECK_MS = 50;
 
 /** Closes a client once it has connected or failed: grpc-js can leak a connection that is closed while connecting. */
 export function closeClient(client: Client): void {
@@ -372,13 +370,13 @@ export function closeClient(client: Client): void {
     client.close();
     return;
   }
-  const looking = setInterval(() => {
+  const timer = setInterval(() => {
     if (isConnecting()) return;
-    clearInterval(looking);
+    clearInterval(timer);
     client.close();
-  }, LOOK_MS);
+  }, CHECK_MS);
   // Connections must not keep an ending program alive.
-  looking.unref();
+  timer.unref();
 }
 
 interface UnaryCall {

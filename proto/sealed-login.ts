@@ -10,7 +10,7 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import type { RegistryLogin } from '../lib/domain/image.ts';
-import { SkepError } from '../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../lib/errors.ts';
 import { messageCodec } from './codec.ts';
 import { skep } from './generated/skep.js';
 import type { SealedLogin } from './messages.ts';
@@ -30,7 +30,7 @@ const PURPOSE = 'skep registry login 1';
 function pointOf(key: KeyObject): Buffer {
   const { crv, x, y } = key.export({ format: 'jwk' });
   if (crv !== 'P-256' || x === undefined || y === undefined) {
-    throw new SkepError('FAILED_PRECONDITION', "the node's certificate has no key on the curve P-256");
+    throw failedPrecondition("the node's certificate has no key on the curve P-256");
   }
   return Buffer.concat([Buffer.of(4), Buffer.from(x, 'base64url'), Buffer.from(y, 'base64url')]);
 }

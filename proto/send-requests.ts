@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream';
 
-/** Closes a source without waiting, as it may wait for user input. Its errors no longer matter. */
+/** Closes a source without waiting for it, because it may wait for user input. Ignores its errors. */
 export function endSource(source: AsyncIterator<unknown> | undefined): void {
   (async () => source?.return?.())().catch(() => undefined);
 }
@@ -24,7 +24,7 @@ export function drained(stream: Writable, signal: AbortSignal): Promise<void> {
 
 export interface RequestSink {
   /** Resolves true when there is room for another request, false when no more are accepted. */
-  write(request: unknown, over: AbortSignal): Promise<boolean>;
+  write(request: unknown, signal: AbortSignal): Promise<boolean>;
   end(): void;
 }
 
@@ -37,23 +37,23 @@ export function sendRequests(
   requests: AsyncIterable<unknown>,
   onFailure: (thrown: unknown) => void,
 ): () => void {
-  const over = new AbortController();
+  const abort = new AbortController();
   const source = requests[Symbol.asyncIterator]();
   const send = async (): Promise<void> => {
     for (;;) {
       const next = await source.next();
-      if (over.signal.aborted) return;
+      if (abort.signal.aborted) return;
       if (next.done === true) break;
-      // An endless source would otherwise prevent the end of the call from being noticed.
-      if (!(await sink.write(next.value, over.signal))) return;
+      // Otherwise, an endless source would continue after the end of the call.
+      if (!(await sink.write(next.value, abort.signal))) return;
     }
     sink.end();
   };
   send().catch((thrown: unknown) => {
-    if (!over.signal.aborted) onFailure(thrown);
+    if (!abort.signal.aborted) onFailure(thrown);
   });
   return () => {
-    over.abort();
+    abort.abort();
     endSource(source);
   };
 }

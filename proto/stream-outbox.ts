@@ -2,7 +2,6 @@ import type { StreamInput, TerminalSize } from './messages.ts';
 
 const NOTHING = new Uint8Array();
 
-/** Returns a stream message with only the given fields. */
 export function streamInput(fields: Partial<StreamInput>): StreamInput {
   return { data: NOTHING, end: false, ...fields };
 }

@@ -5,7 +5,7 @@ import { isSameData } from '../lib/same-data.ts';
 type FixedField = 'kind' | 'id' | 'version' | 'createdAtMs' | 'updatedAtMs';
 type EditedField = Exclude<keyof Task, FixedField>;
 
-/** The bit of each field in an edit. Logs contain them, so a bit must never be reused. */
+/** Logs contain these bits, so a bit must never be reused. */
 const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   serviceId: 1 << 0,
   serviceName: 1 << 1,
@@ -27,6 +27,7 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   awaitsRoom: 1 << 25,
   madeRoomFor: 1 << 26,
   files: 1 << 27,
+  withdrawnBecause: 1 << 29,
 };
 const FIELDS = Object.entries(FIELD_BITS) as readonly (readonly [EditedField, number])[];
 

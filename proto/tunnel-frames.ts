@@ -9,7 +9,7 @@ export const MAX_PIECE_BYTES = 256 * 1024;
 export const BLANK_FRAME: TunnelFrame = { id: '', accepted: false, more: false, end: false };
 export const END_FRAME: TunnelFrame = { ...BLANK_FRAME, end: true };
 
-/** Returns the last frame of a failed direction. */
+/** Returns the frame that ends the requests or the answers with an error. */
 export function errorFrame(thrown: unknown): TunnelFrame {
   return { ...BLANK_FRAME, error: errorToDetail(thrown) };
 }
@@ -23,14 +23,14 @@ export function* piecesOf(message: Uint8Array): Generator<TunnelFrame> {
   } while (start < message.byteLength);
 }
 
-/** Returns the frames of a direction: the messages, then their end. Throws the errors of the source. */
+/** Returns the frames of all requests or answers, then of their end. Throws the errors of the source. */
 export async function* framesOf(messages: AsyncIterable<Uint8Array>): AsyncGenerator<TunnelFrame> {
   for await (const message of messages) yield* piecesOf(message);
   yield END_FRAME;
 }
 
 /**
- * Returns the messages of a direction. Throws the error of the other side, UNAVAILABLE when the frames end early,
+ * Returns the requests or answers. Throws the error of the other side, UNAVAILABLE when the frames end early,
  * RESOURCE_EXHAUSTED for a message that is too large.
  */
 export async function* messagesOf(frames: AsyncIterable<TunnelFrame>): AsyncGenerator<Uint8Array> {

@@ -41,7 +41,6 @@ function codeOfStatus(code: number | undefined): ErrorCode {
 /** The message of the gRPC server for an unknown method, whose name is the last part of the path. */
 const UNKNOWN_METHOD = /does not implement the method \S*\/(\w+)/;
 
-/** A call that failed because of its connection. */
 export class ConnectionError extends SkepError {
   /** False when the call certainly did not reach the other side; otherwise it may have been executed. */
   readonly wasSent: boolean;
@@ -81,9 +80,7 @@ export function statusToError(thrown: unknown, address: string, wasSent = true):
     return new SkepError(
       code,
       `${address} runs an earlier version of Skep, which does not support ${unknown[1]}`,
-      {
-        help: 'upgrade that node',
-      },
+      { help: 'upgrade that node' },
     );
   }
   return new SkepError(code, received.details ?? String(thrown));

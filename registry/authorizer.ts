@@ -4,7 +4,7 @@ import { SkepError } from '../lib/errors.ts';
 import type { Clock } from '../lib/seams.ts';
 import { unlessCancelled } from './cancellation.ts';
 import { isInsecure, trustOf } from './core/endpoints.ts';
-import { isRedirect, MAX_REDIRECTS, overSameTls, redirectTarget } from './core/redirect.ts';
+import { isRedirect, keepTls, MAX_REDIRECTS, redirectTarget } from './core/redirect.ts';
 import { errorOfAnswer, errorOfFailure } from './core/registry-errors.ts';
 import {
   basicAuthorization,
@@ -19,12 +19,10 @@ import { type HttpAnswer, NoAnswer, type Transport } from './transport.ts';
 
 const MAX_TOKEN_BYTES = 1 << 20;
 const MAX_KEPT_AUTHORIZATIONS = 1000;
-/** The timeout for a token server. */
 const TOKEN_TIMEOUT_MS = 60_000;
 
-/** The access to prove, and to whom. */
+/** The requested access to a registry, with the login for it. */
 export interface Subject {
-  /** The host of the request. */
   readonly host: string;
   /** The registry as users write it. */
   readonly registry: string;
@@ -47,7 +45,7 @@ export interface Authorizer {
   ): Promise<string | null>;
 }
 
-interface Kept {
+interface CachedHeader {
   readonly header: string;
   readonly usableUntilMs: number;
 }
@@ -59,9 +57,7 @@ function keyOf({ host, scopes, extraScopes, login }: Subject): string {
     .digest('base64');
 }
 
-/**
- * Requests a token, and follows redirects. The login is never sent to another address, and a body is not sent twice.
- */
+/** Follows redirects, but never sends the login to another address, nor a body twice. */
 async function sendTokenRequest(
   transport: Transport,
   settings: RegistrySettings,
@@ -70,7 +66,7 @@ async function sendTokenRequest(
 ): Promise<HttpAnswer> {
   // An insecure registry may have an insecure token server.
   const registry = new URL(`${isInsecure(host, settings) ? 'http' : 'https'}://${host}`);
-  let url = overSameTls(registry, new URL(plan.url));
+  let url = keepTls(registry, new URL(plan.url));
   let headers = plan.headers;
   const signal = AbortSignal.timeout(TOKEN_TIMEOUT_MS);
   for (let hops = 0; ; hops++) {
@@ -91,32 +87,32 @@ async function sendTokenRequest(
   }
 }
 
-/** Creates an authorizer. Concurrent callers share one request for a token. */
+/** Concurrent callers share one request for a token. */
 export function createAuthorizer(transport: Transport, settings: RegistrySettings, clock: Clock): Authorizer {
-  const kept = new Map<string, Kept>();
-  const underWay = new Map<string, Promise<Kept>>();
+  const cache = new Map<string, CachedHeader>();
+  const pendingTokens = new Map<string, Promise<CachedHeader>>();
 
-  function keep(key: string, entry: Kept): void {
-    kept.delete(key);
-    kept.set(key, entry);
-    const [oldest] = kept.keys();
-    if (kept.size > MAX_KEPT_AUTHORIZATIONS && oldest !== undefined) kept.delete(oldest);
+  function store(key: string, entry: CachedHeader): void {
+    cache.delete(key);
+    cache.set(key, entry);
+    const [oldest] = cache.keys();
+    if (cache.size > MAX_KEPT_AUTHORIZATIONS && oldest !== undefined) cache.delete(oldest);
   }
 
   function known(subject: Subject): string | null {
     const key = keyOf(subject);
-    const entry = kept.get(key);
+    const entry = cache.get(key);
     if (entry === undefined) return null;
     if (clock.nowMs() < entry.usableUntilMs) return entry.header;
-    kept.delete(key);
+    cache.delete(key);
     return null;
   }
 
-  async function fetchToken(subject: Subject, challenge: Challenge): Promise<Kept> {
+  async function fetchToken(subject: Subject, challenge: Challenge): Promise<CachedHeader> {
     const askedAtMs = clock.nowMs();
     const plan = planTokenRequest(challenge, subject);
     const server = new URL(plan.url).host;
-    const question = {
+    const context = {
       what: `get a token for ${subject.registry}`,
       registry: subject.registry,
       hasLogin: subject.login !== null,
@@ -127,14 +123,14 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
       if (answer.status !== 200) {
         // OAuth2 uses 400 for an unknown token (RFC 6749, 5.2).
         const status = answer.status === 400 && plan.method === 'POST' ? 401 : answer.status;
-        throw errorOfAnswer({ status, body, retryAfterMs: null }, question);
+        throw errorOfAnswer({ status, body, retryAfterMs: null }, context);
       }
       const token = parseToken(body, server);
       return { header: `Bearer ${token.value}`, usableUntilMs: askedAtMs + token.usableMs };
     } catch (error) {
       if (error instanceof NoAnswer) {
         throw errorOfFailure(error.failure, error.failureCode, {
-          ...question,
+          ...context,
           what: `get a token from ${server}`,
         });
       }
@@ -146,12 +142,12 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
     }
   }
 
-  /** Returns null without a password, or when it was already rejected. */
-  function proveByPassword(key: string, { login }: Subject, refused: string | null): string | null {
+  /** Returns the header for a login with a password; null without one, or when it was already rejected. */
+  function passwordHeader(key: string, { login }: Subject, refused: string | null): string | null {
     if (login === null || login.password === '') return null;
     const header = basicAuthorization(login);
     if (header === refused) return null;
-    keep(key, { header, usableUntilMs: Number.POSITIVE_INFINITY });
+    store(key, { header, usableUntilMs: Number.POSITIVE_INFINITY });
     return header;
   }
 
@@ -160,28 +156,26 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
     async answer(subject, challenges, refused, signal) {
       const key = keyOf(subject);
       const current = known(subject);
-      // Another caller has a new token by now.
+      // Another caller has already received a new token.
       if (current !== null && current !== refused) return current;
-      kept.delete(key);
+      cache.delete(key);
       const challenge = chooseChallenge(challenges);
       if (challenge === null) {
         const offered = challenges.map(({ scheme }) => scheme).join(', ') || 'nothing';
         throw new SkepError(
           'UNAUTHENTICATED',
           `registry ${subject.registry} requires a login method that Skep does not support`,
-          {
-            help: `Skep supports bearer and basic; the registry offers ${offered.slice(0, 80)}`,
-          },
+          { help: `Skep supports bearer and basic; the registry offers ${offered.slice(0, 80)}` },
         );
       }
-      if (challenge.scheme === 'basic') return proveByPassword(key, subject, refused);
-      let work = underWay.get(key);
-      if (work === undefined) {
-        work = fetchToken(subject, challenge).finally(() => underWay.delete(key));
-        underWay.set(key, work);
-        void work.then((entry) => keep(key, entry)).catch(() => undefined);
+      if (challenge.scheme === 'basic') return passwordHeader(key, subject, refused);
+      let pending = pendingTokens.get(key);
+      if (pending === undefined) {
+        pending = fetchToken(subject, challenge).finally(() => pendingTokens.delete(key));
+        pendingTokens.set(key, pending);
+        void pending.then((entry) => store(key, entry)).catch(() => undefined);
       }
-      return (await unlessCancelled(work, signal)).header;
+      return (await unlessCancelled(pending, signal)).header;
     },
   };
 }

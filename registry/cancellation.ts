@@ -1,9 +1,9 @@
-import { SkepError } from '../lib/errors.ts';
+import { toCancellation } from '../lib/errors.ts';
 import type { Clock } from '../lib/seams.ts';
 import { pause } from '../platform/system-clock.ts';
 
 export function throwIfCancelled(signal: AbortSignal): void {
-  if (signal.aborted) throw new SkepError('CANCELLED', 'the transfer was cancelled');
+  if (signal.aborted) throw toCancellation(signal);
 }
 
 function rejectOnAbort(signal: AbortSignal): {
@@ -12,17 +12,17 @@ function rejectOnAbort(signal: AbortSignal): {
 } {
   let release = () => {};
   const aborted = new Promise<never>((_, reject) => {
-    const onAbort = () => reject(new SkepError('CANCELLED', 'the transfer was cancelled'));
+    const onAbort = () => reject(toCancellation(signal));
     if (signal.aborted) return onAbort();
     signal.addEventListener('abort', onAbort, { once: true });
     release = () => signal.removeEventListener('abort', onAbort);
   });
-  // Nobody may wait for it when it rejects.
+  // Prevents an unhandled rejection when nobody waits for it.
   aborted.catch(() => undefined);
   return { aborted, release };
 }
 
-/** Returns the result, or throws CANCELLED when the signal aborts. The work continues for other callers. */
+/** Returns the result, or throws the signal's reason when it aborts. The work continues for other callers. */
 export async function unlessCancelled<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result> {
   const { aborted, release } = rejectOnAbort(signal);
   try {
@@ -32,7 +32,6 @@ export async function unlessCancelled<Result>(work: Promise<Result>, signal: Abo
   }
 }
 
-/** Waits on the given clock. Throws CANCELLED when the signal aborts. */
 export async function pauseUnlessCancelled(
   clock: Clock,
   delayMs: number,

@@ -10,9 +10,9 @@ import type { Seams } from '../lib/seams.ts';
 import { asRecord, parseJson, textsOrEmpty } from '../lib/text/json-fields.ts';
 import { createAuthorizer } from './authorizer.ts';
 import { throwIfCancelled } from './cancellation.ts';
-import { checkRegistrySettings, type Endpoint, hostOf, placeElsewhere } from './core/endpoints.ts';
+import { checkRegistrySettings, type Endpoint, endpointOfUrl, hostOf } from './core/endpoints.ts';
 import { ACCEPTED_MANIFESTS, bareMediaType, MAX_MANIFEST_BYTES, manifestKind } from './core/manifest.ts';
-import { nextTagPage } from './core/redirect.ts';
+import { nextPage } from './core/redirect.ts';
 import type {
   BlobDescriptor,
   BlobDownload,
@@ -46,10 +46,6 @@ export interface RegistryClientDependencies extends Seams {
   readonly hubSearchBase?: string;
 }
 
-function manifestPath(reference: ImageReference): string {
-  return `/v2/${reference.path}/manifests/${reference.digest ?? reference.tag ?? 'latest'}`;
-}
-
 function askManifest(
   requester: Requester,
   method: 'GET' | 'HEAD',
@@ -59,7 +55,7 @@ function askManifest(
   return requester.ask({
     method,
     domain: reference.domain,
-    path: manifestPath(reference),
+    path: `/v2/${reference.path}/manifests/${reference.digest ?? reference.tag ?? 'latest'}`,
     purpose: 'read',
     scopes: [readScope(reference)],
     headers: { accept: ACCEPTED_MANIFESTS.join(', ') },
@@ -83,15 +79,15 @@ async function fetchManifest(
   );
   const mediaType = bareMediaType(answer.header('content-type') ?? '');
   const digest = digestOf(bytes);
-  const told = answer.header('docker-content-digest');
+  const header = answer.header('docker-content-digest');
   // The digest of the old schema excludes its signature. The parser refuses that schema.
-  const wanted = reference.digest ?? (manifestKind(mediaType) === 'schema1' ? digest : (told ?? digest));
-  if (wanted !== digest && isDigest(wanted)) {
+  const expected = reference.digest ?? (manifestKind(mediaType) === 'schema1' ? digest : (header ?? digest));
+  if (expected !== digest && isDigest(expected)) {
     requester.distrust(answer.endpoint);
     throw new SkepError(
       'DATA_LOSS',
-      `registry ${reference.domain} gave ${digest} for ${formatReference(reference)}, not ${wanted}`,
-      { help: 'the registry, or something on the way to it, changes what it keeps' },
+      `registry ${reference.domain} sent ${digest} for ${formatReference(reference)} instead of ${expected}`,
+      { help: 'the registry, or a proxy in front of it, sends changed data' },
     );
   }
   return { mediaType, digest, bytes };
@@ -105,8 +101,8 @@ async function resolveTag(
   if (reference.digest !== null) return reference.digest;
   const answer = await askManifest(requester, 'HEAD', reference, call);
   await answer.discard();
-  const told = answer.header('docker-content-digest') ?? '';
-  return isDigest(told) ? told : (await fetchManifest(requester, reference, call)).digest;
+  const header = answer.header('docker-content-digest') ?? '';
+  return isDigest(header) ? header : (await fetchManifest(requester, reference, call)).digest;
 }
 
 /** Returns the first byte of a range response (RFC 9110, 14.4). */
@@ -114,7 +110,7 @@ function firstByteOf(answer: RegistryAnswer, fromByte: number): number {
   if (answer.status !== 206) return 0;
   const match = /^bytes ([0-9]{1,15})-/.exec(answer.header('content-range') ?? '');
   if (match !== null && Number(match[1]) === fromByte) return fromByte;
-  throw new SkepError('UNAVAILABLE', `${answer.url.host} sent another part of a blob than requested`);
+  throw new SkepError('UNAVAILABLE', `${answer.url.host} sent a different part of a blob than requested`);
 }
 
 async function openAt(
@@ -152,9 +148,7 @@ async function openAt(
       throw new SkepError(
         'UNAVAILABLE',
         `cannot ${what}: the connection to registry ${place.domain} was lost`,
-        {
-          cause: error,
-        },
+        { cause: error },
       );
     }
   }
@@ -180,7 +174,7 @@ async function openBlob(
   }
   for (const text of blob.urls.slice(0, MAX_URLS)) {
     try {
-      const { url, endpoint } = placeElsewhere(text);
+      const { url, endpoint } = endpointOfUrl(text);
       const place = { domain: url.host, path: { url, endpoint } };
       return await openAt(requester, reference, blob, { ...request, login: null }, place);
     } catch (error) {
@@ -262,7 +256,7 @@ async function putManifest(
   return digest;
 }
 
-/** Creates the client for all registries. It connects only on request. Throws INVALID_ARGUMENT for invalid settings. */
+/** Connects only on request. Throws INVALID_ARGUMENT for invalid settings. */
 export function createRegistryClient(
   settings: RegistrySettings,
   { clock, random, log, stallTimeoutMs = STALL_TIMEOUT_MS, hubSearchBase }: RegistryClientDependencies,
@@ -333,7 +327,7 @@ async function listTags(
     const bytes = await readWhole(answer, MAX_PAGE_BYTES, call, 'a list of tags');
     for (const tag of textsOrEmpty(asRecord(parseJson(bytes, 'the list of tags'), what).tags, 'tags'))
       tags.add(tag);
-    path = pathBelow(answer.endpoint, nextTagPage(answer.header('link'), answer.url));
+    path = pathBelow(answer.endpoint, nextPage(answer.header('link'), answer.url));
   }
   if (path !== null) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${repositoryOf(reference)} has more than ${MAX_TAGS} tags`, {
@@ -350,7 +344,6 @@ const REPOSITORIES_OF_A_PAGE = 1_000;
 /** The limit for rare terms in a large catalogue. */
 const MAX_PAGES = 100;
 
-/** A search for repositories by name or description. */
 interface RegistrySearch {
   readonly domain: string;
   readonly term: string;
@@ -415,9 +408,9 @@ async function searchCatalogue(
     });
     const bytes = await readWhole(answer, MAX_PAGE_BYTES, call, 'a list of repositories');
     const names = textsOrEmpty(asRecord(parseJson(bytes, what), what).repositories, 'repositories');
-    for (const name of names.filter((one) => one.includes(term)))
+    for (const name of names.filter((candidate) => candidate.includes(term)))
       found.push({ name: `${domain}/${name}`, description: '', stars: 0, isOfficial: false });
-    path = nextTagPage(answer.header('link'), answer.url);
+    path = nextPage(answer.header('link'), answer.url);
   }
   return found.slice(0, limit);
 }

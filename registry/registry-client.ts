@@ -16,7 +16,6 @@ export interface FetchedManifest extends Pick<BlobDescriptor, 'mediaType' | 'dig
   readonly bytes: Uint8Array;
 }
 
-/** A node's settings for registries. */
 export interface RegistrySettings {
   /** Hosts (`host`, `host:port`) and networks (`10.0.0.0/8`) that need no verified TLS. */
   readonly insecure: readonly string[];
@@ -26,7 +25,6 @@ export interface RegistrySettings {
   readonly certificateFolders: readonly string[];
 }
 
-/** The options of a request. */
 export interface RegistryCall {
   readonly login: RegistryLogin | null;
   readonly signal: AbortSignal;
@@ -48,7 +46,6 @@ export interface BlobDownload {
   readonly content: AsyncIterable<Uint8Array>;
 }
 
-/** A search result. */
 export interface FoundRepository {
   /** The name to pull. */
   readonly name: string;
@@ -82,7 +79,6 @@ export interface RegistryClient {
     blob: BlobDescriptor,
     request: RegistryCall & { readonly open: (fromByte: number) => AsyncIterable<Uint8Array> },
   ): Promise<void>;
-  /** Stores a manifest under the reference's tag or digest. */
   putManifest(
     reference: ImageReference,
     manifest: Omit<FetchedManifest, 'digest'>,

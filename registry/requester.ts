@@ -4,7 +4,7 @@ import type { Seams } from '../lib/seams.ts';
 import type { Authorizer, Subject } from './authorizer.ts';
 import { pauseUnlessCancelled, throwIfCancelled } from './cancellation.ts';
 import { type Endpoint, endpointsOf, isLoopback, trustOf } from './core/endpoints.ts';
-import { isSameOrigin, isSentOn, MAX_REDIRECTS, redirectTarget } from './core/redirect.ts';
+import { isSameOrigin, keepsMethod, MAX_REDIRECTS, redirectTarget } from './core/redirect.ts';
 import { errorOfAnswer, errorOfFailure } from './core/registry-errors.ts';
 import { afterFailure, afterStatus, type RetryDecision, retryAfterMs } from './core/retry-plan.ts';
 import { parseChallenges } from './core/token-plan.ts';
@@ -12,10 +12,10 @@ import type { RegistryCall, RegistrySettings } from './registry-client.ts';
 import { type HttpAnswer, type HttpRequest, NoAnswer, type Transport } from './transport.ts';
 
 /** The cached credentials, a new token, and another one in case the token was just being replaced. */
-const MAX_PROOFS = 3;
+const MAX_AUTHORIZATIONS = 3;
 const MAX_ERROR_BYTES = 64 * 1024;
 /** A failed mirror is skipped for this long. */
-const MIRROR_REST_MS = 60_000;
+const MIRROR_PAUSE_MS = 60_000;
 const MAX_KEPT_HOSTS = 1000;
 
 export interface RegistryRequest {
@@ -59,26 +59,27 @@ export interface RequesterDependencies extends Seams {
   readonly settings: RegistrySettings;
 }
 
-/** Sends a request and follows redirects. Credentials are not sent to other addresses. */
-async function sendAlong(
+/** Credentials are not sent to other addresses. */
+async function sendWithRedirects(
   { transport, settings }: RequesterDependencies,
   request: RegistryRequest,
   start: { readonly url: URL; readonly endpoint: Endpoint; readonly authorization: string | null },
 ): Promise<HttpAnswer> {
   let { url } = start;
-  let isShown = start.authorization !== null && isSameOrigin(url, new URL(start.endpoint.base));
+  let sendsCredentials = start.authorization !== null && isSameOrigin(url, new URL(start.endpoint.base));
   for (let hops = 0; ; hops++) {
-    const proof = isShown && start.authorization !== null ? { authorization: start.authorization } : {};
+    const credentials =
+      sendsCredentials && start.authorization !== null ? { authorization: start.authorization } : {};
     const body = request.body?.();
     const answer = await transport.send({
       method: request.method,
       url,
       trust: isSameOrigin(url, new URL(start.endpoint.base)) ? start.endpoint.trust : trustOf(url, settings),
-      headers: { ...request.headers, ...proof },
+      headers: { ...request.headers, ...credentials },
       ...(body === undefined ? {} : { body }),
       signal: request.call.signal,
     });
-    if (!isSentOn(answer.status, request.method)) return answer;
+    if (!keepsMethod(answer.status, request.method)) return answer;
     await answer.discard();
     if (hops === MAX_REDIRECTS) {
       throw new SkepError(
@@ -88,7 +89,7 @@ async function sendAlong(
     }
     const target = redirectTarget(url, answer.header('location'));
     // Credentials stay removed, even if a redirect leads back.
-    isShown = isShown && isSameOrigin(url, target);
+    sendsCredentials = sendsCredentials && isSameOrigin(url, target);
     url = target;
   }
 }
@@ -110,12 +111,12 @@ async function askEndpoint(
     login: endpoint.isMirror ? null : request.call.login,
   };
   let authorization = authorizer.known(subject);
-  for (let proofs = 0; ; proofs++) {
-    const answer = await sendAlong(dependencies, request, { url, endpoint, authorization });
+  for (let attempts = 0; ; attempts++) {
+    const answer = await sendWithRedirects(dependencies, request, { url, endpoint, authorization });
     const challenge = answer.header('www-authenticate');
     if (answer.status !== 401 || challenge === undefined || !isSameOrigin(answer.url, new URL(endpoint.base)))
       return answer;
-    if (proofs + 1 >= MAX_PROOFS) return answer;
+    if (attempts + 1 >= MAX_AUTHORIZATIONS) return answer;
     const next = await authorizer.answer(
       subject,
       parseChallenges(challenge),
@@ -134,30 +135,26 @@ interface Outcome {
 }
 
 /** Returns the answer, or the error and whether to retry. */
-async function judge(
+async function outcomeOf(
   { clock, random }: RequesterDependencies,
   request: RegistryRequest,
-  tried: HttpAnswer | NoAnswer,
+  result: HttpAnswer | NoAnswer,
   attempt: number,
 ): Promise<Outcome | null> {
-  const question = {
-    what: request.what,
-    registry: request.domain,
-    hasLogin: request.call.login !== null,
-  };
-  const chance = { attempt, fraction: random.fraction() };
-  if (tried instanceof NoAnswer) {
-    const error = errorOfFailure(tried.failure, tried.failureCode, question);
-    return { decision: afterFailure(tried.failureCode, chance), error };
+  const question = { what: request.what, registry: request.domain, hasLogin: request.call.login !== null };
+  const timing = { attempt, fraction: random.fraction() };
+  if (result instanceof NoAnswer) {
+    const error = errorOfFailure(result.failure, result.failureCode, question);
+    return { decision: afterFailure(result.failureCode, timing), error };
   }
-  if (request.accepted.includes(tried.status)) return null;
-  const waitMs = retryAfterMs(tried.header('retry-after'), clock.nowMs(), Date.parse);
-  const body = await tried.collect(MAX_ERROR_BYTES).catch(() => new Uint8Array());
-  const error = errorOfAnswer({ status: tried.status, body, retryAfterMs: waitMs }, question);
-  return { decision: afterStatus(tried.status, { ...chance, retryAfterMs: waitMs }), error };
+  if (request.accepted.includes(result.status)) return null;
+  const waitMs = retryAfterMs(result.header('retry-after'), clock.nowMs(), Date.parse);
+  const body = await result.collect(MAX_ERROR_BYTES).catch(() => new Uint8Array());
+  const error = errorOfAnswer({ status: result.status, body, retryAfterMs: waitMs }, question);
+  return { decision: afterStatus(result.status, { ...timing, retryAfterMs: waitMs }), error };
 }
 
-/** Tries the addresses in turn until one answers. That one is asked first from now on. */
+/** Tries the addresses in turn until one answers. */
 async function askFirst(
   dependencies: RequesterDependencies,
   request: RegistryRequest,
@@ -184,9 +181,9 @@ async function askGroup(
   const { clock } = dependencies;
   for (let attempt = 1; ; attempt++) {
     throwIfCancelled(request.call.signal);
-    const tried = await askFirst(dependencies, request, endpoints);
-    const outcome = await judge(dependencies, request, tried, attempt);
-    if (outcome === null) return tried as RegistryAnswer;
+    const result = await askFirst(dependencies, request, endpoints);
+    const outcome = await outcomeOf(dependencies, request, result, attempt);
+    if (outcome === null) return result as RegistryAnswer;
     const { decision, error } = outcome;
     const isMirror = endpoints[0]?.isMirror ?? false;
     if (decision.kind === 'giveUp' || isMirror || request.isOneShot === true) throw error;
@@ -199,16 +196,16 @@ async function askGroup(
 /** Creates a requester that remembers working addresses and failed mirrors. */
 export function createRequester(dependencies: RequesterDependencies): Requester {
   const { settings, clock, log } = dependencies;
-  /** The address that answered, by host. */
-  const settled = new Map<string, Endpoint>();
-  const restingUntilMs = new Map<string, number>();
+  /** The addresses that have answered. */
+  const working = new Map<string, Endpoint>();
+  const skippedUntilMs = new Map<string, number>();
 
-  function rest(endpoint: Endpoint): void {
-    if (endpoint.isMirror) restingUntilMs.set(endpoint.base, clock.nowMs() + MIRROR_REST_MS);
+  function skipForNow(endpoint: Endpoint): void {
+    if (endpoint.isMirror) skippedUntilMs.set(endpoint.base, clock.nowMs() + MIRROR_PAUSE_MS);
   }
 
   function ownAddresses(own: readonly Endpoint[]): readonly Endpoint[] {
-    const kept = own.find(({ base }) => settled.has(base));
+    const kept = own.find(({ base }) => working.has(base));
     if (kept === undefined) return own;
     // A host that used TLS once is never contacted without it. Plain HTTP may be replaced by TLS later.
     return kept.trust === 'plain' || isLoopback(new URL(kept.base).host)
@@ -216,17 +213,16 @@ export function createRequester(dependencies: RequesterDependencies): Requester 
       : [kept];
   }
 
-  function settle(endpoint: Endpoint): void {
-    settled.set(endpoint.base, endpoint);
-    const [oldest] = settled.keys();
-    if (settled.size > MAX_KEPT_HOSTS && oldest !== undefined) settled.delete(oldest);
+  function remember(endpoint: Endpoint): void {
+    working.set(endpoint.base, endpoint);
+    const [oldest] = working.keys();
+    if (working.size > MAX_KEPT_HOSTS && oldest !== undefined) working.delete(oldest);
   }
 
-  function isResting({ base }: Endpoint): boolean {
-    return clock.nowMs() < (restingUntilMs.get(base) ?? 0);
+  function isSkipped({ base }: Endpoint): boolean {
+    return clock.nowMs() < (skippedUntilMs.get(base) ?? 0);
   }
 
-  /** Returns the first answer of a mirror. */
   async function askMirrors(
     request: RegistryRequest,
     mirrors: readonly Endpoint[],
@@ -237,40 +233,42 @@ export function createRequester(dependencies: RequesterDependencies): Requester 
       } catch (error) {
         throwIfCancelled(request.call.signal);
         // A mirror without the content still works.
-        if (!(error instanceof SkepError && error.code === 'NOT_FOUND')) rest(mirror);
-        log('debug', 'A mirror did not help.', { mirror: mirror.base, error: describeError(error) });
+        if (!(error instanceof SkepError && error.code === 'NOT_FOUND')) skipForNow(mirror);
+        log('debug', 'A mirror could not provide the content.', {
+          mirror: mirror.base,
+          error: describeError(error),
+        });
       }
     }
     return undefined;
   }
 
   return {
-    distrust: rest,
+    distrust: skipForNow,
     async ask(request) {
       if (typeof request.path !== 'string') return askGroup(dependencies, request, [request.path.endpoint]);
       const all = endpointsOf(request.domain, settings, request.purpose);
       const mirrors =
         request.withoutMirrors === true
           ? []
-          : all.filter((endpoint) => endpoint.isMirror && !isResting(endpoint));
-      const answered = request.mirrorsLast === true ? undefined : await askMirrors(request, mirrors);
-      if (answered !== undefined) return answered;
+          : all.filter((endpoint) => endpoint.isMirror && !isSkipped(endpoint));
+      const mirrored = request.mirrorsLast === true ? undefined : await askMirrors(request, mirrors);
+      if (mirrored !== undefined) return mirrored;
       const own = all.filter((endpoint) => !endpoint.isMirror);
       try {
         const answer = await askGroup(dependencies, request, ownAddresses(own));
-        settle(answer.endpoint);
+        remember(answer.endpoint);
         return answer;
       } catch (error) {
         throwIfCancelled(request.call.signal);
-        const late = request.mirrorsLast === true ? await askMirrors(request, mirrors) : undefined;
-        if (late === undefined) throw error;
-        return late;
+        const fromMirror = request.mirrorsLast === true ? await askMirrors(request, mirrors) : undefined;
+        if (fromMirror === undefined) throw error;
+        return fromMirror;
       }
     },
   };
 }
 
-/** Returns the token scope for reading a repository. */
 export function readScope(reference: ImageReference): string {
   return `repository:${reference.path}:pull`;
 }

@@ -37,7 +37,6 @@ export interface HttpAnswer {
   collect(limitBytes: number): Promise<Uint8Array>;
   /** The body. Throws the error that ended it early. */
   readonly stream: AsyncIterable<Uint8Array>;
-  /** Discards the body. */
   discard(): Promise<void>;
 }
 
@@ -63,7 +62,6 @@ export interface Transport {
   close(): Promise<void>;
 }
 
-/** Returns the error code of Node or undici. */
 export function codeOfFailure(failure: Error): string {
   const { code } = failure as NodeJS.ErrnoException;
   if (typeof code === 'string') return code;
@@ -72,12 +70,12 @@ export function codeOfFailure(failure: Error): string {
 
 const lookupInTime: LookupFunction = (hostname, options, callback) => {
   const end: typeof callback = (...answer) => {
-    clearTimeout(late);
+    clearTimeout(timer);
     if (!isOver) callback(...answer);
     isOver = true;
   };
   let isOver = false;
-  const late = setTimeout(() => {
+  const timer = setTimeout(() => {
     end(Object.assign(new Error(`no DNS server answered for ${hostname}`), { code: TIMEOUT }), '');
   }, LOOKUP_TIMEOUT_MS);
   lookup(hostname, options, end);
@@ -114,7 +112,7 @@ function loadClient(): Promise<typeof import('undici')> {
   return import('undici');
 }
 
-function firstOf(value: string | readonly string[] | undefined): string | undefined {
+function headerText(value: string | readonly string[] | undefined): string | undefined {
   return typeof value === 'object' ? value.join(', ') : value;
 }
 
@@ -123,7 +121,7 @@ function describeAnswer(url: URL, data: Dispatcher.ResponseData): HttpAnswer {
   return {
     status: data.statusCode,
     url,
-    header: (name) => firstOf(data.headers[name]),
+    header: (name) => headerText(data.headers[name]),
     stream: body,
     async collect(limitBytes) {
       const pieces: Uint8Array[] = [];
@@ -149,13 +147,13 @@ function describeAnswer(url: URL, data: Dispatcher.ResponseData): HttpAnswer {
 /** `stallTimeoutMs` is the longest time without data in a response body. */
 export function createTransport(settings: RegistrySettings, stallTimeoutMs: number): Transport {
   const dispatchers = new Map<string, Promise<Dispatcher>>();
-  const ending = new Set<Promise<unknown>>();
+  const closing = new Set<Promise<unknown>>();
 
   function drop(key: string, kept: Promise<Dispatcher>): void {
     dispatchers.delete(key);
     const closed = kept.then((dispatcher) => dispatcher.close()).catch(() => undefined);
-    ending.add(closed);
-    void closed.then(() => ending.delete(closed));
+    closing.add(closed);
+    void closed.then(() => closing.delete(closed));
   }
 
   function dispatcherOf(url: URL, trust: Trust): Promise<Dispatcher> {
@@ -196,7 +194,7 @@ export function createTransport(settings: RegistrySettings, stallTimeoutMs: numb
       for (const [, kept] of dispatchers)
         await kept.then((dispatcher) => dispatcher.destroy()).catch(() => undefined);
       dispatchers.clear();
-      await Promise.all(ending);
+      await Promise.all(closing);
     },
   };
 }

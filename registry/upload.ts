@@ -26,12 +26,10 @@ export interface UploadDependencies {
   readonly random: Random;
 }
 
-/** Returns the token scope for writing to a repository. */
 export function writeScope(reference: ImageReference): string {
   return `repository:${reference.path}:pull,push`;
 }
 
-/** Reads the URL of an upload from an answer. */
 export function uploadOf(answer: RegistryAnswer, receivedBytes: number): Upload {
   return {
     url: redirectTarget(answer.url, answer.header('location')),
@@ -47,7 +45,7 @@ export function receivedBytesOf(range: string | undefined): number {
   return match === null || match[1] === '0' ? 0 : Number(match[1]) + 1;
 }
 
-async function begin(
+async function startUpload(
   { requester }: UploadDependencies,
   reference: ImageReference,
   call: UploadRequest,
@@ -68,14 +66,14 @@ async function begin(
 }
 
 /** Sends the rest and completes the upload. */
-async function finish(
+async function finishUpload(
   { requester }: UploadDependencies,
   reference: ImageReference,
   blob: BlobDescriptor,
   upload: Upload,
   call: UploadRequest,
 ): Promise<void> {
-  const rest = blob.sizeBytes - upload.receivedBytes;
+  const restBytes = blob.sizeBytes - upload.receivedBytes;
   let { url } = upload;
   const request = {
     domain: reference.domain,
@@ -85,9 +83,9 @@ async function finish(
     call,
     isOneShot: true,
   } as const;
-  const body = () => (rest === 0 ? new Uint8Array() : call.open(upload.receivedBytes));
-  const headers = { 'content-type': 'application/octet-stream', 'content-length': String(rest) };
-  if (upload.receivedBytes > 0 && rest > 0) {
+  const body = () => (restBytes === 0 ? new Uint8Array() : call.open(upload.receivedBytes));
+  const headers = { 'content-type': 'application/octet-stream', 'content-length': String(restBytes) };
+  if (upload.receivedBytes > 0 && restBytes > 0) {
     const answer = await requester.ask({
       ...request,
       method: 'PATCH',
@@ -113,8 +111,8 @@ async function finish(
   await answer.discard();
 }
 
-/** Returns how much of an interrupted upload the registry has; null when it has discarded it. */
-async function findOut(
+/** Returns the current state of an interrupted upload; null when the registry has discarded it. */
+async function readUploadState(
   { requester }: UploadDependencies,
   reference: ImageReference,
   upload: Upload,
@@ -142,7 +140,7 @@ async function findOut(
   }
 }
 
-function isLasting(error: unknown): boolean {
+function isPermanent(error: unknown): boolean {
   return (
     !(error instanceof SkepError) || !['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'NOT_FOUND'].includes(error.code)
   );
@@ -161,17 +159,17 @@ export async function uploadBlob(
   const { clock, random } = dependencies;
   let upload: Upload | null = null;
   for (let attempt = 1; ; attempt++) {
-    upload ??= await begin(dependencies, reference, call);
+    upload ??= await startUpload(dependencies, reference, call);
     try {
-      return await finish(dependencies, reference, blob, upload, call);
+      return await finishUpload(dependencies, reference, blob, upload, call);
     } catch (error) {
       throwIfCancelled(call.signal);
       const wasResumed = upload.receivedBytes > 0;
-      if (attempt >= MAX_ATTEMPTS || (isLasting(error) && !wasResumed)) throw error;
-      call.onRetry?.(`${describeError(error)}; sending on`);
+      if (attempt >= MAX_ATTEMPTS || (isPermanent(error) && !wasResumed)) throw error;
+      call.onRetry?.(`${describeError(error)}; continuing the upload`);
       await pauseUnlessCancelled(clock, pauseMs(attempt, random.fraction()), call.signal);
-      // A registry that refuses to continue gets everything again.
-      upload = isLasting(error) ? null : await findOut(dependencies, reference, upload, call);
+      // When the registry refuses to continue, everything is sent again.
+      upload = isPermanent(error) ? null : await readUploadState(dependencies, reference, upload, call);
       if (upload !== null && upload.receivedBytes > blob.sizeBytes) upload = null;
     }
   }

@@ -11,7 +11,6 @@ import { BUNDLE_CONTROLLERS, type CpusetValues, type LimitWrite } from './core/g
 const REMOVE_TIMEOUT_MS = 2_000;
 const FREEZE_TIMEOUT_MS = 5_000;
 const POLL_MS = 5;
-const CPUSET_FILES = ['cpuset.cpus', 'cpuset.mems'] as const;
 
 /** Throws FAILED_PRECONDITION when no control groups are mounted. */
 export async function readLayout(): Promise<CgroupLayout> {
@@ -20,23 +19,26 @@ export async function readLayout(): Promise<CgroupLayout> {
 
 /** Creates the parent folders of the group `path` in version 1's cpuset, each with the values of its parent. */
 export async function prepareCpuset(layout: CgroupLayout, path: string): Promise<CpusetValues> {
-  const none = { cpus: '', mems: '' };
-  if (layout.version === 2) return none;
-  const cpuset = layout.hierarchies.find(({ controllers }) => controllers.includes('cpuset'));
-  if (cpuset === undefined) return none;
-  const names = path.split('/').slice(1, -1);
+  const hierarchies = layout.version === 1 ? layout.hierarchies : [];
+  const cpuset = hierarchies.find(({ controllers }) => controllers.includes('cpuset'));
+  if (cpuset === undefined) return { cpus: '', mems: '' };
   let folder = cpuset.mountPoint;
-  const read = async (file: string): Promise<string> => (await readFile(`${folder}/${file}`, 'utf8')).trim();
-  let values = [await read(CPUSET_FILES[0]), await read(CPUSET_FILES[1])] as const;
-  for (const name of names) {
+  let values = await readCpuset(folder);
+  for (const name of path.split('/').slice(1, -1)) {
     folder = `${folder}/${name}`;
     await mkdir(folder, { recursive: true });
-    for (const [index, file] of CPUSET_FILES.entries()) {
-      if ((await read(file)) === '') await writeFile(`${folder}/${file}`, values[index] ?? '');
-    }
-    values = [await read(CPUSET_FILES[0]), await read(CPUSET_FILES[1])];
+    const { cpus, mems } = await readCpuset(folder);
+    if (cpus === '') await writeFile(`${folder}/cpuset.cpus`, values.cpus);
+    if (mems === '') await writeFile(`${folder}/cpuset.mems`, values.mems);
+    values = await readCpuset(folder);
   }
-  return { cpus: values[0], mems: values[1] };
+  return values;
+}
+
+async function readCpuset(folder: string): Promise<CpusetValues> {
+  const cpus = await readFile(`${folder}/cpuset.cpus`, 'utf8');
+  const mems = await readFile(`${folder}/cpuset.mems`, 'utf8');
+  return { cpus: cpus.trim(), mems: mems.trim() };
 }
 
 async function foldersBelow(folder: string): Promise<readonly string[]> {
@@ -81,25 +83,28 @@ export async function removeGroups(groupFolders: readonly string[]): Promise<voi
   for (const top of groupFolders) for (const folder of await foldersBelow(top)) await removeGroup(folder);
 }
 
-/** Returns the file that freezes a group, and its content for a frozen one. */
-function freezerOf(
-  groupFolders: readonly string[],
-  layout: CgroupLayout,
-): readonly [file: string, frozen: string, thawed: string] {
+interface Freezer {
+  readonly file: string;
+  /** The content of the file for frozen and for running processes. */
+  readonly frozen: string;
+  readonly thawed: string;
+}
+
+function freezerOf(groupFolders: readonly string[], layout: CgroupLayout): Freezer {
   const [first = ''] = groupFolders;
-  if (layout.version === 2) return [`${first}/cgroup.freeze`, '1', '0'];
+  if (layout.version === 2) return { file: `${first}/cgroup.freeze`, frozen: '1', thawed: '0' };
   const index = layout.hierarchies.findIndex(({ controllers }) => controllers.includes('freezer'));
   const folder = groupFolders[index];
   if (folder === undefined)
     throw new SkepError('FAILED_PRECONDITION', 'the freezer of cgroup v1 is not mounted');
-  return [`${folder}/freezer.state`, 'FROZEN', 'THAWED'];
+  return { file: `${folder}/freezer.state`, frozen: 'FROZEN', thawed: 'THAWED' };
 }
 
-/** Returns false also without a freezer or a group. */
+/** Reports whether the groups are frozen or freezing; false without a freezer or a group. */
 export async function isFrozen(groupFolders: readonly string[]): Promise<boolean> {
   const layout = await readLayout();
   try {
-    const [file] = freezerOf(groupFolders, layout);
+    const { file } = freezerOf(groupFolders, layout);
     const text = (await readFile(file, 'utf8')).trim();
     return text === '1' || text.startsWith('FR');
   } catch {
@@ -107,16 +112,16 @@ export async function isFrozen(groupFolders: readonly string[]): Promise<boolean
   }
 }
 
-/** Freezes or resumes all processes of the groups. Throws DEADLINE_EXCEEDED when they do not freeze. */
-export async function setFrozen(groupFolders: readonly string[], frozen: boolean): Promise<void> {
-  const [file, stop, go] = freezerOf(groupFolders, await readLayout());
-  const wanted = frozen ? stop : go;
+/** Throws DEADLINE_EXCEEDED when the processes do not freeze. */
+export async function setFrozen(groupFolders: readonly string[], freeze: boolean): Promise<void> {
+  const { file, frozen, thawed } = freezerOf(groupFolders, await readLayout());
+  const state = freeze ? frozen : thawed;
   const deadline = performance.now() + FREEZE_TIMEOUT_MS;
   for (;;) {
-    await writeFile(file, wanted);
-    if ((await readFile(file, 'utf8')).trim() === wanted) return;
+    await writeFile(file, state);
+    if ((await readFile(file, 'utf8')).trim() === state) return;
     if (performance.now() > deadline)
-      throw new SkepError('DEADLINE_EXCEEDED', `${file} does not change to ${wanted}`);
+      throw new SkepError('DEADLINE_EXCEEDED', `${file} does not change to ${state}`);
     await sleep(POLL_MS);
   }
 }

@@ -1,4 +1,4 @@
-import { createReadStream, readFileSync } from 'node:fs';
+import { createReadStream, readFileSync, writeSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
@@ -7,30 +7,39 @@ import { createFilterSource, parseKernelRelease } from '../agent/executor/seccom
 import { SkepError } from '../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../lib/text/user-text.ts';
 import { hasSelinux, readLoadedProfiles } from '../platform/host-facts/security-facts.ts';
-import { type Command, flag, print, text } from './command.ts';
 import { prepareCpuset, readLayout, removeGroups, writeLimits } from './control-groups.ts';
-import { type Bundle, NAMESPACE_KINDS, readBundle } from './core/bundle-reader.ts';
-import { numberOption, type OptionForm, type ReadOptions, textOption } from './core/command-line.ts';
+import { type Bundle, NAMESPACE_KINDS, readBundle, readResources } from './core/bundle-reader.ts';
+import {
+  flag,
+  numberOption,
+  type OptionDefinition,
+  type ReadOptions,
+  text,
+  textOption,
+} from './core/command-line.ts';
 import { type ContainerRecord, checkId, describeToHooks } from './core/container-record.ts';
-import { chooseProcess, RESOURCE_OPTION_NAMES, resourcesOfOptions } from './core/exec-process.ts';
 import { groupsPath, planLimits } from './core/groups-plan.ts';
 import { unsupported } from './core/json-reader.ts';
-import { knownMountWords } from './core/mount-words.ts';
+import { knownMountOptions } from './core/mount-options.ts';
 import { type BundleProcess, readProcess } from './core/process-reader.ts';
 import { withOpenFiles } from './core/program-plan.ts';
-import { readResources } from './core/resources-reader.ts';
-import { planBundle, planBundleExec } from './core/start-plan.ts';
-import { runHooks, runLateHooks } from './hooks.ts';
-import { deleteContainer, type Runtime } from './lifecycle.ts';
+import {
+  chooseProcess,
+  planBundle,
+  planBundleExec,
+  RESOURCE_OPTION_NAMES,
+  resourcesOfOptions,
+} from './core/start-plan.ts';
+import { deleteContainer, type Runtime, runHooks, runLateHooks } from './lifecycle.ts';
 import { type OneShotProgram, runOneShot } from './one-shot.ts';
 import {
   gatePath,
-  keepConfig,
   makeStateFolder,
-  readKeptConfig,
-  readKeptFilter,
   readRecord,
+  readSavedConfig,
+  readSavedFilter,
   removeStateFolder,
+  saveConfig,
   startTicksOf,
   statusOf,
   writeRecord,
@@ -39,11 +48,11 @@ import {
 /** Enough for the largest environment of Linux with every byte escaped. */
 const MAX_JSON_BYTES = 16 * 1024 * 1024;
 
-/** Reads a JSON file in any Unicode encoding; `-` is standard input. `what` is for errors. */
-async function readTextFile(path: string, what = path): Promise<string> {
-  const gatherer = createByteGatherer(what, MAX_JSON_BYTES);
+/** Reads a JSON file in any Unicode encoding; `-` is standard input. `name` is for errors. */
+async function readTextFile(path: string, name = path): Promise<string> {
+  const gatherer = createByteGatherer(name, MAX_JSON_BYTES);
   for await (const piece of path === '-' ? process.stdin : createReadStream(path)) gatherer.add(piece);
-  return decodeUserText(gatherer.bytes(), what);
+  return decodeUserText(gatherer.bytes(), name);
 }
 
 async function readJsonFile(path: string): Promise<unknown> {
@@ -63,7 +72,7 @@ function describeFeatures(): object {
     ociVersionMin: '1.0.0',
     ociVersionMax: SPEC_VERSION,
     hooks: ['prestart', 'createRuntime', 'poststart', 'poststop'],
-    mountOptions: knownMountWords(),
+    mountOptions: knownMountOptions(),
     linux: {
       namespaces: [...NAMESPACE_KINDS].sort(),
       capabilities: CAPABILITY_NAMES,
@@ -96,7 +105,7 @@ function describeFeatures(): object {
   };
 }
 
-const CREATE_FORMS: readonly OptionForm[] = [
+const CREATE_OPTIONS: readonly OptionDefinition[] = [
   text('bundle', 'b'),
   text('console-socket'),
   text('pid-file'),
@@ -104,7 +113,7 @@ const CREATE_FORMS: readonly OptionForm[] = [
   flag('no-new-keyring'),
   text('preserve-fds'),
 ];
-const EXEC_FORMS: readonly OptionForm[] = [
+const EXEC_OPTIONS: readonly OptionDefinition[] = [
   text('console-socket'),
   text('cwd'),
   { name: 'env', short: 'e', kind: 'list' },
@@ -119,21 +128,22 @@ const EXEC_FORMS: readonly OptionForm[] = [
   text('preserve-fds'),
   text('cgroup'),
 ];
-const UPDATE_FORMS: readonly OptionForm[] = [
+const UPDATE_OPTIONS: readonly OptionDefinition[] = [
   text('resources', 'r'),
   text('cpuset-cpus'),
   text('cpuset-mems'),
   ...RESOURCE_OPTION_NAMES.map((name) => text(name)),
 ];
 /** Signals for the program; the relay handles changes of the terminal size itself. */
-const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
-function refuseDescriptors(options: ReadOptions): void {
+const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
+
+function refuseUnsupported(options: ReadOptions): void {
   if ((numberOption(options, 'preserve-fds') ?? 0) !== 0) throw unsupported('--preserve-fds');
   if (options.flags.has('no-pivot')) throw unsupported('--no-pivot', 'pivot_root is always used');
 }
 
 function createOptions(options: ReadOptions, gated: boolean, wait: boolean): CreateOptions {
-  refuseDescriptors(options);
+  refuseUnsupported(options);
   return {
     bundlePath: textOption(options, 'bundle') ?? '.',
     consoleSocket: textOption(options, 'console-socket') ?? null,
@@ -144,12 +154,12 @@ function createOptions(options: ReadOptions, gated: boolean, wait: boolean): Cre
 }
 
 async function followProgram(program: OneShotProgram): Promise<number> {
-  for (const name of FORWARDED) {
+  for (const name of FORWARDED_SIGNALS) {
     process.on(name, () => {
       try {
         process.kill(program.pid, name);
       } catch {
-        // It has just ended.
+        // The program has just ended.
       }
     });
   }
@@ -170,14 +180,15 @@ async function runCommand(runtime: Runtime, options: ReadOptions): Promise<numbe
 }
 
 async function execCommand(runtime: Runtime, options: ReadOptions): Promise<number> {
-  refuseDescriptors(options);
+  refuseUnsupported(options);
   if (options.values.has('cgroup')) throw unsupported('--cgroup');
   const [id, ...argv] = options.rest;
   const file = textOption(options, 'process');
-  const wanted = file === undefined ? null : readProcess('process', await readJsonFile(file));
+  const fromFile = file === undefined ? null : readProcess('process', await readJsonFile(file));
   const wait = !options.flags.has('detach');
-  if (wanted !== null) warnOfUnknown(runtime, wanted);
-  const program = await execInContainer(runtime, id, (own) => wanted ?? chooseProcess(own, argv, options), {
+  if (fromFile !== null) warnOfUnknown(runtime, fromFile);
+  const choose = (own: BundleProcess) => fromFile ?? chooseProcess(own, argv, options);
+  const program = await execInContainer(runtime, id, choose, {
     consoleSocket: textOption(options, 'console-socket') ?? null,
     pidFile: textOption(options, 'pid-file') ?? null,
     wait,
@@ -188,8 +199,8 @@ async function execCommand(runtime: Runtime, options: ReadOptions): Promise<numb
 async function updateCommand(runtime: Runtime, options: ReadOptions): Promise<number> {
   const record = await readRecord(runtime.root, checkId(options.rest[0]));
   const file = textOption(options, 'resources');
-  const given: unknown = file === undefined ? resourcesOfOptions(options) : await readJsonFile(file);
-  const resources = readResources('resources', given);
+  const limits: unknown = file === undefined ? resourcesOfOptions(options) : await readJsonFile(file);
+  const resources = readResources('resources', limits);
   // Like runc, this ignores device rules; the container keeps its own.
   await writeLimits(planLimits(await readLayout(), record.groupsPath, resources));
   return 0;
@@ -199,7 +210,7 @@ export const CREATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Com
   [
     'create',
     {
-      forms: CREATE_FORMS,
+      definitions: CREATE_OPTIONS,
       run: async (runtime, options) => {
         await createContainer(runtime, options.rest[0], createOptions(options, true, false));
         return 0;
@@ -208,16 +219,19 @@ export const CREATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Com
   ],
   [
     'run',
-    { forms: [...CREATE_FORMS, flag('detach', 'd'), flag('keep'), flag('no-subreaper')], run: runCommand },
+    {
+      definitions: [...CREATE_OPTIONS, flag('detach', 'd'), flag('keep'), flag('no-subreaper')],
+      run: runCommand,
+    },
   ],
-  ['exec', { forms: EXEC_FORMS, run: execCommand }],
-  ['update', { forms: UPDATE_FORMS, run: updateCommand }],
+  ['exec', { definitions: EXEC_OPTIONS, run: execCommand }],
+  ['update', { definitions: UPDATE_OPTIONS, run: updateCommand }],
   [
     'features',
     {
-      forms: [],
+      definitions: [],
       run: () => {
-        print(JSON.stringify(describeFeatures(), null, 2));
+        writeSync(1, `${JSON.stringify(describeFeatures(), null, 2)}\n`);
         return Promise.resolve(0);
       },
     },
@@ -299,11 +313,11 @@ async function launch(
   const place = {
     bundlePath: record.bundlePath,
     rootFolder: record.rootFolder,
-    path: record.groupsPath,
+    groupsPath: record.groupsPath,
     stateFolder: join(runtime.root, record.id),
   };
   const plan = planBundle(bundle, place, { layout, cpuset }, filter, options.gated);
-  await keepConfig(runtime.root, record.id, configText, filter);
+  await saveConfig(runtime.root, record.id, configText, filter);
   let hooksBegan = false;
   const runCreateHooks = (pid: number): Promise<void> => {
     hooksBegan = true;
@@ -311,7 +325,7 @@ async function launch(
   };
   try {
     const program = await runOneShot(runtime.keeperPath, {
-      what: options.gated ? 'create' : 'run',
+      operation: options.gated ? 'create' : 'run',
       steps: plan.steps,
       namespaces: plan.namespaces,
       joinPid: 0,
@@ -321,16 +335,16 @@ async function launch(
       wait: options.wait,
       runHooks: runCreateHooks,
     });
-    const known = {
+    const started = {
       ...record,
       pid: program.pid,
       startTicks: await startTicksOf(program.pid),
       groupFolders: plan.groupFolders,
       joinPaths: plan.joinPaths,
     };
-    await writeRecord(runtime.root, known);
+    await writeRecord(runtime.root, started);
     if (options.pidFile !== null) await writeFile(options.pidFile, String(program.pid));
-    return { program, record: known };
+    return { program, record: started };
   } catch (error) {
     await removeGroups(plan.groupFolders).catch(() => {});
     if (hooksBegan)
@@ -339,17 +353,17 @@ async function launch(
   }
 }
 
-/** Creates the container of a bundle. A failure leaves nothing behind. */
+/** A failure leaves nothing behind. */
 async function createContainer(
   runtime: Runtime,
-  wantedId: string | undefined,
+  requestedId: string | undefined,
   options: CreateOptions,
 ): Promise<{ readonly program: OneShotProgram; readonly record: ContainerRecord }> {
-  const id = checkId(wantedId);
+  const id = checkId(requestedId);
   const bundlePath = resolve(options.bundlePath);
   const configText = await readBundleFile(bundlePath);
-  const asked = readOwnBundle(runtime, configText);
-  const bundle = { ...asked, program: await withLabels(asked.program, asked.mountLabel) };
+  const original = readOwnBundle(runtime, configText);
+  const bundle = { ...original, program: await withLabels(original.program, original.mountLabel) };
   checkConsole(bundle.program, options);
   warnOfUnknown(runtime, bundle.program);
   const rootFolder = isAbsolute(bundle.rootPath) ? bundle.rootPath : join(bundlePath, bundle.rootPath);
@@ -370,15 +384,15 @@ async function createContainer(
   };
   await makeStateFolder(runtime.root, id);
   try {
-    const made = await launch(runtime, bundle, configText, record, options);
+    const container = await launch(runtime, bundle, configText, record, options);
     if (!options.gated)
       await runLateHooks(
         'poststart',
         record.poststart,
-        describeToHooks(made.record, 'running'),
+        describeToHooks(container.record, 'running'),
         runtime.warn,
       );
-    return made;
+    return container;
   } catch (error) {
     await removeStateFolder(runtime.root, id);
     throw error;
@@ -402,12 +416,12 @@ async function execInContainer(
   const status = await statusOf(runtime.root, record);
   if (status === 'stopped') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a stopped container');
   if (status === 'paused') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a paused container');
-  const bundle = readOwnBundle(runtime, await readKeptConfig(runtime.root, record.id));
+  const bundle = readOwnBundle(runtime, await readSavedConfig(runtime.root, record.id));
   const entering = await withLabels(choose(bundle.program), '');
   checkConsole(entering, options);
-  const filter = await readKeptFilter(runtime.root, record.id);
+  const filter = await readSavedFilter(runtime.root, record.id);
   const program = await runOneShot(runtime.keeperPath, {
-    what: 'exec failed',
+    operation: 'exec failed',
     steps: planBundleExec(bundle, entering, record.pid, record.joinPaths, filter),
     namespaces: 0,
     joinPid: record.pid,
@@ -419,4 +433,10 @@ async function execInContainer(
   });
   if (options.pidFile !== null) await writeFile(options.pidFile, String(program.pid));
   return program;
+}
+
+/** Runs a command and resolves with the exit code. The standard streams belong to the container. */
+export interface Command {
+  readonly definitions: readonly OptionDefinition[];
+  readonly run: (runtime: Runtime, options: ReadOptions) => Promise<number>;
 }

@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkepError } from '../lib/errors.ts';
+import { describeError, SkepError } from '../lib/errors.ts';
+import { runToEnd } from '../platform/run-program.ts';
 import { isFrozen, processesOf, removeGroups, setFrozen } from './control-groups.ts';
+import type { BundleHook } from './core/bundle-reader.ts';
 import { type ContainerRecord, checkId, describeToHooks } from './core/container-record.ts';
-import { runLateHooks } from './hooks.ts';
 import { isAlive, openGate, readRecord, removeStateFolder, statusOf } from './state-folder.ts';
 
 export interface Runtime {
@@ -10,7 +11,6 @@ export interface Runtime {
   readonly keeperPath: string;
   /** The caller's soft limit of open files, which Node has raised for itself; null = unknown. */
   readonly openFiles: number | null;
-  /** Reports a problem that does not stop the call. */
   readonly warn: (message: string) => void;
 }
 
@@ -73,10 +73,10 @@ async function killAll(record: ContainerRecord): Promise<void> {
 /** Removes a stopped or created container; with `force` any container, even a missing one. */
 export async function deleteContainer(
   runtime: Runtime,
-  wantedId: string | undefined,
+  requestedId: string | undefined,
   force: boolean,
 ): Promise<void> {
-  const id = checkId(wantedId);
+  const id = checkId(requestedId);
   let record: ContainerRecord;
   try {
     record = await readRecord(runtime.root, id);
@@ -96,4 +96,42 @@ export async function deleteContainer(
   await removeGroups(record.groupFolders);
   await removeStateFolder(runtime.root, id);
   await runLateHooks('poststop', record.poststop, describeToHooks(record, 'stopped'), runtime.warn);
+}
+
+async function runHook(kind: string, hook: BundleHook, state: object): Promise<void> {
+  const environment = hook.env.map((variable): [string, string] => {
+    const equals = variable.indexOf('=');
+    return equals < 0 ? [variable, ''] : [variable.slice(0, equals), variable.slice(equals + 1)];
+  });
+  const options = {
+    argv0: hook.args[0] ?? hook.path,
+    env: Object.fromEntries(environment),
+    input: JSON.stringify(state),
+    ...(hook.timeout === null ? {} : { timeoutMs: hook.timeout * 1_000 }),
+  };
+  const failure = (reason: string, cause?: unknown) =>
+    new SkepError('FAILED_PRECONDITION', `${kind} hook ${hook.path}: ${reason}`, { cause });
+  const { code, signal, stdout, stderr } = await runToEnd(hook.path, hook.args.slice(1), options).catch(
+    (cause: unknown) => {
+      throw failure('cannot run', cause);
+    },
+  );
+  const output = `${stdout}${stderr}`.trim();
+  if (code !== 0) throw failure(`${signal ?? `exit status ${code}`}, output: ${output}`);
+}
+
+/** Runs hooks one after the other with the state on standard input. Throws FAILED_PRECONDITION at the first failure. */
+export async function runHooks(kind: string, hooks: readonly BundleHook[], state: object): Promise<void> {
+  for (const hook of hooks) await runHook(kind, hook, state);
+}
+
+/** Runs hooks after the start; failures are only reported (runtime-spec, runtime.md, "Lifecycle"). */
+export async function runLateHooks(
+  kind: string,
+  hooks: readonly BundleHook[],
+  state: object,
+  warn: (message: string) => void,
+): Promise<void> {
+  for (const hook of hooks)
+    await runHook(kind, hook, state).catch((error: unknown) => warn(describeError(error)));
 }

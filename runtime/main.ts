@@ -2,21 +2,29 @@ import { appendFileSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { describeError, SkepError } from '../lib/errors.ts';
-import { type Command, flag, print, text } from './command.ts';
 import { processesOf, setFrozen } from './control-groups.ts';
 import {
-  type OptionForm,
+  flag,
+  type OptionDefinition,
   type ReadOptions,
   readOptions,
   readSignal,
+  text,
   textOption,
 } from './core/command-line.ts';
 import { checkId, describeState } from './core/container-record.ts';
 import { unsupported } from './core/json-reader.ts';
+import type { Command } from './create-commands.ts';
 import { deleteContainer, type Runtime, signalContainer, startContainer } from './lifecycle.ts';
 import { listRecords, readRecord, statusOf } from './state-folder.ts';
 
+/** skep-runtime: runs containers of OCI bundles, with the command line of runc. */
+
 const SIGTERM = 15;
+
+function print(line: string): void {
+  writeSync(1, `${line}\n`);
+}
 
 async function stateCommand(runtime: Runtime, options: ReadOptions): Promise<number> {
   const record = await readRecord(runtime.root, checkId(options.rest[0]));
@@ -42,9 +50,9 @@ async function psCommand(runtime: Runtime, options: ReadOptions): Promise<number
   const { promisify } = await import('node:util');
   const { stdout } = await promisify(execFile)('ps', columns.length === 0 ? ['-ef'] : columns);
   const [header = '', ...lines] = stdout.trimEnd().split('\n');
-  const place = header.trim().split(/\s+/).indexOf('PID');
-  const isOurs = (line: string): boolean => pids.includes(Number(line.trim().split(/\s+/)[place]));
-  for (const line of [header, ...lines.filter(isOurs)]) print(line);
+  const pidColumn = header.trim().split(/\s+/).indexOf('PID');
+  const isInContainer = (line: string): boolean => pids.includes(Number(line.trim().split(/\s+/)[pidColumn]));
+  for (const line of [header, ...lines.filter(isInContainer)]) print(line);
   return 0;
 }
 
@@ -77,44 +85,45 @@ async function freeze(runtime: Runtime, options: ReadOptions, frozen: boolean): 
 }
 
 const STATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
-  ['start', { forms: [], run: (runtime, options) => startContainer(runtime, options.rest[0]).then(() => 0) }],
-  ['state', { forms: [], run: stateCommand }],
-  ['kill', { forms: [flag('all', 'a')], run: killCommand }],
+  [
+    'start',
+    { definitions: [], run: (runtime, options) => startContainer(runtime, options.rest[0]).then(() => 0) },
+  ],
+  ['state', { definitions: [], run: stateCommand }],
+  ['kill', { definitions: [flag('all', 'a')], run: killCommand }],
   [
     'delete',
     {
-      forms: [flag('force', 'f')],
+      definitions: [flag('force', 'f')],
       run: (runtime, options) =>
         deleteContainer(runtime, options.rest[0], options.flags.has('force')).then(() => 0),
     },
   ],
-  ['ps', { forms: [text('format', 'f')], run: psCommand }],
-  ['list', { forms: [text('format', 'f'), flag('quiet', 'q')], run: listCommand }],
-  ['pause', { forms: [], run: (runtime, options) => freeze(runtime, options, true) }],
-  ['resume', { forms: [], run: (runtime, options) => freeze(runtime, options, false) }],
+  ['ps', { definitions: [text('format', 'f')], run: psCommand }],
+  ['list', { definitions: [text('format', 'f'), flag('quiet', 'q')], run: listCommand }],
+  ['pause', { definitions: [], run: (runtime, options) => freeze(runtime, options, true) }],
+  ['resume', { definitions: [], run: (runtime, options) => freeze(runtime, options, false) }],
 ]);
-
-/** skep-runtime: runs containers of OCI bundles, with the command line of runc. */
 
 const PROJECT_ROOT = join(import.meta.dirname, '..', '..');
 /** The newest supported runtime-spec. */
 const SPEC_VERSION = '1.1.0';
 /** Only systemd may write to its own tree (systemd, "Control Group APIs and Delegation"). */
-const OWN_GROUPS =
+const CGROUPFS_HELP =
   'the systemd cgroup driver is not supported; start Docker Engine with --exec-opt native.cgroupdriver=cgroupfs';
 const DEFAULT_ROOT = '/run/skep-runtime';
 /** runc's exit code when a program cannot run inside a container. */
 const EXEC_FAILED = 255;
 
-const GLOBAL_FORMS: readonly OptionForm[] = [
-  { name: 'root', kind: 'text' },
-  { name: 'log', kind: 'text' },
-  { name: 'log-format', kind: 'text' },
-  { name: 'rootless', kind: 'text' },
-  { name: 'debug', kind: 'flag' },
-  { name: 'systemd-cgroup', kind: 'flag' },
-  { name: 'version', short: 'v', kind: 'flag' },
-  { name: 'help', short: 'h', kind: 'flag' },
+const GLOBAL_OPTIONS: readonly OptionDefinition[] = [
+  text('root'),
+  text('log'),
+  text('log-format'),
+  text('rootless'),
+  flag('debug'),
+  flag('systemd-cgroup'),
+  flag('version', 'v'),
+  flag('help', 'h'),
 ];
 
 function versionText(): string {
@@ -127,7 +136,7 @@ function usageText(): string {
   return `usage: skep-runtime ${globals} COMMAND [options] CONTAINER-ID …\ncommands: create start state kill delete run exec ps list pause resume update features\n`;
 }
 
-/** Reports to standard error and to the log file, where containerd's shim looks for the reason. */
+/** Reports a problem on standard error and in the log file, where containerd's shim reads it. */
 function report(globals: ReadOptions | null, level: 'error' | 'warning', message: string): void {
   writeSync(2, `${level === 'error' ? '' : `${level}: `}${message}\n`);
   const log = globals === null ? undefined : textOption(globals, 'log');
@@ -154,7 +163,7 @@ async function runCommandLine(globals: ReadOptions): Promise<number> {
     writeSync(1, usageText());
     return 0;
   }
-  if (globals.flags.has('systemd-cgroup')) throw unsupported('--systemd-cgroup', OWN_GROUPS);
+  if (globals.flags.has('systemd-cgroup')) throw unsupported('--systemd-cgroup', CGROUPFS_HELP);
   // Load only the needed modules: after the start of Node, reading files takes most of the time.
   const command =
     STATE_COMMANDS.get(name) ?? (await import('./create-commands.ts')).CREATE_COMMANDS.get(name);
@@ -166,12 +175,12 @@ async function runCommandLine(globals: ReadOptions): Promise<number> {
     warn: (message: string) => report(globals, 'warning', message),
     openFiles: /^\d{1,9}$/.test(openFiles) ? Number(openFiles) : null,
   };
-  return await command.run(runtime, readOptions(args, command.forms));
+  return await command.run(runtime, readOptions(args, command.definitions));
 }
 
 let globals: ReadOptions | null = null;
 try {
-  globals = readOptions(process.argv.slice(2), GLOBAL_FORMS);
+  globals = readOptions(process.argv.slice(2), GLOBAL_OPTIONS);
   process.exit(await runCommandLine(globals));
 } catch (error) {
   report(globals, 'error', describeError(error));

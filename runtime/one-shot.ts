@@ -20,9 +20,9 @@ import { joinBytes } from '../lib/text/units.ts';
 
 export interface OneShotRequest {
   /** For errors: `create`, `exec`. */
-  readonly what: string;
+  readonly operation: string;
   readonly steps: readonly Step[];
-  /** CLONE_NEW… flags; 0 when it enters a container. */
+  /** CLONE_NEW… flags; 0 when the program enters a container. */
   readonly namespaces: number;
   /** The first process of the container to enter; 0 = a new one. */
   readonly joinPid: number;
@@ -58,7 +58,7 @@ function encode(request: OneShotRequest): Uint8Array {
 }
 
 /** Returns the fields of the answers until the end. Throws INTERNAL or FAILED_PRECONDITION for a refusal. */
-async function* readAnswers(channel: Socket, what: string): AsyncGenerator<readonly Field[]> {
+async function* readAnswers(channel: Socket, operation: string): AsyncGenerator<readonly Field[]> {
   let received: Uint8Array = new Uint8Array();
   for await (const chunk of channel) {
     if (!(chunk instanceof Uint8Array)) continue;
@@ -66,7 +66,7 @@ async function* readAnswers(channel: Socket, what: string): AsyncGenerator<reado
     received = rest;
     for (const bytes of messages) {
       const message = decodeMessage(bytes);
-      if (message.kind === 'error') throw keeperError(what, message.failure);
+      if (message.kind === 'error') throw keeperError(operation, message.failure);
       if (message.kind === 'ok') yield message.fields;
     }
   }
@@ -81,10 +81,10 @@ function launch(keeperPath: string): { readonly child: ChildProcess; readonly ch
 
 async function nextAnswer(
   answers: AsyncGenerator<readonly Field[]>,
-  what: string,
+  operation: string,
 ): Promise<readonly Field[]> {
   const next = await answers.next();
-  if (next.done === true) throw new SkepError('INTERNAL', `${what}: the keeper ended without an answer`);
+  if (next.done === true) throw new SkepError('INTERNAL', `${operation}: the keeper ended without an answer`);
   return next.value;
 }
 
@@ -99,22 +99,22 @@ export async function runOneShot(keeperPath: string, request: OneShotRequest): P
   });
   broken.catch(() => {});
   channel.write(frame);
-  const answers = readAnswers(channel, request.what);
+  const answers = readAnswers(channel, request.operation);
   try {
-    let fields = await Promise.race([nextAnswer(answers, request.what), broken]);
+    let fields = await Promise.race([nextAnswer(answers, request.operation), broken]);
     if (fieldNumber(fields, FIELDS.waiting) === 1) {
       await request.runHooks(fieldNumber(fields, FIELDS.pid));
       channel.write('G');
-      fields = await nextAnswer(answers, request.what);
+      fields = await nextAnswer(answers, request.operation);
     }
     const pid = fieldNumber(fields, FIELDS.pid);
     if (!request.wait) channel.destroy();
     const ended = request.wait
-      ? nextAnswer(answers, request.what).then((last) => fieldNumber(last, FIELDS.exitCode))
+      ? nextAnswer(answers, request.operation).then((last) => fieldNumber(last, FIELDS.exitCode))
       : new Promise<never>(() => {});
     return { pid, ended };
   } catch (error) {
-    // The keeper waits for a byte, and without it kills what it created.
+    // When the connection ends, a keeper that waits for its hooks kills the new container.
     channel.destroy();
     await new Promise<void>((resolve) => {
       if (child.exitCode !== null || child.signalCode !== null || child.pid === undefined) resolve();

@@ -20,7 +20,6 @@ const FILTER_FILE = 'syscall-filter';
 const GATE_FILE = 'exec.fifo';
 const OWNER_ONLY = 0o600;
 
-/** Returns the path of the gate at which the container waits for its start. */
 export function gatePath(root: string, id: string): string {
   return join(root, id, GATE_FILE);
 }
@@ -37,7 +36,7 @@ export async function makeStateFolder(root: string, id: string): Promise<void> {
 }
 
 /** Saves the data for a later `exec`. */
-export async function keepConfig(
+export async function saveConfig(
   root: string,
   id: string,
   configText: string,
@@ -47,16 +46,16 @@ export async function keepConfig(
   if (filter !== null) await writeFile(join(root, id, FILTER_FILE), filter, { mode: OWNER_ONLY });
 }
 
-export function readKeptConfig(root: string, id: string): Promise<string> {
+export function readSavedConfig(root: string, id: string): Promise<string> {
   return readFile(join(root, id, CONFIG_FILE), 'utf8');
 }
 
-/** Null = no filter. */
-export async function readKeptFilter(root: string, id: string): Promise<Uint8Array | null> {
+/** Returns null for a container without a filter. */
+export async function readSavedFilter(root: string, id: string): Promise<Uint8Array | null> {
   return nullIfMissing(readFile(join(root, id, FILTER_FILE)));
 }
 
-/** Writes atomically. */
+/** Writes the record atomically. */
 export async function writeRecord(root: string, record: ContainerRecord): Promise<void> {
   await replaceFile(join(root, record.id, RECORD_FILE), encodeRecord(record), { durably: false });
 }
@@ -100,7 +99,7 @@ export async function statusOf(root: string, record: ContainerRecord): Promise<C
   return (await isFrozen(record.groupFolders)) ? 'paused' : 'running';
 }
 
-/** Starts a created container and removes its gate. Throws FAILED_PRECONDITION when nobody waits there. */
+/** Starts a created container and removes its gate. Throws FAILED_PRECONDITION when no program waits for the start. */
 export async function openGate(root: string, id: string): Promise<void> {
   const path = gatePath(root, id);
   try {

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Makes the few files that browsers get of the dashboard. The map comes first: the other views are a file of their own, and
-# so is the terminal, which is fetched when somebody opens one.
+# Bundles the dashboard for browsers. The main file contains the map, which is shown first. The other views and the terminal
+# are separate files, which the page loads when they are needed.
 set -eu
 cd "$(dirname "$0")/.."
 mkdir -p dist/dashboard
-# Of an earlier build: their names change with what is in them.
+# Remove the files of earlier builds, whose names contain a hash of their content.
 rm -f dist/dashboard/chunk-*.js dist/dashboard/terminal-*.js dist/dashboard/all-views-*.js
 node_modules/.bin/esbuild page=dashboard/page/app.tsx page=dashboard/page/style/page.css --bundle --splitting --minify \
   --legal-comments=none --format=esm --target=es2022 --jsx=automatic --jsx-import-source=preact \

@@ -1,7 +1,7 @@
 #!/bin/sh
-# Brings the programs of others that test/docker-clients/ has speak Docker's API, and the one that checks metrics and
-# alerts, to build/docker-clients/. Their packages are taken apart, not installed: Prometheus would come with a service,
-# Docker's client for Go with a hundred packages. `setup.sh test` calls it; it does only what is missing.
+# Downloads the Docker clients of test/docker-clients/, and Prometheus for the tests of metrics and alerts, to
+# build/docker-clients/. Extracts their packages without installing them: Prometheus would start a service, and Docker's
+# client for Go has a hundred dependencies. `setup.sh test` calls this script, which only downloads missing programs.
 set -eu
 cd "$(dirname "$0")/.."
 target=build/docker-clients
@@ -12,7 +12,7 @@ trap 'rm -rf "$folder"' EXIT
 
 fetch() {
   mkdir "$folder/packages"
-  # apt has its downloads written by a user of its own.
+  # apt writes downloads as the user _apt.
   chmod 755 "$folder" && { chown _apt "$folder/packages" 2>/dev/null || true; }
   (cd "$folder/packages" && apt-get download -q "$@" >"$folder/log" 2>&1) ||
     { tail -n 5 "$folder/log" >&2; echo "setup: apt-get could not download: $*" >&2; exit 1; }
@@ -20,7 +20,7 @@ fetch() {
   rm -r "$folder/packages"
 }
 
-# The package would bring a daemon, and take the place of the `docker` that is there.
+# The package would also install a daemon, and replace an existing `docker`.
 if [ ! -x $target/debian/docker ]; then
   echo "setup: fetching Debian's command line of Docker"
   fetch docker.io
@@ -28,7 +28,7 @@ if [ ! -x $target/debian/docker ]; then
   mv "$folder/root/usr/bin/docker" $target/debian/docker
 fi
 
-# What the output of both command lines is compared with.
+# Tests compare the output of both command lines with this engine.
 if [ ! -x $target/engine/usr/bin/docker-init ]; then
   echo "setup: fetching Docker's engine"
   fetch docker.io containerd tini

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Builds what the package holds, and refuses to pack less.
+# Builds the content of the npm package. Fails when a part of it is missing.
 set -eu
 cd "$(dirname "$0")/.."
 sh scripts/prepare.sh
 if [ ! -e dist/.built ] || [ ! -e build/skep-keeper ] || [ ! -e build/skep-unpack ]; then
-  echo "skep: there is nothing to pack before it is built: npm ci --include=dev" >&2
+  echo "skep: cannot build the package without its development packages: npm ci --include=dev" >&2
   exit 1
 fi

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Builds what runs, the native programs and the compiled code, as far as it is not there or older than its sources. npm
-# calls it when it has installed the modules of a clone, and of a package from git on its way to a user's machine.
+# Builds the native programs and compiles the code, if they are missing or older than their sources. npm calls this script
+# after it has installed the modules of a clone, also when a user installs Skep from a git repository.
 set -eu
 cd "$(dirname "$0")/.."
 
-# Debian's names of the packages that bring what the native programs are built with.
+# Prints the missing Debian packages that are needed to build the native programs.
 missing_packages() {
   if ! command -v cc >/dev/null; then
     printf ' gcc libc6-dev libbz2-dev libisal-dev liblzma-dev libssl-dev libzstd-dev'
@@ -24,7 +24,7 @@ build_native() {
     echo "skep: to build it, packages are missing on this machine: apt-get install$missing" >&2
     exit 1
   fi
-  # It came with what the keeper asks of the kernel.
+  # This header and the functions that the keeper needs were added in glibc 2.36.
   if ! echo '#include <sys/pidfd.h>' | cc -E - >/dev/null 2>&1; then
     echo "skep: to build it, glibc must be 2.36 or newer, as Debian 12 has it; Skep's package needs only 2.28" >&2
     exit 1
@@ -33,12 +33,12 @@ build_native() {
   make -s -j "$(nproc)" -C agent/image/unpack
 }
 
-# The terms of the libraries that are part of the native programs go where these go. Small systems have none of them.
-copy_terms() {
+# Packages contain the licenses of the libraries in the native programs. Minimal systems do not have these files.
+copy_licenses() {
   mkdir -p build/copyright
   for library in libbz2-dev libc6-dev libisal-dev liblzma-dev libssl-dev libzstd-dev; do
-    terms=/usr/share/doc/$library/copyright
-    [ ! -e "$terms" ] || cp "$terms" "build/copyright/$library"
+    license=/usr/share/doc/$library/copyright
+    [ ! -e "$license" ] || cp "$license" "build/copyright/$library"
   done
 }
 
@@ -53,19 +53,19 @@ build_typescript() {
 purpose=
 case "$(pwd -P)" in
 */_cacache/tmp/git-clone*)
-  # Asked for that with --global, npm links its commands to the clone that it removes at the end, and reports success.
+  # With --global, npm would link the commands to this temporary clone, delete it, and report success.
   if [ "${npm_config_global:-}" = true ]; then
-    echo "skep: npm cannot install a git repository with --global; it can with a folder: npm install --prefix /opt/skep git+…" >&2
+    echo "skep: npm cannot install a git repository with --global; use a folder instead: npm install --prefix /opt/skep git+…" >&2
     exit 1
   fi
   purpose=package
   ;;
 esac
-# With --omit=dev, npm was asked for what runs a build, not for what makes one.
+# With --omit=dev, npm does not install the compiler.
 if [ ! -e node_modules/.bin/tsc ]; then
   echo "skep: nothing was built, as the development packages are not installed"
   exit 0
 fi
 build_native
-copy_terms
+copy_licenses
 build_typescript

@@ -1,8 +1,7 @@
 #!/bin/sh
-# Brings a fresh Debian 12 machine with Node 20 to the point where Skep runs: Debian packages, npm packages
-# from the lock file, the native programs and the build. Does only what is missing and says what it does.
-# `setup.sh package` adds what Debian packages are made of, `setup.sh test` that and the programs that only tests use: real
-# peers to talk to. `setup.sh vm` adds to those what makes and boots other systems.
+# Prepares a Debian 12 machine with Node.js 20 for the development of Skep: installs missing Debian packages and the npm
+# packages of the lock file, and builds everything. `setup.sh package` also installs the tools that build Debian packages,
+# `setup.sh test` also the programs that tests use, and `setup.sh vm` also those that create and boot other systems.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -18,21 +17,20 @@ for_tests() {
   case $purpose in test | vm) true ;; *) false ;; esac
 }
 
-# Packages are made on amd64 alone, and so are the tests of them.
+# Packages can only be built and tested on amd64.
 makes_packages() {
   case $purpose in package | test | vm) [ "$(dpkg --print-architecture)" = amd64 ] ;; *) false ;; esac
 }
 if makes_packages; then
-  PACKAGES="$PACKAGES dpkg-dev gcc-aarch64-linux-gnu libc6-dev-arm64-cross nasm patch xz-utils"
+  PACKAGES="$PACKAGES apt-utils dpkg-dev gnupg gcc-aarch64-linux-gnu libc6-dev-arm64-cross nasm patch xz-utils"
 elif [ "$purpose" = package ]; then
-  fail "packages, those for arm64 too, are made on amd64, and this is $(uname -m)"
+  fail "packages for all architectures are built on amd64, and this machine is $(uname -m)"
 fi
-for_tests && PACKAGES="$PACKAGES bash-completion qemu-user-static fish zsh curl bind9-dnsutils procps iputils-ping iptables python3 etcd-server docker-registry skopeo zstd bzip2 git runc golang-go docker-compose python3-docker chromium restic pebble rsync openssh-client openssh-server openssl attr acl xfsprogs btrfs-progs"
+for_tests && PACKAGES="$PACKAGES bash-completion qemu-user-static fish zsh curl bind9-dnsutils procps iputils-ping iptables python3 etcd-server docker-registry skopeo zstd bzip2 git runc golang-go docker-compose python3-docker chromium restic pebble rsync openssh-client openssh-server sudo ufw openssl attr acl xfsprogs btrfs-progs"
 [ "$purpose" = vm ] && PACKAGES="$PACKAGES qemu-system-x86 mmdebstrap e2fsprogs"
 
 missing_packages() {
   for package in $PACKAGES; do
-    # Any provider of the file will do: what counts is the program.
     [ -n "$(dpkg-query -W -f='${db:Status-Status}' "$package" 2>/dev/null | grep -x installed)" ] || printf '%s ' "$package"
   done
 }
@@ -45,7 +43,7 @@ install_packages() {
   echo "setup: installing Debian packages: $missing"
   log=$(mktemp)
   export DEBIAN_FRONTEND=noninteractive
-  # Somebody else may be installing something.
+  # Waits while another process installs packages.
   install="apt-get install -y -q --no-install-recommends -o DPkg::Lock::Timeout=120"
   # shellcheck disable=SC2086
   { $install $missing >"$log" 2>&1 || { apt-get update -q >"$log" 2>&1 && $install $missing >>"$log" 2>&1; }; } ||
@@ -53,8 +51,8 @@ install_packages() {
   rm -f "$log"
 }
 
-# The images of cluster-examples that tests build are made of packages, which apt must have heard of.
-hear_of_packages() {
+# Tests build the images of cluster-examples from Debian packages, which must be in apt's lists.
+update_package_lists() {
   apt-cache show nginx-light postgresql-15 redis-server >/dev/null 2>&1 && return
   echo "setup: fetching the list of Debian packages"
   apt-get update -q >/dev/null 2>&1 || echo "setup: apt-get update failed; the examples from Debian packages cannot be built" >&2
@@ -70,7 +68,7 @@ install_modules() {
 . bin/needs-node.sh
 node --require ./bin/needs-node.cjs --eval ""
 install_packages
-for_tests && hear_of_packages
+for_tests && update_package_lists
 install_modules
 for_tests && sh scripts/docker-clients.sh
 sh scripts/prepare.sh

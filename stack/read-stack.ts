@@ -1,22 +1,27 @@
+import { formatDestination, parseDestination } from '../lib/backups/destination.ts';
+import { KEEP_ALL, parseRetention } from '../lib/backups/retention.ts';
+import type { BackupSpec } from '../lib/domain/objects.ts';
+import { SkepError } from '../lib/errors.ts';
 import { ownEntry } from '../lib/same-data.ts';
+import { requireSchedule } from '../lib/schedules/cron.ts';
 import { requireName } from '../lib/validation/name.ts';
+import { quote } from '../lib/validation/rule.ts';
 import { type ComposedStack, type ComposeRequest, composeStack } from './compose/compose-stack.ts';
 import { readVariableFiles } from './compose/load-file.ts';
 import { resolveFrom } from './compose/paths.ts';
 import { type Contents, createSources, type WantedFile } from './compose/sources.ts';
-import { desiredBackups } from './desired/backups.ts';
 import { desiredBuild, inOrderOfBuilds } from './desired/build.ts';
-import { withoutCircles } from './desired/dependencies.ts';
+import { withoutCycles } from './desired/dependencies.ts';
 import { desiredFiles } from './desired/files.ts';
 import { desiredNetworks } from './desired/networks.ts';
 import type { DesiredBuild, DesiredStack } from './desired/objects.ts';
-import { desiredProject } from './desired/project.ts';
 import type { DesiredProject } from './desired/project-objects.ts';
+import { desiredProject } from './desired/project-service.ts';
 import { attempt } from './desired/rows.ts';
-import type { Scope } from './desired/scope.ts';
+import { clusterName, type Scope } from './desired/scope.ts';
 import { desiredService } from './desired/service.ts';
 import { createFindings, type Finding } from './text/findings.ts';
-import { entriesOf, valueAt } from './text/tree.ts';
+import { entriesOf, isTrue, textOf, type Value, valueAt } from './text/tree.ts';
 
 export interface StackAnswer<Result> {
   /** Files to read before calling again with their contents. Empty = complete. */
@@ -54,8 +59,8 @@ export function readVariables(
     const paths = (environmentFiles ?? ['.env']).map((name) => resolveFrom(folder, home, name));
     const lookUp = (name: string) => ownEntry(environment, name);
     const place = { file: environmentFiles?.[0] ?? '.env', line: 1, column: 1 };
-    const around = { sources, findings, lookUp, root: folder };
-    const found = readVariableFiles(paths, place, around, environmentFiles === undefined);
+    const context = { sources, findings, lookUp, root: folder };
+    const found = readVariableFiles(paths, place, context, environmentFiles === undefined);
     return { ...Object.fromEntries(found), ...environment };
   });
 }
@@ -106,7 +111,7 @@ export function readStack(
         : [];
     return {
       name,
-      services: withoutCircles(made, findings),
+      services: withoutCycles(made, findings),
       builds: desiredBuilds(scope),
       ...desiredNetworks(scope),
       secrets: desiredFiles(scope, 'secrets'),
@@ -123,7 +128,65 @@ export function readProject(
   contents: Contents,
 ): StackAnswer<DesiredProject> {
   return readScope(name, request, contents, (scope) => {
-    const ofNode: Scope = { ...scope, isOneNode: true };
-    return { ...desiredProject(ofNode), builds: desiredBuilds(ofNode) };
+    const nodeScope: Scope = { ...scope, isOneNode: true };
+    return { ...desiredProject(nodeScope), builds: desiredBuilds(nodeScope) };
+  });
+}
+
+const BACKUP_KEYS = ['to', 'schedule', 'time-zone', 'keep', 'before', 'pause', 'stop', 'secret'];
+
+/** Reads `x-backup:` of a volume; undefined, with an error, when it is invalid. */
+function backupOf(scope: Scope, key: string, volume: Value, backup: Value): BackupSpec | undefined {
+  const { findings } = scope;
+  const path = `volumes.${key}.x-backup`;
+  const unknown = entriesOf(backup).find(([name]) => !BACKUP_KEYS.includes(name));
+  if (unknown !== undefined) {
+    const [name, value] = unknown;
+    findings.refuse(value.place, `${path}: unknown key ${quote(name)}`, `use ${BACKUP_KEYS.join(', ')}`);
+    return undefined;
+  }
+  const text = (name: string): string => textOf(valueAt(backup, name)) ?? '';
+  const read = <Result>(name: string, parse: (text: string) => Result): Result | undefined => {
+    try {
+      return parse(text(name));
+    } catch (thrown) {
+      if (!(thrown instanceof SkepError)) throw thrown;
+      const { place } = valueAt(backup, name) ?? backup;
+      findings.refuse(place, `${path}.${name}: ${thrown.message}`, thrown.help);
+      return undefined;
+    }
+  };
+  const timeZone = text('time-zone') || 'UTC';
+  const [isPaused, isStopped] = ['pause', 'stop'].map((name) => isTrue(valueAt(backup, name)));
+  if (isPaused && isStopped) findings.refuse(backup.place, `${path}: choose either pause or stop`);
+  const to = read('to', (address) => formatDestination(parseDestination(address)));
+  const keep = read('keep', (numbers) => (numbers === '' ? KEEP_ALL : parseRetention(numbers)));
+  // Any current time has the same result: a schedule without dates is refused.
+  const schedule = read('schedule', (cron) => {
+    if (cron !== '') requireSchedule({ cron, timeZone, name: key }, 0);
+    return cron;
+  });
+  if (to === undefined || keep === undefined || schedule === undefined) return undefined;
+  let during: BackupSpec['during'] = 'run';
+  if (isPaused) during = 'pause';
+  else if (isStopped) during = 'stop';
+  const secret = text('secret');
+  const file = valueAt(scope.content, 'secrets', secret);
+  return {
+    volume: clusterName(scope.stack, key, volume),
+    to,
+    schedule,
+    timeZone,
+    keep,
+    before: text('before'),
+    during,
+    secret: file === undefined ? secret : clusterName(scope.stack, secret, file),
+  };
+}
+
+function desiredBackups(scope: Scope): readonly BackupSpec[] {
+  return entriesOf(valueAt(scope.content, 'volumes')).flatMap(([key, volume]) => {
+    const backup = valueAt(volume, 'x-backup');
+    return backup === undefined ? [] : (backupOf(scope, key, volume, backup) ?? []);
   });
 }

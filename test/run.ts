@@ -1,6 +1,6 @@
-// Runs the compiled tests: `node dist/test/run.js [--long] [part of a path …]`. As many files run at a time as the
-// machine bears, the longest first, and short ones share a few processes (runner/). Without a path, files that take
-// long are left to `--long`, which runs only those and a hundred seeds of the simulation: other ones for each commit.
+// Runs the compiled tests: `node dist/test/run.js [--long] [part of a path …]`. Runs several files at the same time,
+// the slowest first, and combines short ones in a few processes (runner/). Without a path, skips slow files. `--long`
+// runs only those, and a hundred seeds of the simulation that depend on the commit.
 import { execFile, spawn } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { availableParallelism, constants, setPriority, tmpdir } from 'node:os';
@@ -14,17 +14,17 @@ import { runJobs } from './runner/run-jobs.ts';
 import { makeTemporaryFolder } from './runner/temporary-files.ts';
 import { readTimes, writeTimes } from './runner/times.ts';
 
-/** Part of the sources: it tells a fresh clone what to begin with. */
+/** Part of the source, so that the order is known in a new clone. */
 const KNOWN_TIMES = join(projectRoot(), 'test', 'runner', 'times.tsv');
-/** The known times with those of the last run without a path, to take their place. */
+/** The times after this run, which can replace the known ones. */
 const MEASURED_TIMES = join(projectRoot(), 'build', 'test-times.tsv');
 
-/** Seeds of the simulation in one run. */
+/** The number of simulated seeds in one run. */
 const SEEDS = 100;
-/** Those that `npm run sim` takes. */
+/** The seeds of `npm run sim`. */
 const FIXED_SEEDS = 1_000;
 const COMMITS_TOLD_APART = 1_000_000;
-/** A file that takes longer is a long trial: of a whole cluster, of other people's clients, of an upgrade. */
+/** Slower files are trials of clusters, third-party clients or upgrades. */
 const LONG_SECONDS = 20;
 
 async function testFiles(): Promise<readonly string[]> {
@@ -32,7 +32,7 @@ async function testFiles(): Promise<readonly string[]> {
   return entries.filter((entry) => entry.endsWith('.test.js')).sort();
 }
 
-/** The same for every run of a commit, so that what failed fails again. */
+/** Depends only on the commit, so that a failure can be repeated. */
 async function firstSeed(): Promise<number> {
   const commit = await promisify(execFile)('git', ['rev-parse', 'HEAD']).then(
     ({ stdout }) => stdout,
@@ -46,7 +46,7 @@ interface Simulated {
   readonly output: string;
 }
 
-/** Runs beside the tests, which mostly wait, and gives way to them. */
+/** Runs the simulation with low priority during the tests, which mostly wait. */
 async function simulate(): Promise<Simulated> {
   const range = ['--seed', String(await firstSeed()), '--seeds', String(SEEDS)];
   const child = spawn(process.execPath, [join(import.meta.dirname, 'sim', 'run.js'), ...range], {
@@ -91,9 +91,10 @@ const left = await temporary.remove();
 if (left.length > 0) console.log(`temporary files that tests left behind: ${left.join(', ')}`);
 const minutes = ((Date.now() - startedAtMs) / 60_000).toFixed(1);
 console.log(`took ${minutes} min`);
-// At the end, where whoever looks for a failure finds it.
+// Printed at the end, where failures are easy to find.
 if (simulated !== undefined) console.log(`the simulation\n${simulated.output}`);
 const failures = failed + (simulated?.hasFailed === true ? 1 : 0);
-// The emulated machine (vm/) is read by this line.
+// The test in the emulator (vm/) parses this line.
 console.log(`${passed} passed, ${failures} failed, ${skipped} skipped`);
-process.exitCode = failures > 0 || passed === 0 ? 1 : 0;
+// Processes that tests left running could keep the output open.
+process.exit(failures > 0 || passed === 0 ? 1 : 0);

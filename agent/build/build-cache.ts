@@ -30,12 +30,13 @@ export interface BuildCache {
   use(key: string): void;
   /** Writes the times of use to disk. */
   flush(): Promise<void>;
-  note(about: string): Promise<unknown>;
-  addNote(about: string, value: unknown): Promise<void>;
+  /** Returns the facts that `addNote` stored about a context or a source; null when there are none. */
+  note(subject: string): Promise<unknown>;
+  addNote(subject: string, value: unknown): Promise<void>;
   records(): readonly CacheRecord[];
-  /** Removes images of steps without a record. Stops when a build starts, which may be about to write one. */
-  sweep(mayGoOn: () => boolean): Promise<void>;
-  /** Removes records beyond the limits or last used before `untilMs`; all of them with `all` and 0. */
+  /** Removes images of steps without a record. Stops when `isIdle` returns false, because a build may write one. */
+  sweep(isIdle: () => boolean): Promise<void>;
+  /** Removes records beyond the limits or last used before `untilMs`; `all` with 0 removes everything. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
 }
 
@@ -63,12 +64,12 @@ async function readRecords(folder: string): Promise<Map<string, CacheRecord>> {
 }
 
 /** Writes without a sync: a lost or torn record only repeats a step. Builds may write the same record at once. */
-async function keep(path: string, value: unknown): Promise<void> {
+async function writeRecord(path: string, value: unknown): Promise<void> {
   const temporary = `${path}.${randomBytes(4).toString('hex')}.new`;
   await replaceFile(path, JSON.stringify(value), { temporary, durably: false });
 }
 
-async function boundNotes(folder: string): Promise<void> {
+async function removeOldNotes(folder: string): Promise<void> {
   const names = await readdir(folder);
   if (names.length <= MAX_NOTES) return;
   const dated = await Promise.all(
@@ -77,7 +78,7 @@ async function boundNotes(folder: string): Promise<void> {
       return { path, timeMs: (await stat(path).catch(() => null))?.mtimeMs ?? 0 };
     }),
   );
-  dated.sort((one, other) => one.timeMs - other.timeMs);
+  dated.sort((left, right) => left.timeMs - right.timeMs);
   for (const { path } of dated.slice(0, names.length - MAX_NOTES)) await rm(path, { force: true });
 }
 
@@ -90,8 +91,8 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
   const records = await readRecords(recordFolder);
   const used = new Set<string>();
   const pathOf = (key: string): string => join(recordFolder, `${hexOf(key)}.json`);
-  const notePath = (about: string): string =>
-    join(noteFolder, `${createHash('sha256').update(about).digest('hex')}.json`);
+  const notePath = (subject: string): string =>
+    join(noteFolder, `${createHash('sha256').update(subject).digest('hex')}.json`);
   const layersOf = (imageId: string): readonly string[] | null => {
     try {
       return imageId === '' ? [] : images.inspect(imageId).layers;
@@ -113,17 +114,17 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
     }
     return true;
   };
-  /** Removes as many records as possible; steps without changes share the image of the previous step or the base. */
-  const dropAll = async (going: readonly CacheRecord[]): Promise<PrunedCache> => {
-    const own = new Set(images.intermediates());
+  /** Removes records, except those whose image is in use. Several steps can share an image. */
+  const dropRecords = async (dropped: readonly CacheRecord[]): Promise<PrunedCache> => {
+    const steps = new Set(images.intermediates());
     const users = new Map<string, number>();
     for (const { imageId } of records.values()) users.set(imageId, (users.get(imageId) ?? 0) + 1);
     let count = 0;
     let reclaimedBytes = 0;
-    for (const { key, imageId, sizeBytes } of going) {
-      const left = (users.get(imageId) ?? 1) - 1;
-      if (left === 0 && own.has(imageId) && !(await removeImage(imageId))) continue;
-      users.set(imageId, left);
+    for (const { key, imageId, sizeBytes } of dropped) {
+      const otherUsers = (users.get(imageId) ?? 1) - 1;
+      if (otherUsers === 0 && steps.has(imageId) && !(await removeImage(imageId))) continue;
+      users.set(imageId, otherUsers);
       records.delete(key);
       await rm(pathOf(key), { force: true });
       count++;
@@ -131,23 +132,23 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
     }
     return { records: count, reclaimedBytes };
   };
-  const sweep = async (mayGoOn: () => boolean): Promise<void> => {
-    const named = new Set([...records.values()].map(({ imageId }) => imageId));
+  const sweep = async (isIdle: () => boolean): Promise<void> => {
+    const referenced = new Set([...records.values()].map(({ imageId }) => imageId));
     for (const imageId of images.intermediates())
-      if (!named.has(imageId) && mayGoOn()) await removeImage(imageId);
+      if (!referenced.has(imageId) && isIdle()) await removeImage(imageId);
   };
   await sweep(() => true);
   return {
     find(key, layers) {
       const record = records.get(key);
       if (record === undefined) return null;
-      const wanted = record.diffId === null ? layers : [...layers, record.diffId];
-      const kept = layersOf(record.imageId);
-      return kept !== null && kept.join() === wanted.join() ? record : null;
+      const expected = record.diffId === null ? layers : [...layers, record.diffId];
+      const stored = layersOf(record.imageId);
+      return stored !== null && stored.join() === expected.join() ? record : null;
     },
     async add(record) {
       records.set(record.key, record);
-      await keep(pathOf(record.key), record);
+      await writeRecord(pathOf(record.key), record);
     },
     use(key) {
       const record = records.get(key);
@@ -159,30 +160,30 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
       for (const key of [...used]) {
         used.delete(key);
         const record = records.get(key);
-        if (record !== undefined) await keep(pathOf(key), record);
+        if (record !== undefined) await writeRecord(pathOf(key), record);
       }
     },
-    async note(about) {
+    async note(subject) {
       try {
-        return JSON.parse(await readFile(notePath(about), 'utf8'));
+        return JSON.parse(await readFile(notePath(subject), 'utf8'));
       } catch {
         return null;
       }
     },
-    async addNote(about, value) {
+    async addNote(subject, value) {
       const text = JSON.stringify(value);
       if (text.length > MAX_NOTE_BYTES) return;
-      await replaceFile(notePath(about), text);
-      await boundNotes(noteFolder);
+      await replaceFile(notePath(subject), text);
+      await removeOldNotes(noteFolder);
     },
     sweep,
     records: () => [...records.values()],
     async prune(all, untilMs) {
       const existing = [...records.values()];
-      if (all && untilMs === 0) return dropAll(existing);
-      const beyond = new Set(recordsToDrop(existing, limits, nowMs()));
-      const going = existing.filter((record) => beyond.has(record) || record.lastUsedAtMs < untilMs);
-      return dropAll(going);
+      if (all && untilMs === 0) return dropRecords(existing);
+      const overLimit = new Set(recordsToDrop(existing, limits, nowMs()));
+      const dropped = existing.filter((record) => overLimit.has(record) || record.lastUsedAtMs < untilMs);
+      return dropRecords(dropped);
     },
   };
 }

@@ -3,6 +3,7 @@ import { createReadStream } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
+import { formatMemory } from '../../lib/text/units.ts';
 import type { FileHelper } from '../container/unpack-process.ts';
 import { decompressed } from '../image/decompressed.ts';
 import type { BuildCache } from './build-cache.ts';
@@ -46,7 +47,8 @@ async function spool(source: AsyncIterable<Uint8Array>, path: string, helperPath
     for await (const piece of decompressed(source, helperPath)) {
       bytes += piece.length;
       if (bytes > MAX_CONTEXT_BYTES) {
-        throw new SkepError('RESOURCE_EXHAUSTED', `the context is larger than ${MAX_CONTEXT_BYTES} bytes`, {
+        const limit = formatMemory(MAX_CONTEXT_BYTES);
+        throw new SkepError('RESOURCE_EXHAUSTED', `the build context is larger than ${limit}`, {
           help: 'exclude files that the build does not need in .dockerignore',
         });
       }
@@ -86,35 +88,35 @@ function isNote(value: unknown): value is ContextNote {
   return typeof value === 'object' && value !== null && 'entries' in value && 'digests' in value;
 }
 
-/** The cached facts about an archive, and whether it must still be read. */
 interface KnownContext {
   readonly hash: string;
   readonly note: ContextNote;
-  readonly isHere: boolean;
+  readonly isSpooled: boolean;
 }
 
-const aboutArchive = (hash: string): string => `context ${hash}`;
-const aboutKey = (key: string): string => `archive of ${key}`;
+const archiveSubject = (hash: string): string => `context ${hash}`;
+const keySubject = (key: string): string => `archive of ${key}`;
 
-/** Reads the archive at once when there is no key, or nothing is known for it. */
+/** Returns the cached facts about the archive. Reads the archive first unless the cache knows its `key`. */
 async function identify(
   key: string,
   read: () => Promise<string>,
   cache: ContextTools['cache'],
 ): Promise<KnownContext> {
-  const earlier = key === '' ? null : await cache.note(aboutKey(key));
-  const known = typeof earlier === 'string' ? await cache.note(aboutArchive(earlier)) : null;
-  if (typeof earlier === 'string' && isNote(known)) return { hash: earlier, note: known, isHere: false };
+  const knownHash = key === '' ? null : await cache.note(keySubject(key));
+  const cachedNote = typeof knownHash === 'string' ? await cache.note(archiveSubject(knownHash)) : null;
+  if (typeof knownHash === 'string' && isNote(cachedNote))
+    return { hash: knownHash, note: cachedNote, isSpooled: false };
   const hash = await read();
-  if (key !== '') await cache.addNote(aboutKey(key), hash);
-  const found = await cache.note(aboutArchive(hash));
-  return { hash, note: isNote(found) ? found : { entries: [], digests: {} }, isHere: true };
+  if (key !== '') await cache.addNote(keySubject(key), hash);
+  const found = await cache.note(archiveSubject(hash));
+  return { hash, note: isNote(found) ? found : { entries: [], digests: {} }, isSpooled: true };
 }
 
 /**
- * Receives a context: a tar archive, compressed or not, or nothing. `work` is an empty folder. The archive is unpacked
- * only for facts that are not cached for the same archive, and with a known `key` (empty = none) not even read before.
- * Throws CONFLICT when the archive then differs.
+ * Receives a context: a tar archive, compressed or not, or nothing. `work` is an empty folder. The archive is only
+ * unpacked for a step that needs its files, or for facts that the cache does not have. If the cache knows its `key`
+ * (empty = none), the archive is not even read before that; throws CONFLICT if its content has changed.
  */
 export async function receiveContext(
   source: AsyncIterable<Uint8Array>,
@@ -124,21 +126,21 @@ export async function receiveContext(
 ): Promise<BuildContext> {
   const archive = join(work, 'context.tar');
   const root = join(work, 'context');
-  const { hash, note, isHere } = await identify(key, () => spool(source, archive, helperPath), cache);
+  const { hash, note, isSpooled } = await identify(key, () => spool(source, archive, helperPath), cache);
   const digests = new Map(Object.entries(note.digests));
   let unpacking: Promise<string> | null = null;
   let listing: Promise<readonly SourceEntry[]> | null = null;
-  let learnt = false;
+  let hasNewFacts = false;
   const unpack = async (): Promise<string> => {
-    if (!isHere && (await spool(source, archive, helperPath)) !== hash) {
+    if (!isSpooled && (await spool(source, archive, helperPath)) !== hash) {
       throw new SkepError('CONFLICT', 'files of the context changed during the build', {
         help: 'build again',
       });
     }
     await mkdir(root, { mode: 0o755 });
     // The sender reports the end of a context, because Docker's client sometimes omits the end marker.
-    const words = ['--folder', root, 'place', '/', 'keep', 'open-end'];
-    await fileHelper.write(words, 'unpack the context', createReadStream(archive), signal);
+    const args = ['--folder', root, 'place', '/', 'keep', 'open-end'];
+    await fileHelper.write(args, 'unpack the context', createReadStream(archive), signal);
     await rm(archive);
     return root;
   };
@@ -148,14 +150,14 @@ export async function receiveContext(
   };
   const list = async (): Promise<readonly SourceEntry[]> => {
     if (note.entries.length > 0) return note.entries;
-    const words = ['--folder', await folder(), 'list', '/', 'keep'];
-    const entries = parseListing(await readAll(fileHelper.read(words, 'read the context', signal)));
+    const args = ['--folder', await folder(), 'list', '/', 'keep'];
+    const entries = parseListing(await readAll(fileHelper.read(args, 'read the context', signal)));
     if (entries.length > MAX_CONTEXT_ENTRIES) {
       throw new SkepError('RESOURCE_EXHAUSTED', `the context has more than ${MAX_CONTEXT_ENTRIES} files`, {
         help: 'exclude files that the build does not need in .dockerignore',
       });
     }
-    learnt = true;
+    hasNewFacts = true;
     return entries;
   };
   const entries = (): Promise<readonly SourceEntry[]> => {
@@ -169,14 +171,14 @@ export async function receiveContext(
       const unknown = files.map(({ realPath }) => realPath).filter((path) => !digests.has(path));
       if (unknown.length > 0) {
         await hashAll(await folder(), unknown, digests);
-        learnt = true;
+        hasNewFacts = true;
       }
       return files.map(({ realPath }) => digests.get(realPath) ?? '');
     },
     async remember() {
-      if (!learnt) return;
-      learnt = false;
-      await cache.addNote(aboutArchive(hash), {
+      if (!hasNewFacts) return;
+      hasNewFacts = false;
+      await cache.addNote(archiveSubject(hash), {
         entries: await entries(),
         digests: Object.fromEntries(digests),
       });

@@ -35,7 +35,6 @@ export interface BuildDependencies extends Seams {
   readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders'>;
   /** Fetches an image for FROM, COPY or a mount. Throws NOT_FOUND. */
   readonly supplyImage: (reference: string, options: SupplyOptions) => Promise<Image>;
-  /** Certificates and insecure registries for downloads. */
   readonly registrySettings: RegistrySettings;
   readonly unpackBinaryPath: string;
   /** Absolute path of the builder's folder for work, cache and cache mounts. */
@@ -79,7 +78,6 @@ export interface StageFiles {
   readonly key: string;
 }
 
-/** Returns the folders of the layers, lowest first. */
 export function layerFolders(
   { images }: Pick<BuildDependencies, 'images'>,
   files: StageFiles,

@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { formatPlatform } from '../../lib/images/platform.ts';
 import { isIgnored, parseIgnoreFile } from '../../lib/text/path-pattern.ts';
 import { decodeUserText, MAX_USER_TEXT_BYTES, withLineFeeds } from '../../lib/text/user-text.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -11,6 +12,7 @@ import { parseDockerfile } from '../dockerfile/parse.ts';
 import { planBuild } from '../dockerfile/plan-build.ts';
 import type { StageOptions } from '../dockerfile/plan-stage.ts';
 import type { Image } from '../image/image-store.ts';
+import { machinePlatform } from '../pull/machine-platform.ts';
 import { type BuildCache, openBuildCache, type PrunedCache } from './build-cache.ts';
 import { type BuildContext, receiveContext } from './build-context.ts';
 import type { BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
@@ -47,11 +49,6 @@ export interface Builder {
   readonly cachedSteps: BuildCache['records'];
 }
 
-export function hostPlatform(): string {
-  const names: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
-  return `linux/${names[process.arch] ?? process.arch}`;
-}
-
 function epochOf({ sourceDateEpoch, buildArgs }: BuildHeader): number | null {
   if (sourceDateEpoch !== undefined) return sourceDateEpoch;
   const text = buildArgs.SOURCE_DATE_EPOCH;
@@ -59,7 +56,7 @@ function epochOf({ sourceDateEpoch, buildArgs }: BuildHeader): number | null {
   if (/^\d{1,11}$/.test(text)) return Number(text);
   throw new SkepError(
     'INVALID_ARGUMENT',
-    `invalid SOURCE_DATE_EPOCH ${JSON.stringify(text)}: expected a number of seconds`,
+    `invalid SOURCE_DATE_EPOCH ${JSON.stringify(text)}: expected the number of seconds since 1970`,
   );
 }
 
@@ -67,23 +64,28 @@ function networkOf(header: BuildHeader): StageOptions['network'] {
   const { network } = header;
   if (network === 'none' || network === 'host') return network;
   if (network === '' || network === 'default') return 'default';
-  throw new SkepError('INVALID_ARGUMENT', `unknown network ${network}`, {
+  throw new SkepError('INVALID_ARGUMENT', `a build cannot use network ${JSON.stringify(network)}`, {
     help: 'use default, none or host',
   });
 }
 
-function platformOf({ platform }: BuildHeader): string {
-  if (platform === undefined) return hostPlatform();
-  const { os, architecture, variant } = platform;
-  return variant === '' ? `${os}/${architecture}` : `${os}/${architecture}/${variant}`;
+function stageOptionsOf(header: BuildHeader): StageOptions {
+  const hostPlatform = formatPlatform(machinePlatform());
+  return {
+    buildArgs: header.buildArgs,
+    target: header.target,
+    platform: header.platform === undefined ? hostPlatform : formatPlatform(header.platform),
+    hostPlatform,
+    network: networkOf(header),
+    allow: header.allow,
+  };
 }
 
-/** An archive without entries, and its digest as a layer. */
 const EMPTY_TAR = new Uint8Array(1024);
 const EMPTY_LAYER = `sha256:${createHash('sha256').update(EMPTY_TAR).digest('hex')}`;
 
 /** Adds an empty layer to an image without files, such as one from `FROM scratch` and labels. */
-function withLayer(state: StageState): StageState {
+function withEmptyLayer(state: StageState): StageState {
   const last = state.history.at(-1);
   if (state.files.layers.length > 0 || last === undefined) return state;
   const history = [...state.history.slice(0, -1), { ...last, isEmpty: false }];
@@ -92,7 +94,7 @@ function withLayer(state: StageState): StageState {
 
 async function finishImage(session: BuildSession, built: StageState): Promise<Image> {
   const { images, header, work, signal } = session;
-  const state = withLayer(built);
+  const state = withEmptyLayer(built);
   const { labels } = state.config;
   const documentBytes = builtDocument({
     ...state,
@@ -145,7 +147,7 @@ interface BuildCall {
   readonly signal: AbortSignal;
 }
 
-async function carryOut(
+async function runBuild(
   dependencies: BuildDependencies,
   tools: BuilderTools,
   call: BuildCall,
@@ -160,25 +162,15 @@ async function carryOut(
       helperPath: dependencies.unpackBinaryPath,
     });
   const { dockerfilePath = '' } = header;
-  const inside = dockerfilePath === '' ? null : await readContextDockerfile(await receive(), dockerfilePath);
-  const name = inside?.name ?? (header.dockerfileName || 'Dockerfile');
-  const dockerfile = parseDockerfile(
-    inside?.text ?? header.dockerfile,
-    name,
-    header.buildArgs.BUILDKIT_SYNTAX,
-  );
-  const platform = platformOf(header);
-  const options: StageOptions = {
-    buildArgs: header.buildArgs,
-    target: header.target,
-    platform,
-    hostPlatform: hostPlatform(),
-    network: networkOf(header),
-    allow: header.allow,
-  };
+  const fromContext =
+    dockerfilePath === '' ? null : await readContextDockerfile(await receive(), dockerfilePath);
+  const text = fromContext?.text ?? header.dockerfile;
+  const name = fromContext?.name ?? (header.dockerfileName || DEFAULT_NAME);
+  const dockerfile = parseDockerfile(text, name, header.buildArgs.BUILDKIT_SYNTAX);
+  const options = stageOptionsOf(header);
   const plan = planBuild(dockerfile, options);
   reporter.warn(plan.warnings);
-  const context = inside?.context ?? (await receive());
+  const context = fromContext?.context ?? (await receive());
   const holds = new Map<string, () => void>();
   const hold = (imageId: string): void => {
     if (!holds.has(imageId)) holds.set(imageId, dependencies.images.hold(imageId));
@@ -200,7 +192,7 @@ async function carryOut(
     reporter,
     work,
     epoch: epochOf(header),
-    platform,
+    platform: options.platform,
     signal,
     hold,
     image: suppliedImages(dependencies, { header, signal }, hold),
@@ -252,7 +244,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
   await clearLeftovers(dependencies);
   const tools = await openTools(dependencies);
   let builds = 0;
-  const settle = async (): Promise<void> => {
+  const finish = async (): Promise<void> => {
     await tools.cache.flush();
     await tools.cache.prune(false, 0);
     await tools.cache.sweep(() => builds === 0);
@@ -268,7 +260,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
       const work = join(folder, 'work', randomUUID());
       try {
         await mkdir(work, { mode: 0o700 });
-        return await carryOut(dependencies, tools, { header, context, emit, signal }, work);
+        return await runBuild(dependencies, tools, { header, context, emit, signal }, work);
       } catch (thrown) {
         throw signal.aborted
           ? new SkepError('CANCELLED', 'the build was cancelled', { cause: thrown })
@@ -276,7 +268,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
       } finally {
         builds--;
         await rm(work, { recursive: true, force: true });
-        void settle().catch((thrown: unknown) => {
+        void finish().catch((thrown: unknown) => {
           log('warn', 'Cannot clean up the build cache.', { error: describeError(thrown) });
         });
       }
@@ -292,17 +284,17 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
 }
 
 const IGNORE_FILE = '.dockerignore';
-const USUAL_NAME = 'Dockerfile';
+const DEFAULT_NAME = 'Dockerfile';
 
 interface ContextDockerfile {
   readonly text: string;
   readonly name: string;
-  /** Without files that the context excludes but the build itself needs. */
+  /** The context without the Dockerfile and `.dockerignore`, if `.dockerignore` excludes them. */
   readonly context: BuildContext;
 }
 
-/** Reads a file of the context; links cannot leave it. Returns null when it does not exist. */
-async function readInside(
+/** Links cannot lead out of the context. */
+async function readContextFile(
   context: BuildContext,
   tree: ReadonlyMap<string, SourceEntry>,
   path: string,
@@ -320,7 +312,7 @@ function withoutFiles(context: BuildContext, paths: readonly string[]): BuildCon
   if (paths.length === 0) return context;
   let removed: Promise<string> | null = null;
   const remove = async (): Promise<string> => {
-    // List them first, so that the complete list is cached.
+    // List the files before the removal, so that the cached list is complete.
     await context.entries();
     const folder = await context.folder();
     for (const path of paths) await rm(encodeNames(join(folder, path)), { force: true });
@@ -340,17 +332,20 @@ function withoutFiles(context: BuildContext, paths: readonly string[]): BuildCon
  * Reads the Dockerfile at a path of the context; as in Docker, `dockerfile` also works. Removes it and `.dockerignore`
  * from the context if that file excludes them; the client already left out other excluded files. Throws NOT_FOUND.
  */
-async function readContextDockerfile(context: BuildContext, written: string): Promise<ContextDockerfile> {
+async function readContextDockerfile(
+  context: BuildContext,
+  dockerfilePath: string,
+): Promise<ContextDockerfile> {
   const tree = new Map((await context.entries()).map((entry) => [entry.path, entry]));
-  const path = posix.join('/', written).slice(1);
-  for (const name of path === USUAL_NAME ? [path, path.toLowerCase()] : [path]) {
-    const text = await readInside(context, tree, name);
+  const path = posix.join('/', dockerfilePath).slice(1);
+  for (const name of path === DEFAULT_NAME ? [path, path.toLowerCase()] : [path]) {
+    const text = await readContextFile(context, tree, name);
     if (text === null) continue;
-    const patterns = parseIgnoreFile((await readInside(context, tree, IGNORE_FILE)) ?? '');
-    const left = [name, IGNORE_FILE].filter((one) => isIgnored(patterns, one));
-    return { text, name, context: withoutFiles(context, left) };
+    const patterns = parseIgnoreFile((await readContextFile(context, tree, IGNORE_FILE)) ?? '');
+    const excluded = [name, IGNORE_FILE].filter((file) => isIgnored(patterns, file));
+    return { text, name, context: withoutFiles(context, excluded) };
   }
-  throw new SkepError('NOT_FOUND', `no ${path} in the context`, {
-    help: 'add the file to the context, or use another one',
+  throw new SkepError('NOT_FOUND', `the build context has no file ${path}`, {
+    help: 'add the Dockerfile to the context, or give the path of another one',
   });
 }

@@ -4,10 +4,8 @@ import { configRecord, MAX_DOCUMENT_BYTES, MAX_LAYERS } from '../image/image-con
 import type { ImageDocument } from '../image/image-store.ts';
 
 export interface HistoryLine {
-  /** Null = unknown. */
   readonly createdAtMs: number | null;
   readonly createdBy: string;
-  readonly author: string;
   readonly isEmpty: boolean;
 }
 
@@ -21,11 +19,10 @@ function created(timeMs: number | null): { readonly created?: string } {
   return timeMs === null ? {} : { created: new Date(timeMs).toISOString() };
 }
 
-function historyRecord({ createdAtMs, createdBy, author, isEmpty }: HistoryLine): JsonRecord {
+function historyRecord({ createdAtMs, createdBy, isEmpty }: HistoryLine): JsonRecord {
   return {
     ...created(createdAtMs),
     created_by: createdBy,
-    ...(author === '' ? {} : { author }),
     ...(isEmpty ? { empty_layer: true } : {}),
   };
 }
@@ -35,15 +32,17 @@ function historyRecord({ createdAtMs, createdBy, author, isEmpty }: HistoryLine)
  * FAILED_PRECONDITION without layers or with too many; RESOURCE_EXHAUSTED when it is too large.
  */
 export function builtDocument(image: BuiltImage): Uint8Array {
-  if (image.layers.length === 0 || image.layers.length > MAX_LAYERS) {
+  const layerCount = image.layers.length;
+  if (layerCount === 0) {
+    throw new SkepError('FAILED_PRECONDITION', 'the image would have no files', {
+      help: 'add an instruction that creates files, such as COPY',
+    });
+  }
+  if (layerCount > MAX_LAYERS) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      image.layers.length === 0
-        ? 'the image would have no files'
-        : `the image would have ${image.layers.length} layers, the limit is ${MAX_LAYERS}`,
-      {
-        help: 'an image needs at least one instruction that creates files; combine several RUN instructions to save layers',
-      },
+      `the image would have ${layerCount} layers, the limit is ${MAX_LAYERS}`,
+      { help: 'combine several RUN instructions into one' },
     );
   }
   const before = image.base === null ? {} : asRecord(parseJson(image.base, 'the base'), 'the base');
@@ -64,6 +63,7 @@ export function builtDocument(image: BuiltImage): Uint8Array {
   if (bytes.length <= MAX_DOCUMENT_BYTES) return bytes;
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
-    `the image's configuration is larger than ${MAX_DOCUMENT_BYTES} bytes`,
+    `the configuration of the image has ${bytes.length} bytes, more than the ${MAX_DOCUMENT_BYTES} allowed`,
+    { help: 'use fewer or shorter labels, variables and instructions' },
   );
 }

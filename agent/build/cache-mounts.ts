@@ -10,7 +10,7 @@ export type FillCache = (folder: string) => Promise<void>;
 
 /** The folders of RUN --mount=type=cache, which are kept between builds. */
 export interface CacheMounts {
-  /** Runs `work` with a cache: alone if `sharing` is `locked`, with a copy if it is `private` and busy. */
+  /** Runs `work` with a cache. While the cache is in use, `locked` waits, and `private` gets another cache. */
   use<Result>(
     id: string,
     sharing: Sharing,
@@ -23,37 +23,37 @@ export interface CacheMounts {
 /** Opens `folder`, which is created when missing; the names in it are hashes of cache IDs. */
 export async function openCacheMounts(folder: string): Promise<CacheMounts> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  // A killed daemon left it partly filled or removed.
+  // A killed daemon may have left folders that are partly filled or removed.
   for (const name of await readdir(folder)) {
     if (name.endsWith('.new') || name.endsWith('.gone'))
       await rm(join(folder, name), { recursive: true, force: true });
   }
   const users = new Map<string, number>();
   const locks = new Map<string, Slots>();
-  const making = new Map<string, Promise<void>>();
+  const creations = new Map<string, Promise<void>>();
 
-  const make = async (name: string, fill: FillCache): Promise<void> => {
+  const create = async (name: string, fill: FillCache): Promise<void> => {
     if ((await readdir(folder)).includes(name)) return;
-    const fresh = join(folder, `${name}.new`);
-    await rm(fresh, { recursive: true, force: true });
-    await mkdir(fresh, { mode: 0o755 });
-    await fill(fresh);
-    await rename(fresh, join(folder, name));
+    const temporary = join(folder, `${name}.new`);
+    await rm(temporary, { recursive: true, force: true });
+    await mkdir(temporary, { mode: 0o755 });
+    await fill(temporary);
+    await rename(temporary, join(folder, name));
   };
-  const ready = async (name: string, fill: FillCache): Promise<string> => {
-    const creation = making.get(name) ?? make(name, fill).finally(() => making.delete(name));
-    making.set(name, creation);
+  const prepare = async (name: string, fill: FillCache): Promise<string> => {
+    const creation = creations.get(name) ?? create(name, fill).finally(() => creations.delete(name));
+    creations.set(name, creation);
     await creation;
     return join(folder, name);
   };
-  const during = async <Result>(name: string, work: () => Promise<Result>): Promise<Result> => {
+  const whileUsed = async <Result>(name: string, work: () => Promise<Result>): Promise<Result> => {
     users.set(name, (users.get(name) ?? 0) + 1);
     try {
       return await work();
     } finally {
-      const left = (users.get(name) ?? 1) - 1;
-      if (left === 0) users.delete(name);
-      else users.set(name, left);
+      const remaining = (users.get(name) ?? 1) - 1;
+      if (remaining === 0) users.delete(name);
+      else users.set(name, remaining);
     }
   };
   const freeName = (base: string): string => {
@@ -66,14 +66,14 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
     async use(id, sharing, { fill, signal }, work) {
       const base = createHash('sha256').update(id).digest('hex');
       const name = sharing === 'private' ? freeName(base) : base;
-      const start = () => during(name, async () => work(await ready(name, fill)));
+      const start = () => whileUsed(name, async () => work(await prepare(name, fill)));
       if (sharing !== 'locked') return start();
       const lock = locks.get(base) ?? createSlots(1);
       locks.set(base, lock);
       return lock.run(start, signal);
     },
     async clear() {
-      const idle = (await readdir(folder)).filter((name) => !users.has(name) && !making.has(name));
+      const idle = (await readdir(folder)).filter((name) => !users.has(name) && !creations.has(name));
       for (const name of idle) {
         await rename(join(folder, name), join(folder, `${name}.gone`));
         await rm(join(folder, `${name}.gone`), { recursive: true, force: true });

@@ -11,20 +11,25 @@ export async function clearContainer(executor: Executor, clock: Clock, id: strin
   const ended = new Promise<void>((resolve) => {
     wake = resolve;
   });
-  const isOver = (state: ContainerState): boolean => state.id === id && state.exit !== null;
+  const hasEnded = (state: ContainerState): boolean => state.id === id && state.exit !== null;
   const unsubscribe = executor.onExit((state) => {
-    if (isOver(state)) wake();
+    if (hasEnded(state)) wake();
   });
-  let late = false;
+  let timedOut = false;
   const cancel = clock.schedule(MAX_END_MS, () => {
-    late = true;
+    timedOut = true;
     wake();
   });
   try {
     await executor.kill(id).catch(() => undefined);
-    const state = (await executor.list()).find((one) => one.id === id);
-    if (state !== undefined && !isOver(state)) await ended;
-    if (late) throw new SkepError('DEADLINE_EXCEEDED', `the build container ${id} does not end`);
+    const state = (await executor.list()).find((container) => container.id === id);
+    if (state !== undefined && !hasEnded(state)) await ended;
+    if (timedOut) {
+      throw new SkepError(
+        'DEADLINE_EXCEEDED',
+        `the build container ${id} was killed, but did not end within ${MAX_END_MS / 1_000} seconds`,
+      );
+    }
     await executor.remove(id);
   } finally {
     unsubscribe();

@@ -1,19 +1,24 @@
-import { createReadStream } from 'node:fs';
+import { constants, createReadStream } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { type IgnorePatterns, ignorePatterns } from '../../lib/text/path-pattern.ts';
-import { type Owner, ownerWord } from '../container/core/owner.ts';
-import { findOwner } from '../container/unpack-process.ts';
+import { findOwner, type Owner, ownerWord } from '../container/unpack-process.ts';
 import type { BuildAction } from '../dockerfile/build-plan.ts';
 import { type RemoteSource, shownAddress } from '../dockerfile/remote-source.ts';
+import { isTarStart } from '../image/core/tar-header.ts';
 import { readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
 import { type CopyBatch, type CopySettings, gatherList, planCopy } from './core/copy-plan.ts';
 import { encodeNames, pathArgument } from './core/file-name.ts';
-import { type FileView, readArguments, writeArguments } from './core/file-view.ts';
 import { type SourceMatch, withoutIgnored } from './core/source-tree.ts';
-import { type FileSource, folderSource } from './file-source.ts';
+import {
+  type FileSource,
+  type FileView,
+  folderSource,
+  readArguments,
+  writeArguments,
+} from './file-source.ts';
 import type { StepFolder } from './layer-step.ts';
 import { FETCHED_FILE } from './remote-files.ts';
 
@@ -28,7 +33,6 @@ interface Target {
   readonly folder: StepFolder;
 }
 
-/** Owner and modes of new entries in a stage. */
 interface EntryOptions {
   /** `user:group`, or `keep` for the owner in the archive. */
   readonly owner: string;
@@ -43,9 +47,7 @@ const PEEKED_BYTES = 1_024 * 1_024;
 /** BuildKit's mode for downloaded files. */
 const FETCHED_FILE_MODE = 0o600;
 const NOTHING_EXCLUDED = ignorePatterns([]);
-/** The `.git` of a repository and of its submodules. */
 const GIT_FOLDERS = ignorePatterns(['**/.git']);
-const MODE_DIGITS = 8;
 
 async function* streamOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
@@ -56,56 +58,57 @@ function targetArguments({ session, layers }: Target): readonly string[] {
 }
 
 export function ownerIn(session: BuildSession, layers: readonly string[], text: string): Promise<Owner> {
-  const words = readArguments({ kind: 'layers', folders: layers }, session);
-  return findOwner(session.fileHelper, words, text, session.signal);
+  const args = readArguments({ kind: 'layers', folders: layers }, session);
+  return findOwner(session.fileHelper, args, text, session.signal);
 }
 
+/** Unpacks an archive into a folder of the stage; with `add`, the archive may be compressed. */
 async function put(
   { session, layers, folder }: Target,
   path: string,
   tar: AsyncIterable<Uint8Array>,
   options: EntryOptions,
-  work: 'put' | 'add' = 'put',
+  action: 'put' | 'add' = 'put',
 ): Promise<void> {
   // overlayfs refuses a `work` folder that was used before.
   await rm(join(folder.path, 'work'), { recursive: true, force: true });
   await mkdir(join(folder.path, 'work'), { mode: 0o755 });
-  const words = writeArguments(layers, folder.path, session);
-  const mode = options.mode === null ? '-' : options.mode.toString(MODE_DIGITS);
-  const rest = [work, pathArgument(path), options.owner, mode, ownerWord(options.parents)];
-  await session.fileHelper.write([...words, ...rest], `write ${path}`, tar, session.signal);
+  const mode = options.mode === null ? '-' : options.mode.toString(8);
+  const args = [
+    ...writeArguments(layers, folder.path, session),
+    action,
+    pathArgument(path),
+    options.owner,
+    mode,
+    ownerWord(options.parents),
+  ];
+  await session.fileHelper.write(args, `write ${path}`, tar, session.signal);
 }
 
 async function folderExists(target: Target, path: string): Promise<boolean> {
   const { fileHelper, signal } = target.session;
-  const words = [...targetArguments(target), 'stat', path];
+  const read = (...args: readonly string[]) =>
+    readAll(fileHelper.read([...targetArguments(target), ...args], `read ${path}`, signal));
   try {
-    const answer = JSON.parse((await readAll(fileHelper.read(words, `read ${path}`, signal))).toString());
-    const isLink = (answer.mode & 0o170000) === 0o120000;
-    if (!isLink) return (answer.mode & 0o170000) === 0o040000;
-    const list = readAll(
-      fileHelper.read(
-        [...targetArguments(target), 'list', pathArgument(`${path}/.`), 'follow'],
-        `read ${path}`,
-        signal,
-      ),
-    );
-    return (await list).toString('latin1', 0, 1) === 'd';
+    const { mode } = JSON.parse((await read('stat', path)).toString());
+    const type = mode & constants.S_IFMT;
+    if (type !== constants.S_IFLNK) return type === constants.S_IFDIR;
+    // The first character of the list is the type of the link's target.
+    return (await read('list', pathArgument(`${path}/.`), 'follow')).toString('latin1', 0, 1) === 'd';
   } catch (thrown) {
     if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return false;
     throw thrown;
   }
 }
 
-/** Reports whether a file is a tar archive, compressed or not. */
 async function isArchive({ session }: Target, path: Buffer | string, name: string): Promise<boolean> {
   const file = await open(path, 'r');
   const start = Buffer.alloc(PEEKED_BYTES);
   const { bytesRead } = await file.read(start, 0, PEEKED_BYTES, 0).finally(() => file.close());
   const bytes = start.subarray(0, bytesRead);
-  const words = ['--folder', session.emptyFolder, 'peek'];
+  const args = ['--folder', session.emptyFolder, 'peek'];
   const block: Buffer[] = [];
-  for await (const piece of session.fileHelper.read(words, `read ${name}`, session.signal, bytes))
+  for await (const piece of session.fileHelper.read(args, `read ${name}`, session.signal, bytes))
     block.push(piece);
   return isTarStart(Buffer.concat(block));
 }
@@ -144,17 +147,12 @@ async function unpackArchives(
 
 async function putBatch(
   target: Target,
-  words: readonly string[],
+  args: readonly string[],
   { folder, entries, mode }: CopyBatch,
   options: EntryOptions,
 ): Promise<void> {
   const { fileHelper, signal } = target.session;
-  const tar = fileHelper.read(
-    [...words, 'gather', 'times'],
-    `copy to ${folder}`,
-    signal,
-    gatherList(entries),
-  );
+  const tar = fileHelper.read([...args, 'gather', 'times'], `copy to ${folder}`, signal, gatherList(entries));
   await put(target, folder, tar, mode === undefined ? options : { ...options, mode });
 }
 
@@ -170,9 +168,9 @@ async function putMatches(
 ): Promise<void> {
   if (matches.length === 0) return;
   const isFolder = !destination.endsWith('/') && (await folderExists(target, destination));
-  const words = readArguments(view, target.session);
+  const args = readArguments(view, target.session);
   for (const batch of planCopy(matches, { ...selection, destination, isFolder })) {
-    await putBatch(target, words, batch, options);
+    await putBatch(target, args, batch, options);
   }
 }
 
@@ -216,14 +214,14 @@ async function putInline(
   const { folder, session } = target;
   const root = join(folder.path, 'inline');
   await mkdir(root, { mode: 0o755 });
-  for (const [place, { content }] of inline.entries()) {
-    const file = await open(join(root, String(place)), 'wx', 0o644);
+  for (const [index, { content }] of inline.entries()) {
+    const file = await open(join(root, String(index)), 'wx', 0o644);
     await file.writeFile(content);
-    // The text has no time of its own, and the layer must not change every day.
+    // A fixed time, so that the same text always results in the same layer.
     await file.utimes(session.epoch ?? 0, session.epoch ?? 0);
     await file.close();
   }
-  const matches = inline.map(({ name }, place) => singleFile(name, String(place), 0o644));
+  const matches = inline.map(({ name }, index) => singleFile(name, String(index), 0o644));
   const selection = { keepsParents: false, exclude: NOTHING_EXCLUDED, modeChange };
   await putMatches(target, { kind: 'folder', path: root }, matches, destination, options, selection);
 }
@@ -234,13 +232,13 @@ export async function copyFiles(target: Target, action: CopyAction, source: File
   const exclude: IgnorePatterns = ignorePatterns(action.exclude);
   const owner = await ownerIn(session, layers, action.owner);
   const matches = await source.matches(action.sources, action.keepsParents);
-  const rest = action.unpacks ? await unpackArchives(target, action, matches, owner) : matches;
+  const files = action.unpacks ? await unpackArchives(target, action, matches, owner) : matches;
   // Files of the context belong to root; those of a stage or an image keep their owner, as in BuildKit.
   const keepsOwner = action.owner === '' && action.from.kind !== 'context';
   const options = { owner: keepsOwner ? 'keep' : ownerWord(owner), mode: action.mode, parents: owner };
   const { destination, keepsParents, modeChange } = action;
-  if (rest.length > 0) {
-    await putMatches(target, await source.view(), rest, destination, options, {
+  if (files.length > 0) {
+    await putMatches(target, await source.view(), files, destination, options, {
       keepsParents,
       exclude,
       modeChange,
@@ -254,22 +252,4 @@ export async function makeFolder(target: Target, { path, user }: FolderAction): 
   if (await folderExists(target, path)) return;
   const parents = await ownerIn(target.session, target.layers, user);
   await put(target, path, streamOf(EMPTY_TAR), { owner: 'keep', mode: null, parents });
-}
-
-const BLOCK_BYTES = 512;
-const CHECKSUM_START = 148;
-const CHECKSUM_END = 156;
-const SPACE = 32;
-
-/** Reports whether the first bytes of a file are a tar header with a valid checksum. */
-export function isTarStart(bytes: Uint8Array): boolean {
-  if (bytes.length < BLOCK_BYTES) return false;
-  const block = bytes.subarray(0, BLOCK_BYTES);
-  const stated = new TextDecoder().decode(block.subarray(CHECKSUM_START, CHECKSUM_END)).replace(/\0.*$/, '');
-  if (!/^ *[0-7]+ *$/.test(stated)) return false;
-  const sum = block.reduce(
-    (total, byte, at) => total + (at >= CHECKSUM_START && at < CHECKSUM_END ? SPACE : byte),
-    0,
-  );
-  return Number.parseInt(stated.trim(), 8) === sum;
 }

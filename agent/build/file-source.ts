@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { hasWildcards, matchingPaths } from '../dockerfile/glob.ts';
+import { planOverlay } from '../executor/core/mount-plan.ts';
 import { readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
 import { type CopyFilter, gatherList, keptEntries } from './core/copy-plan.ts';
 import { pathArgument } from './core/file-name.ts';
-import { type FileView, readArguments } from './core/file-view.ts';
 import { followPath, parseListing, type SourceEntry, type SourceMatch, subtree } from './core/source-tree.ts';
 
 /** A source of files for COPY, ADD and mounts: the context, a stage or an image. */
@@ -13,7 +13,7 @@ export interface FileSource {
   view(): Promise<FileView>;
   /** Returns the files for the patterns; `isDeep` as for `--parents`. Throws NOT_FOUND for a missing plain path. */
   matches(patterns: readonly string[], isDeep: boolean): Promise<readonly SourceMatch[]>;
-  /** Returns a text that changes with anything but the times of the matching files. */
+  /** Returns a digest of the matching files, without their times. */
   digest(patterns: readonly string[], filter: CopyFilter): Promise<string>;
 }
 
@@ -32,8 +32,13 @@ function withPivot(match: SourceMatch, written: string): SourceMatch {
   return { ...match, pivot: match.path.split('/').slice(0, count).join('/') };
 }
 
+const CONTEXT_NAME = 'the context';
+
 function notFound(path: string, where: string): SkepError {
-  return new SkepError('NOT_FOUND', `${JSON.stringify(path)} does not exist in ${where}`);
+  const isContext = where === CONTEXT_NAME;
+  return new SkepError('NOT_FOUND', `${JSON.stringify(path)} does not exist in ${where}`, {
+    help: isContext ? 'check the path, and whether .dockerignore excludes the file' : 'check the path',
+  });
 }
 
 function matchEntries(
@@ -43,18 +48,14 @@ function matchEntries(
   isDeep: boolean,
 ): readonly SourceMatch[] {
   const paths = entries.map(({ path }) => path);
-  const asked = hasWildcards(pattern) ? matchingPaths(pattern, paths, isDeep) : [pattern];
-  return asked.flatMap((path) => {
+  const matching = hasWildcards(pattern) ? matchingPaths(pattern, paths, isDeep) : [pattern];
+  return matching.flatMap((path) => {
     const found = followPath(tree, path);
     if (found === null) return [];
-    // Searching all entries for each of many files would be slow.
+    // Only a folder needs `subtree`, which searches all entries.
     if (found.kind !== 'folder') return [{ path, entries: [{ ...found, path }] }];
     return [{ path, entries: subtree(entries, found.path, path) }];
   });
-}
-
-function hashOf(value: unknown): string {
-  return createHash('sha256').update(JSON.stringify(value)).digest('hex');
 }
 
 function matchAll(
@@ -78,10 +79,10 @@ export function folderSource(
   folder: string,
   name: string,
 ): Pick<FileSource, 'matches'> {
-  const words = ['--folder', folder, 'list', '/', 'keep'];
+  const args = ['--folder', folder, 'list', '/', 'keep'];
   return {
     async matches(patterns, isDeep) {
-      const entries = parseListing(await readAll(fileHelper.read(words, `read ${name}`, signal)));
+      const entries = parseListing(await readAll(fileHelper.read(args, `read ${name}`, signal)));
       return matchAll(entries, patterns, isDeep, name);
     },
   };
@@ -90,7 +91,7 @@ export function folderSource(
 /** Returns the files of the context, which have no owners. */
 export function contextSource({ context }: Pick<BuildSession, 'context'>): FileSource {
   const matches: FileSource['matches'] = async (patterns, isDeep) =>
-    matchAll(await context.entries(), patterns, isDeep, 'the context');
+    matchAll(await context.entries(), patterns, isDeep, CONTEXT_NAME);
   return {
     view: async () => ({ kind: 'folder', path: await context.folder() }),
     matches,
@@ -104,7 +105,7 @@ export function contextSource({ context }: Pick<BuildSession, 'context'>): FileS
           return [match.path, rows, contents];
         }),
       );
-      return hashOf(described);
+      return createHash('sha256').update(JSON.stringify(described)).digest('hex');
     },
   };
 }
@@ -124,11 +125,11 @@ export function layersSource(
   folders: () => readonly string[],
 ): FileSource {
   const { fileHelper, cache, signal } = session;
-  const words = (): readonly string[] => readArguments({ kind: 'layers', folders: folders() }, session);
+  const args = (): readonly string[] => readArguments({ kind: 'layers', folders: folders() }, session);
   const list = async (path: string): Promise<readonly SourceEntry[]> =>
     parseListing(
       await readAll(
-        fileHelper.read([...words(), 'list', pathArgument(`/${path}`), 'follow'], `read ${name}`, signal),
+        fileHelper.read([...args(), 'list', pathArgument(`/${path}`), 'follow'], `read ${name}`, signal),
       ),
     );
   const matchOne = async (pattern: string, isDeep: boolean): Promise<readonly SourceMatch[]> => {
@@ -144,12 +145,11 @@ export function layersSource(
       if (entry === undefined) continue;
       if (entry.kind === 'folder') found.push({ path, entries: subtree(entries, path, path) });
       else if (entry.kind !== 'link') found.push({ path, entries: [entry] });
-      else
-        found.push(
-          ...(await list(path)
-            .then((own) => [{ path, entries: own }])
-            .catch(() => [])),
-        );
+      else {
+        // As with Docker, a wildcard ignores broken links.
+        const target = await list(path).catch(() => null);
+        if (target !== null) found.push({ path, entries: target });
+      }
     }
     return found;
   };
@@ -158,8 +158,8 @@ export function layersSource(
     for (const written of patterns) {
       const pattern = plain(written);
       try {
-        const own = await matchOne(pattern, isDeep);
-        found.push(...(isDeep ? own.map((match) => withPivot(match, written)) : own));
+        const matching = await matchOne(pattern, isDeep);
+        found.push(...(isDeep ? matching.map((match) => withPivot(match, written)) : matching));
       } catch (thrown) {
         const isMissing = thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
         throw isMissing ? notFound(pattern, name) : ensureError(thrown);
@@ -167,19 +167,19 @@ export function layersSource(
     }
     return found;
   };
-  const compute: FileSource['digest'] = async (patterns, filter) => {
+  const computeDigest: FileSource['digest'] = async (patterns, filter) => {
     const found = await matches(patterns, filter.keepsParents);
     const kept = found.flatMap((match) => keptEntries(match, filter));
-    const asked = new Set(found.map(({ path }) => path));
+    const foundPaths = new Set(found.map(({ path }) => path));
     const gathered = kept.map((source) => ({
       source,
       name: source.path === '' ? '.' : source.path,
-      follows: asked.has(source.path),
+      follows: foundPaths.has(source.path),
     }));
-    const hash = createHash('sha256').update(JSON.stringify([...asked]));
+    const hash = createHash('sha256').update(JSON.stringify([...foundPaths]));
     const what = `read from ${name}`;
     const list = gatherList(gathered);
-    for await (const piece of fileHelper.read([...words(), 'gather', 'timeless'], what, signal, list))
+    for await (const piece of fileHelper.read([...args(), 'gather', 'timeless'], what, signal, list))
       hash.update(piece);
     return hash.digest('hex');
   };
@@ -188,14 +188,53 @@ export function layersSource(
     matches,
     async digest(patterns, filter) {
       const { exclude, keepsParents } = filter;
-      const how = exclude.rules.length > 0 || keepsParents ? [keepsParents] : [];
+      // The notes of earlier releases are wrong for these options, so the subject must differ.
+      const options = exclude.rules.length > 0 || keepsParents ? [keepsParents] : [];
       // Layers never change, so the result can be cached forever.
-      const about = `source ${JSON.stringify([layers, patterns, exclude, ...how])}`;
-      const found = await cache.note(about);
+      const subject = `source ${JSON.stringify([layers, patterns, exclude, ...options])}`;
+      const found = await cache.note(subject);
       if (typeof found === 'string') return found;
-      const digest = await compute(patterns, filter);
-      await cache.addNote(about, digest);
+      const digest = await computeDigest(patterns, filter);
+      await cache.addNote(subject, digest);
       return digest;
     },
   };
+}
+
+/** The files of a folder, or of the layers of an image or stage, lowest first. */
+export type FileView =
+  | { readonly kind: 'folder'; readonly path: string }
+  | { readonly kind: 'layers'; readonly folders: readonly string[] };
+
+/** `emptyFolder` is the mount point for reading. */
+interface ViewPlaces {
+  readonly emptyFolder: string;
+}
+
+function overlayText(layers: readonly string[], writable: string) {
+  const { mountStep } = planOverlay(layers, writable, { path: writable, isVolatile: true });
+  return mountStep.kind === 'overlay'
+    ? { text: mountStep.text ?? '', layersFolder: mountStep.other ?? '/' }
+    : { text: '', layersFolder: '/' };
+}
+
+/** Returns the native helper's arguments (look.h) for read-only access. */
+export function readArguments(view: FileView, { emptyFolder }: ViewPlaces): readonly string[] {
+  if (view.kind === 'folder') return ['--folder', view.path];
+  const [lowest = emptyFolder, ...more] = view.folders;
+  // overlayfs does not accept a single read-only folder.
+  if (more.length === 0) return ['--folder', lowest];
+  const { text, layersFolder } = overlayText(view.folders, emptyFolder);
+  const lower = text.slice(0, text.lastIndexOf(',upperdir='));
+  return ['--stopped', lower, layersFolder, emptyFolder, 'ro', '0'];
+}
+
+/** Returns the arguments for write access; changes go to `upper` in `writable`, next to an empty `work`. */
+export function writeArguments(
+  folders: readonly string[],
+  writable: string,
+  { emptyFolder }: ViewPlaces,
+): readonly string[] {
+  const { text, layersFolder } = overlayText(folders.length > 0 ? folders : [emptyFolder], writable);
+  return ['--stopped', text, layersFolder, emptyFolder, 'rw', '0'];
 }

@@ -24,13 +24,13 @@ async function writeLayer(
   { path, upper }: StepFolder,
   mountPoints: readonly string[],
 ): Promise<{ readonly tar: string; readonly diffId: string; readonly sizeBytes: number }> {
-  const words = epoch === null ? ['--layer', upper, '0'] : ['--layer-until', String(epoch), upper];
+  const args = epoch === null ? ['--layer', upper, '0'] : ['--layer-until', String(epoch), upper];
   const tar = join(path, 'layer.tar');
   const file = await open(tar, 'wx', 0o600);
   const hash = createHash('sha256');
   let sizeBytes = 0;
   try {
-    for await (const piece of fileHelper.read([...words, ...mountPoints], 'make a layer', signal)) {
+    for await (const piece of fileHelper.read([...args, ...mountPoints], 'make a layer', signal)) {
       hash.update(piece);
       sizeBytes += piece.length;
       await file.writeFile(piece);
@@ -41,7 +41,7 @@ async function writeLayer(
   return { tar, diffId: `sha256:${hash.digest('hex')}`, sizeBytes };
 }
 
-/** Caches the changes of a step as a layer. It does not contain `mountPoints`, which the step created, if they are empty. */
+/** Stores the changes of a step as a layer, without `mountPoints` that are still empty: the builder created them. */
 export async function keepLayer(
   session: BuildSession,
   before: StageFiles,

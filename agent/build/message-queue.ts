@@ -1,4 +1,3 @@
-/** Maximum number of waiting messages before writers have to wait. */
 const MAX_WAITING = 64;
 
 export interface MessageQueue<Message> {
@@ -9,7 +8,7 @@ export interface MessageQueue<Message> {
   read(): AsyncGenerator<Message>;
 }
 
-/** Once the reader has gone, messages are dropped and nobody waits. */
+/** Once the reader has stopped, messages are dropped, and writers do not wait. */
 export function createMessageQueue<Message>(): MessageQueue<Message> {
   let waiting: Message[] = [];
   let ended = false;

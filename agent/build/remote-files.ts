@@ -1,22 +1,22 @@
 import { createHash } from 'node:crypto';
-import { mkdir, rm } from 'node:fs/promises';
+import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { pathExists } from '../../platform/files.ts';
 import { runToEnd } from '../../platform/run-program.ts';
+import { trustOf } from '../../registry/core/endpoints.ts';
+import { isRedirect, isSameOrigin, MAX_REDIRECTS, redirectTarget } from '../../registry/core/redirect.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
-import { createTransport } from '../../registry/transport.ts';
+import { createTransport, type HttpAnswer, NoAnswer, type Transport } from '../../registry/transport.ts';
 import { type RemoteSource, shownAddress } from '../dockerfile/remote-source.ts';
 import type { BuildCache } from './build-cache.ts';
-import { downloadFile, type RemoteNote } from './remote-download.ts';
 
-/** A download without progress is cancelled after this time. */
 const STALL_TIMEOUT_MS = 30_000;
 export const FETCHED_FILE = 'file';
+const CHECKSUM_HELP = 'if the new content is intended, change --checksum in the Dockerfile';
 
 /** The remote sources of ADD, each fetched once per build, and only when its result is not cached. */
 export interface RemoteFiles {
-  /** Returns a text that changes with the content. */
   digest(source: RemoteSource): Promise<string>;
   /** Returns the folder with FETCHED_FILE or the files of a repository. */
   folder(source: RemoteSource): Promise<string>;
@@ -35,7 +35,7 @@ interface Remote {
   readonly fetch: () => Promise<void>;
 }
 
-function once<Result>(work: () => Promise<Result>): () => Promise<Result> {
+function runOnce<Result>(work: () => Promise<Result>): () => Promise<Result> {
   let result: Promise<Result> | null = null;
   return () => {
     result ??= work();
@@ -55,26 +55,30 @@ function openFile(
 ): Remote {
   const { cache } = dependencies;
   const path = join(folder, FETCHED_FILE);
-  const about = `file at ${source.address}`;
+  const subject = `file at ${source.address}`;
   const download = async (known: RemoteNote | null): Promise<string> => {
     const note = await downloadFile(source.address, path, known, { ...dependencies, transport });
-    if (note.tag !== '') await cache.addNote(about, note);
+    if (note.tag !== '') await cache.addNote(subject, note);
     if (source.checksum === '' || source.checksum === note.digest) return note.digest;
     const address = shownAddress(source.address);
-    throw new SkepError('CONFLICT', `${address} has ${note.digest}, expected ${source.checksum}`);
+    throw new SkepError(
+      'CONFLICT',
+      `the file at ${address} has ${note.digest}, expected ${source.checksum}`,
+      { help: CHECKSUM_HELP },
+    );
   };
-  const ask = once(async () => {
-    const note = await cache.note(about);
+  const findDigest = runOnce(async () => {
+    if (source.checksum !== '') return source.checksum;
+    const note = await cache.note(subject);
     return download(isNote(note) ? note : null);
   });
   return {
-    digest: async () => (source.checksum === '' ? ask() : source.checksum),
-    fetch: once(async () => {
-      const expectedHash = source.checksum === '' ? await ask() : source.checksum;
-      if ((await pathExists(path)) || (await download(null)) === expectedHash) return;
-      const help = 'build again';
+    digest: findDigest,
+    fetch: runOnce(async () => {
+      const expected = await findDigest();
+      if ((await pathExists(path)) || (await download(null)) === expected) return;
       throw new SkepError('CONFLICT', `${shownAddress(source.address)} changed during the build`, {
-        help,
+        help: 'build again',
       });
     }),
   };
@@ -85,10 +89,10 @@ function openRepository(
   folder: string,
   tools: GitTools,
 ): Remote {
-  const find = once(() => findCommit(source, tools, folder));
+  const find = runOnce(() => findCommit(source, tools, folder));
   return {
     digest: async () => `${(await find()).commit}:${source.folder}`,
-    fetch: once(async () => checkOut(source, await find(), tools, folder)),
+    fetch: runOnce(async () => checkOut(source, await find(), tools, folder)),
   };
 }
 
@@ -163,12 +167,12 @@ async function runGit(
   source: GitSource,
   tools: GitTools,
   folder: string,
-  words: readonly string[],
+  args: readonly string[],
 ): Promise<string> {
-  // Otherwise the daemon's umask would change the modes of the files.
+  // The shell sets the umask, because that of the daemon would change the modes of the files.
   const { code, signal, stdout, stderr } = await runToEnd(
     'sh',
-    ['-c', 'umask 022 && exec git "$@"', 'git', ...words],
+    ['-c', 'umask 022 && exec git "$@"', 'git', ...args],
     {
       cwd: folder,
       env: environment(source, tools, folder),
@@ -192,20 +196,20 @@ async function runGit(
 
 /** Returns the current commit. `folder` is empty. Throws NOT_FOUND, or CONFLICT for an unexpected commit. */
 async function findCommit(source: GitSource, tools: GitTools, folder: string): Promise<FoundCommit> {
-  const names = askedNames(source);
-  const found =
-    names === null
-      ? { commit: source.reference, name: '' }
-      : pickCommit(
-          source,
-          await runGit(source, tools, folder, ['ls-remote', '--', source.address, ...names]),
-        );
   const address = shownAddress(source.address);
+  const patterns = namePatterns(source);
+  let found: FoundCommit | null = { commit: source.reference, name: '' };
+  if (patterns !== null) {
+    const listing = await runGit(source, tools, folder, ['ls-remote', '--', source.address, ...patterns]);
+    found = pickCommit(source, listing);
+  }
   if (found === null) {
     throw new SkepError('NOT_FOUND', `${address} has no branch or tag ${source.reference || 'HEAD'}`);
   }
   if (found.commit.startsWith(source.commit)) return found;
-  throw new SkepError('CONFLICT', `${address} has commit ${found.commit}, expected ${source.commit}`);
+  throw new SkepError('CONFLICT', `${address} has commit ${found.commit}, expected ${source.commit}`, {
+    help: CHECKSUM_HELP,
+  });
 }
 
 /** Checks out a commit with its submodules into an empty folder; `.git` stays. */
@@ -215,7 +219,7 @@ async function checkOut(
   tools: GitTools,
   folder: string,
 ): Promise<void> {
-  const git = (...words: readonly string[]) => runGit(source, tools, folder, words);
+  const git = (...args: readonly string[]) => runGit(source, tools, folder, args);
   await git('init', '--quiet');
   await git('remote', 'add', 'origin', source.address);
   try {
@@ -242,7 +246,7 @@ interface FoundCommit {
 const WHOLE_COMMIT = /^(?:[0-9a-f]{40}|[0-9a-f]{64})$/;
 
 /** Returns the patterns for `git ls-remote`; null = the reference is a commit ID. */
-function askedNames({ reference }: GitSource): readonly string[] | null {
+function namePatterns({ reference }: GitSource): readonly string[] | null {
   if (WHOLE_COMMIT.test(reference)) return null;
   return reference === '' ? ['HEAD'] : [reference, `${reference}^{}`];
 }
@@ -283,4 +287,102 @@ export function authorizationOf(
   const token = find('GIT_AUTH_TOKEN');
   if (token === null) return null;
   return `Authorization: Basic ${Buffer.from(`x-access-token:${token}`).toString('base64')}`;
+}
+
+/** The maximum size of a layer. */
+const MAX_REMOTE_FILE_BYTES = 64 * 2 ** 30;
+
+interface RemoteNote {
+  /** The ETag of the answer; empty = none. */
+  readonly tag: string;
+  readonly digest: string;
+}
+
+interface DownloadTools {
+  readonly transport: Pick<Transport, 'send'>;
+  readonly settings: RegistrySettings;
+  readonly signal: AbortSignal;
+}
+
+function unavailable(address: string, reason: string, cause?: unknown): SkepError {
+  return new SkepError('UNAVAILABLE', `cannot fetch ${shownAddress(address)}: ${reason}`, { cause });
+}
+
+/** Returns the credentials in a URL, which are sent only to its host. */
+function credentialsOf(url: URL): Readonly<Record<string, string>> {
+  if (url.username === '' && url.password === '') return {};
+  const pair = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`;
+  return { authorization: `Basic ${Buffer.from(pair).toString('base64')}` };
+}
+
+async function request(address: string, tag: string, tools: DownloadTools): Promise<HttpAnswer> {
+  const start = new URL(address);
+  const credentials = credentialsOf(start);
+  start.username = '';
+  start.password = '';
+  start.hash = '';
+  let url = start;
+  for (let hops = 0; hops <= MAX_REDIRECTS; hops++) {
+    const answer = await tools.transport
+      .send({
+        method: 'GET',
+        url,
+        trust: url.protocol === 'http:' ? 'plain' : trustOf(url, tools.settings),
+        headers: {
+          ...(isSameOrigin(url, start) ? credentials : {}),
+          ...(tag === '' ? {} : { 'if-none-match': tag }),
+        },
+        signal: tools.signal,
+      })
+      .catch((thrown: unknown) => {
+        throw thrown instanceof NoAnswer ? unavailable(address, thrown.message, thrown) : thrown;
+      });
+    if (!isRedirect(answer.status)) return answer;
+    await answer.discard();
+    url = redirectTarget(url, answer.header('location'));
+  }
+  throw unavailable(address, `more than ${MAX_REDIRECTS} redirects`);
+}
+
+async function save(address: string, answer: HttpAnswer, path: string): Promise<string> {
+  const file = await open(path, 'wx', 0o600);
+  const hash = createHash('sha256');
+  let length = 0;
+  try {
+    for await (const piece of answer.stream) {
+      length += piece.length;
+      if (length > MAX_REMOTE_FILE_BYTES) {
+        throw new SkepError('RESOURCE_EXHAUSTED', `${shownAddress(address)} is larger than 64 GiB`);
+      }
+      hash.update(piece);
+      await file.writeFile(piece);
+    }
+    const changed = Date.parse(answer.header('last-modified') ?? '');
+    const seconds = Number.isNaN(changed) ? 0 : changed / 1_000;
+    await file.utimes(seconds, seconds);
+  } catch (thrown) {
+    throw thrown instanceof SkepError ? thrown : unavailable(address, 'the download was interrupted', thrown);
+  } finally {
+    await file.close();
+  }
+  return `sha256:${hash.digest('hex')}`;
+}
+
+/** Downloads a file, or returns `known` when it is unchanged. Throws NOT_FOUND or UNAVAILABLE. */
+async function downloadFile(
+  address: string,
+  path: string,
+  known: RemoteNote | null,
+  tools: DownloadTools,
+): Promise<RemoteNote> {
+  const answer = await request(address, known?.tag ?? '', tools);
+  if (answer.status === 200) {
+    return { digest: await save(address, answer, path), tag: answer.header('etag') ?? '' };
+  }
+  await answer.discard();
+  if (answer.status === 304 && known !== null) return known;
+  if (answer.status === 404 || answer.status === 410) {
+    throw new SkepError('NOT_FOUND', `${shownAddress(address)} does not exist`);
+  }
+  throw unavailable(address, `the server answered with status ${answer.status}`);
 }

@@ -19,14 +19,15 @@ import type { BuildSession } from './build-session.ts';
 import { clearContainer } from './clear-container.ts';
 import { BUILD_ID_BYTES, buildContainerId } from './core/build-id.ts';
 import { gatherList, isFolderMatch, planCopy } from './core/copy-plan.ts';
-import { readArguments } from './core/file-view.ts';
-import type { FileSource } from './file-source.ts';
+import { type FileSource, readArguments } from './file-source.ts';
 import type { StepFolder } from './layer-step.ts';
 import type { ReportedStep } from './step-reporter.ts';
 
 const HOSTNAME = 'skep-build';
-const FOLDER_PLACES: readonly string[] = ['/proc', '/sys', '/dev', '/etc'];
-const FILE_PLACES: readonly string[] = ['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'];
+/** The folder of a step that is its lowest layer. */
+const MOUNT_POINTS = 'mount-points';
+const MOUNTED_FOLDERS: readonly string[] = ['/proc', '/sys', '/dev', '/etc'];
+const MOUNTED_FILES: readonly string[] = ['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'];
 
 export interface RunStep {
   readonly session: BuildSession;
@@ -44,7 +45,7 @@ function hostLine(text: string): string {
   return `${hostAddress(text.slice(split + 1).replace(/^\[|\]$/g, ''))} ${text.slice(0, split)}`;
 }
 
-function requestOf(
+function requestFor(
   { session, action, layers, folder }: RunStep,
   id: string,
   parts: { readonly mounts: RunMounts; readonly network: ContainerNetwork; readonly address: string },
@@ -71,18 +72,14 @@ function requestOf(
     spec: { container: spec, limits, reservations },
     attachments: address === '' ? [] : [{ address }],
   } as const;
-  // The lowest layer, so that it adds only what the image lacks.
-  const layerFolders = [join(folder.path, 'places'), ...layers];
-  const below = { layerFolders, image: { config: EMPTY_IMAGE_CONFIG } };
+  // The mount points are the lowest layer, so that they add only what the image lacks.
+  const layerFolders = [join(folder.path, MOUNT_POINTS), ...layers];
+  const image = { layerFolders, image: { config: EMPTY_IMAGE_CONFIG } };
   // Image files have the node's owners, so a step cannot have mapped users.
-  const defaults = {
-    ...session.facts.defaults,
-    noNewPrivileges: session.facts.defaults?.noNewPrivileges ?? false,
-  };
-  const { idMap: _, ...unmapped } = defaults;
-  const facts = { ...session.facts, defaults: unmapped, logPath: join(folder.path, 'output.log') };
+  const { idMap: _, ...defaults } = { noNewPrivileges: false, ...session.facts.defaults };
+  const facts = { ...session.facts, defaults, logPath: join(folder.path, 'output.log') };
   return {
-    ...containerRequest(subject, below, network, facts),
+    ...containerRequest(subject, image, network, facts),
     env: mergeEnv([DEFAULT_PATH], action.env, mounts.env),
     binds: mounts.binds,
     tmpfs: mounts.tmpfs,
@@ -134,7 +131,7 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
     const stream = await executor.attach(id, { stdin: false, output: true });
     exitCode = await follow(run, stream, tail.add);
     if (exitCode === null) {
-      const state = (await executor.list()).find((one) => one.id === id);
+      const state = (await executor.list()).find((container) => container.id === id);
       exitCode = state?.exit?.exitCode ?? null;
     }
   } finally {
@@ -146,7 +143,7 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
   const lines = tail.lines();
   throw new SkepError(
     'FAILED_PRECONDITION',
-    exitCode === null ? 'its container was lost' : `exit code ${exitCode}`,
+    exitCode === null ? 'the container of this instruction was lost' : `exit code ${exitCode}`,
     {
       help:
         lines.length === 0
@@ -157,27 +154,24 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
   );
 }
 
-/**
- * Runs RUN in a container and returns the created mount points without a leading slash. Throws FAILED_PRECONDITION for
- * an exit code other than 0.
- */
+/** Returns the created mount points without a leading slash. Throws FAILED_PRECONDITION unless the exit code is 0. */
 export async function runCommand(run: RunStep): Promise<readonly string[]> {
   const { session, folder, sources } = run;
   const id = buildContainerId(session.random.bytes(BUILD_ID_BYTES));
-  const aside = join(folder.path, 'mounts');
-  await mkdir(aside, { mode: 0o755 });
-  const tools = { session, sources, folder: aside, id };
+  const mountFolder = join(folder.path, 'mounts');
+  await mkdir(mountFolder, { mode: 0o755 });
+  const tools = { session, sources, folder: mountFolder, id };
   return withMounts(tools, run.action, async (mounts) => {
-    const places = [
-      ...FOLDER_PLACES.map((path) => ({ path, isFolder: true })),
-      ...FILE_PLACES.map((path) => ({ path, isFolder: false })),
-      ...mounts.places.filter(({ path }) => !path.startsWith('/dev/') && !path.startsWith('/proc/')),
+    const mountPoints = [
+      ...MOUNTED_FOLDERS.map((path) => ({ path, isFolder: true })),
+      ...MOUNTED_FILES.map((path) => ({ path, isFolder: false })),
+      ...mounts.mountPoints.filter(({ path }) => !path.startsWith('/dev/') && !path.startsWith('/proc/')),
     ];
-    await makePlaces(join(folder.path, 'places'), places);
+    await createMountPoints(join(folder.path, MOUNT_POINTS), mountPoints);
     await withNetwork(run, id, (network, address) =>
-      runContainer(run, requestOf(run, id, { mounts, network, address })),
+      runContainer(run, requestFor(run, id, { mounts, network, address })),
     );
-    return [...new Set(places.map(({ path }) => path.replace(/^\/+|\/+$/g, '')))];
+    return [...new Set(mountPoints.map(({ path }) => path.replace(/^\/+|\/+$/g, '')))];
   });
 }
 
@@ -218,11 +212,10 @@ interface RunMounts {
   readonly binds: readonly ContainerBind[];
   readonly tmpfs: readonly ContainerTmpfs[];
   readonly env: readonly string[];
-  /** The mount points and their types. */
-  readonly places: readonly { readonly path: string; readonly isFolder: boolean }[];
+  readonly mountPoints: readonly { readonly path: string; readonly isFolder: boolean }[];
 }
 
-const NO_MOUNTS: RunMounts = { binds: [], tmpfs: [], env: [], places: [] };
+const NO_MOUNTS: RunMounts = { binds: [], tmpfs: [], env: [], mountPoints: [] };
 
 interface MountTools {
   readonly session: BuildSession;
@@ -232,8 +225,8 @@ interface MountTools {
 }
 
 function bindTo(source: string, target: string, readOnly: boolean, isFolder: boolean): RunMounts {
-  const bind: ContainerBind = { source, target, readOnly, propagation: 'rprivate', ofNode: true };
-  return { ...NO_MOUNTS, binds: [bind], places: [{ path: target, isFolder }] };
+  const bind: ContainerBind = { source, target, readOnly, propagation: 'rprivate', isManaged: true };
+  return { ...NO_MOUNTS, binds: [bind], mountPoints: [{ path: target, isFolder }] };
 }
 
 function joinMounts(all: readonly RunMounts[]): RunMounts {
@@ -241,8 +234,12 @@ function joinMounts(all: readonly RunMounts[]): RunMounts {
     binds: all.flatMap(({ binds }) => binds),
     tmpfs: all.flatMap(({ tmpfs }) => tmpfs),
     env: all.flatMap(({ env }) => env),
-    places: all.flatMap(({ places }) => places),
+    mountPoints: all.flatMap(({ mountPoints }) => mountPoints),
   };
+}
+
+function sourceNotFound(path: string): SkepError {
+  return new SkepError('NOT_FOUND', `the source ${JSON.stringify(path)} of a mount does not exist`);
 }
 
 /** Copies a file or folder of a source to `into`. Returns true for a folder; a file gets the name `file`. */
@@ -253,14 +250,14 @@ async function copySource(
   into: string,
 ): Promise<boolean> {
   const [match] = await source.matches([path], false);
-  if (match === undefined) throw new SkepError('NOT_FOUND', `${path} does not exist`);
+  if (match === undefined) throw sourceNotFound(path);
   const isFolder = isFolderMatch(match);
   const settings = { keepsParents: false, isFolder: false, exclude: ignorePatterns([]) };
   const batches = planCopy([match], { ...settings, destination: isFolder ? '/' : '/file' });
-  const words = readArguments(await source.view(), session);
+  const args = readArguments(await source.view(), session);
   for (const { entries } of batches) {
     const { fileHelper, signal } = session;
-    const tar = fileHelper.read([...words, 'gather', 'times'], `mount ${path}`, signal, gatherList(entries));
+    const tar = fileHelper.read([...args, 'gather', 'times'], `mount ${path}`, signal, gatherList(entries));
     await fileHelper.write(['--folder', into, 'place', '/', 'keep'], `mount ${path}`, tar, signal);
   }
   return isFolder;
@@ -269,19 +266,18 @@ async function copySource(
 async function bindMount(
   tools: MountTools,
   mount: Extract<RunMount, { kind: 'bind' }>,
-  place: number,
+  index: number,
 ): Promise<RunMounts> {
   const source = await tools.sources(mount.from);
   const view = await source.view();
   if (view.kind === 'folder' && mount.readOnly) {
     const [match] = await source.matches([mount.source], false);
     const [entry] = match?.entries ?? [];
-    if (match === undefined || entry === undefined)
-      throw new SkepError('NOT_FOUND', `${mount.source} does not exist`);
+    if (match === undefined || entry === undefined) throw sourceNotFound(mount.source);
     return bindTo(join(view.path, entry.realPath), mount.target, true, isFolderMatch(match));
   }
-  // A copy, because the step's changes are discarded.
-  const folder = join(tools.folder, `bind-${place}`);
+  // The step gets a copy, because its changes are discarded.
+  const folder = join(tools.folder, `bind-${index}`);
   await mkdir(folder, { mode: 0o755 });
   const isFolder = await copySource(tools, source, mount.source, folder);
   return bindTo(isFolder ? folder : join(folder, 'file'), mount.target, mount.readOnly, isFolder);
@@ -290,19 +286,19 @@ async function bindMount(
 async function secretMount(
   { session, id }: MountTools,
   mount: Extract<RunMount, { kind: 'secret' }>,
-  place: number,
+  index: number,
 ): Promise<RunMounts> {
-  const secret = session.header.secrets.find((one) => one.id === mount.id);
+  const secret = session.header.secrets.find((candidate) => candidate.id === mount.id);
   if (secret === undefined) {
     if (!mount.required) return NO_MOUNTS;
-    throw new SkepError('INVALID_ARGUMENT', `missing required secret ${mount.id}`, {
+    throw new SkepError('INVALID_ARGUMENT', `the required secret ${mount.id} is missing`, {
       help: `add it with --secret id=${mount.id},src=FILE`,
     });
   }
   const env =
     mount.environment === '' ? [] : [`${mount.environment}=${Buffer.from(secret.value).toString()}`];
   if (mount.target === '') return { ...NO_MOUNTS, env };
-  const path = join(session.secretFolder, `${id}-${place}`);
+  const path = join(session.secretFolder, `${id}-${index}`);
   await writePrivate(path, secret.value, mount);
   return { ...bindTo(path, mount.target, true, false), env };
 }
@@ -315,20 +311,20 @@ async function fillCache(
   if (from !== null && !(await copySource(tools, await tools.sources(from), source, folder))) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `${source} is not a folder and cannot be the start of a cache`,
+      `cannot fill the cache from ${JSON.stringify(source)}: it is not a folder`,
     );
   }
   await chown(folder, uid, gid);
   await chmod(folder, mode);
 }
 
-async function otherMount(tools: MountTools, mount: RunMount, place: number): Promise<RunMounts> {
-  if (mount.kind === 'bind') return bindMount(tools, mount, place);
-  if (mount.kind === 'secret') return secretMount(tools, mount, place);
+async function prepareMount(tools: MountTools, mount: RunMount, index: number): Promise<RunMounts> {
+  if (mount.kind === 'bind') return bindMount(tools, mount, index);
+  if (mount.kind === 'secret') return secretMount(tools, mount, index);
   if (mount.kind === 'cache') return NO_MOUNTS;
   const { target, sizeBytes } = mount;
   const tmpfs = [{ target, sizeBytes, readOnly: false, mode: TMPFS_MODE }];
-  return { ...NO_MOUNTS, tmpfs, places: [{ path: target, isFolder: true }] };
+  return { ...NO_MOUNTS, tmpfs, mountPoints: [{ path: target, isFolder: true }] };
 }
 
 async function scriptMount({ folder }: MountTools, { script, argv }: RunAction): Promise<RunMounts> {
@@ -339,23 +335,25 @@ async function scriptMount({ folder }: MountTools, { script, argv }: RunAction):
   return bindTo(path, target, true, false);
 }
 
-/** Acquires the caches one after the other, sorted by name, until the step has ended. */
+/** Acquires the caches one after the other, each ID once, until the step has ended. */
 function withCaches<Result>(
   tools: MountTools,
   caches: readonly Extract<RunMount, { kind: 'cache' }>[],
   found: readonly RunMounts[],
   work: (mounts: RunMounts) => Promise<Result>,
 ): Promise<Result> {
-  const [mount, ...rest] = caches;
+  const [mount] = caches;
   if (mount === undefined) return work(joinMounts(found));
+  const sameCache = caches.filter(({ id }) => id === mount.id);
+  const others = caches.filter(({ id }) => id !== mount.id);
   const { cacheMounts, signal } = tools.session;
   const fill = (folder: string) => fillCache(tools, mount, folder);
-  return cacheMounts.use(mount.id, mount.sharing, { fill, signal }, (folder) =>
-    withCaches(tools, rest, [...found, bindTo(folder, mount.target, mount.readOnly, true)], work),
-  );
+  return cacheMounts.use(mount.id, mount.sharing, { fill, signal }, (folder) => {
+    const binds = sameCache.map(({ target, readOnly }) => bindTo(folder, target, readOnly, true));
+    return withCaches(tools, others, [...found, ...binds], work);
+  });
 }
 
-/** Prepares the mounts of a RUN, runs `work`, and removes them. */
 async function withMounts<Result>(
   tools: MountTools,
   action: RunAction,
@@ -364,22 +362,22 @@ async function withMounts<Result>(
   const { session, id } = tools;
   try {
     const found: RunMounts[] = [await scriptMount(tools, action)];
-    for (const [place, mount] of action.mounts.entries()) found.push(await otherMount(tools, mount, place));
+    for (const [index, mount] of action.mounts.entries()) found.push(await prepareMount(tools, mount, index));
     const caches = action.mounts.flatMap((mount) => (mount.kind === 'cache' ? [mount] : []));
     // Always in the same order, to prevent a deadlock between two steps.
-    caches.sort((one, other) => (one.id < other.id ? -1 : one.id > other.id ? 1 : 0));
+    caches.sort((left, right) => (left.id < right.id ? -1 : 1));
     return await withCaches(tools, caches, found, work);
   } finally {
-    for (const place of action.mounts.keys())
-      await rm(join(session.secretFolder, `${id}-${place}`), { force: true });
+    for (const index of action.mounts.keys())
+      await rm(join(session.secretFolder, `${id}-${index}`), { force: true });
   }
 }
 
-/** Creates the mount points in an empty folder; as the lowest layer it adds those that the image lacks. */
-async function makePlaces(folder: string, places: RunMounts['places']): Promise<void> {
-  for (const { path, isFolder } of places) {
-    const place = join(folder, path);
-    await mkdir(isFolder ? place : dirname(place), { recursive: true, mode: 0o755 });
-    if (!isFolder) await (await open(place, 'a', 0o644)).close();
+/** Creates the mount points in an empty folder, which adds those that the image lacks as the lowest layer. */
+async function createMountPoints(folder: string, mountPoints: RunMounts['mountPoints']): Promise<void> {
+  for (const { path, isFolder } of mountPoints) {
+    const mountPoint = join(folder, path);
+    await mkdir(isFolder ? mountPoint : dirname(mountPoint), { recursive: true, mode: 0o755 });
+    if (!isFolder) await (await open(mountPoint, 'a', 0o644)).close();
   }
 }

@@ -30,39 +30,39 @@ export type Emit = (message: BuildMessage) => Promise<void>;
 export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
   let last = 0;
   let totalSteps = 0;
-  const open = new Map<number, { readonly name: string; readonly startedAtMs: number }>();
-  const tell = (message: Partial<BuildMessage>) => emit({ ...NOTHING, totalSteps, ...message });
+  const openSteps = new Map<number, { readonly name: string; readonly startedAtMs: number }>();
+  const send = (message: Partial<BuildMessage>) => emit({ ...NOTHING, totalSteps, ...message });
   const end = (number: number, state: BuildStepState, imageId = ''): void => {
-    const step = open.get(number);
+    const step = openSteps.get(number);
     if (step === undefined) return;
-    open.delete(number);
+    openSteps.delete(number);
     const image = imageId === '' ? {} : { imageId };
-    void tell({ step: { number, ...step, state, endedAtMs: clock.nowMs(), ...image } });
+    void send({ step: { number, ...step, state, endedAtMs: clock.nowMs(), ...image } });
   };
   return {
     start(name) {
       last++;
       const number = last;
       const startedAtMs = clock.nowMs();
-      open.set(number, { name, startedAtMs });
-      void tell({ step: { number, name, state: 'started', startedAtMs, endedAtMs: 0 } });
+      openSteps.set(number, { name, startedAtMs });
+      void send({ step: { number, name, state: 'started', startedAtMs, endedAtMs: 0 } });
       return {
         number,
         cached: (imageId) => end(number, 'cached', imageId),
         done: (imageId) => end(number, 'done', imageId),
         failed: () => end(number, 'failed'),
-        output: async (stream, data) => tell({ output: { step: number, stream, data } }),
-        progress: (progress) => void tell({ progress: [progress] }),
+        output: async (stream, data) => send({ output: { step: number, stream, data } }),
+        progress: (progress) => void send({ progress: [progress] }),
       };
     },
     expect(steps) {
       totalSteps += steps;
     },
     warn(warnings) {
-      if (warnings.length > 0) void tell({ warnings });
+      if (warnings.length > 0) void send({ warnings });
     },
     cancelAll() {
-      for (const number of [...open.keys()]) end(number, 'canceled');
+      for (const number of [...openSteps.keys()]) end(number, 'canceled');
     },
   };
 }

@@ -15,22 +15,22 @@ export interface CommitDependencies {
   readonly executor: Pick<Executor, 'pause' | 'unpause'>;
 }
 
-function nameOf(line: string): string {
+function variableName(line: string): string {
   return line.slice(0, Math.max(0, line.indexOf('=')));
 }
 
-/** Returns the image's configuration with the container's settings. */
 export function configOfContainer(image: ImageConfig, container: ContainerOnNode): ImageConfig {
   const { spec, setting } = container;
-  const replaces = spec.command.length > 0;
+  const replacesCommand = spec.command.length > 0;
+  const imageArgs = replacesCommand ? [] : image.cmd;
   // An image must not contain the node's own variables, such as the host name.
-  const asked = new Set([...image.env, ...spec.env].map(nameOf));
+  const knownNames = new Set([...image.env, ...spec.env].map(variableName));
   const health = spec.health ?? image.health;
   return {
     ...image,
-    entrypoint: replaces ? spec.command : image.entrypoint,
-    cmd: spec.args.length > 0 ? spec.args : replaces ? [] : image.cmd,
-    env: setting.env.filter((line) => asked.has(nameOf(line))),
+    entrypoint: replacesCommand ? spec.command : image.entrypoint,
+    cmd: spec.args.length > 0 ? spec.args : imageArgs,
+    env: setting.env.filter((line) => knownNames.has(variableName(line))),
     workingDir: spec.workdir ?? image.workingDir,
     user: spec.user ?? image.user,
     labels: { ...image.labels, ...spec.labels },
@@ -39,13 +39,11 @@ export function configOfContainer(image: ImageConfig, container: ContainerOnNode
   };
 }
 
-/** Pauses the container while its files are read. */
 async function* whilePaused(
   executor: CommitDependencies['executor'],
   id: string,
   layer: AsyncGenerator<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  // The container has ended.
   await executor.pause(id).catch(ignoreGone);
   try {
     yield* layer;
@@ -55,10 +53,7 @@ async function* whilePaused(
   }
 }
 
-/**
- * Creates an image from a container's image and its changes. The container is paused unless told otherwise. Throws
- * FAILED_PRECONDITION when a layer cannot hold one of the files.
- */
+/** Throws FAILED_PRECONDITION when a layer cannot hold one of the files. */
 export async function commitContainer(
   { fileHelper, images, executor }: CommitDependencies,
   container: ContainerOnNode,
@@ -66,21 +61,23 @@ export async function commitContainer(
   signal?: AbortSignal,
 ): Promise<string> {
   const { author, message, changes, image: reference } = request;
-  if (author.length > MAX_TEXT_LENGTH || message.length > MAX_TEXT_LENGTH) {
+  for (const [name, { length }] of Object.entries({ author, message })) {
+    if (length <= MAX_TEXT_LENGTH) continue;
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `author and message can have at most ${MAX_TEXT_LENGTH} characters each`,
+      `the ${name} has ${length} characters, more than the ${MAX_TEXT_LENGTH} allowed`,
     );
   }
   const base = images.inspect(container.imageId);
   const config = configOfContainer(base.config, container);
   await prepareWritable(container);
   const { pid, writableFolder } = container;
-  const words = ['--layer', `${writableFolder}/upper`, String(pid), ...mountPointsOf(container)];
-  const layer = fileHelper.read(words, `commit ${container.name}`, signal);
+  const helperArguments = ['--layer', `${writableFolder}/upper`, String(pid), ...mountPointsOf(container)];
+  const layer = fileHelper.read(helperArguments, `commit ${container.name}`, signal);
   const createdBy = [...config.entrypoint, ...config.cmd].join(' ');
   const settings = { baseId: base.id, config, changes, reference, createdBy, author, message };
-  const pauses = request.pause && container.state === 'running' && pid > 0;
-  const image = await images.derive(pauses ? whilePaused(executor, container.id, layer) : layer, settings);
+  const mustPause = request.pause && container.state === 'running' && pid > 0;
+  const source = mustPause ? whilePaused(executor, container.id, layer) : layer;
+  const image = await images.derive(source, settings);
   return image.id;
 }

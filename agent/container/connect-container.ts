@@ -1,6 +1,7 @@
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { findOneNamed } from '../../lib/text/same-name.ts';
 import type { ConnectContainerRequest, DisconnectContainerRequest } from '../../proto/messages.ts';
+import { requireExisting } from './container-actions.ts';
 import { joinLocalNetwork, joinSwarmNetwork, membershipOf, replaceJoined } from './container-networks.ts';
 import { untilTrue } from './container-wait.ts';
 import type { StoredContainer } from './core/container-record.ts';
@@ -9,31 +10,27 @@ import {
   isOnBridge,
   isOnMacvlan,
   type JoinableNetwork,
-  networksOfSpec,
+  joinedNetwork,
   requireCompatible,
   withJoined,
 } from './core/joined-networks.ts';
 import { type LocalContext, type LocalRecord, notify, runs } from './local-context.ts';
 import { localPorts } from './run-preparation.ts';
 
-/** Waits for the end of a start, whose networks are already decided. */
-async function settled(record: LocalRecord): Promise<void> {
+/** Waits for the end of a start in progress, which would ignore a change of the networks. */
+async function untilStarted(record: LocalRecord): Promise<void> {
   if (record.busy && !runs(record)) await untilTrue(record, () => !record.busy || runs(record));
 }
 
-function requireJoining(record: LocalRecord, network: JoinableNetwork): void {
-  const { stored, isGone } = record;
+function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
+  requireExisting(record);
+  const { stored } = record;
   const { name, network: mode } = stored.spec;
-  if (isGone || stored.goal === 'removed') {
-    throw new SkepError('FAILED_PRECONDITION', `container ${name} is being removed`);
-  }
   if (!hasOwnAddress(stored.spec)) {
     throw new SkepError(
       'INVALID_ARGUMENT',
       `container ${name} has network ${mode} and cannot join another network`,
-      {
-        help: 'create it again with skep run --network NAME',
-      },
+      { help: 'create it again with skep run --network NAME' },
     );
   }
   if (runs(record) && stored.joined?.some(({ networkId }) => networkId === network.id)) {
@@ -42,16 +39,14 @@ function requireJoining(record: LocalRecord, network: JoinableNetwork): void {
   if (runs(record) && (network.kind === 'macvlan' || isOnMacvlan(stored))) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `cannot add a macvlan device to the running container ${name}`,
-      {
-        help: `stop it first: skep stop ${name}`,
-      },
+      `cannot connect container ${name} while it is running: a macvlan device is only added at the start`,
+      { help: `stop it first: skep stop ${name}` },
     );
   }
 }
 
 /** Updates the container's link, network state and ports from its record. */
-async function followLink(
+async function updateLink(
   context: LocalContext,
   record: LocalRecord,
   before: StoredContainer,
@@ -71,38 +66,29 @@ export async function connectContainer(
   record: LocalRecord,
   request: ConnectContainerRequest,
 ): Promise<void> {
-  await settled(record);
+  await untilStarted(record);
   const network = context.networks.find(request.network);
-  requireJoining(record, network);
-  // As in Docker, a stopped container keeps its settings for a network.
-  if (record.stored.joined?.some(({ networkId }) => networkId === network.id)) return;
-  const { address, address6, aliases, links, driverOpts } = request;
-  const asked = {
-    network: network.id,
-    aliases,
-    ...(address === undefined ? {} : { address }),
-    ...(address6 === undefined ? {} : { address6 }),
-    ...(links === undefined ? {} : { links }),
-    ...(driverOpts === undefined ? {} : { driverOpts }),
-  };
-  const spec = { ...record.stored.spec, networks: [asked] };
-  const [entry] = networksOfSpec(spec, () => network);
-  if (entry === undefined) return;
+  requireJoinable(record, network);
   const before = record.stored;
-  // A recreated network replaces the old one of the same name.
-  const others = (before.joined ?? []).filter(({ name }) => name !== entry.name);
-  const joined = [...others, entry];
-  requireCompatible(spec.name, spec, joined);
-  const placed = entry.kind === 'cluster' ? entry : joinLocalNetwork(context, before.id, entry);
-  record.stored = withJoined(before, [...others, placed]);
+  const { joined = [] } = before;
+  // As in Docker, a stopped container keeps its settings for a network.
+  if (joined.some(({ networkId }) => networkId === network.id)) return;
+  const added = joinedNetwork(request, network);
+  // A network that was created again replaces the old one of the same name.
+  const others = joined.filter(({ name }) => name !== network.name);
+  requireCompatible(before.spec, [...others, added]);
+  // The leader assigns addresses in swarm networks, and only to running containers.
+  const isInSwarm = network.kind === 'cluster';
+  const recorded = isInSwarm ? added : joinLocalNetwork(context, before.id, added);
+  record.stored = withJoined(before, [...others, recorded]);
   try {
     if (runs(record)) {
-      if (entry.kind === 'cluster') replaceJoined(record, await joinSwarmNetwork(context, before, entry));
-      await followLink(context, record, before);
+      if (isInSwarm) replaceJoined(record, await joinSwarmNetwork(context, before, added));
+      await updateLink(context, record, before);
     }
     await context.files.save(record.stored);
   } catch (thrown) {
-    await leaveNetwork(context, record, entry.networkId).catch(() => undefined);
+    await leaveNetwork(context, record, network.id).catch(() => undefined);
     throw thrown;
   }
 }
@@ -110,19 +96,16 @@ export async function connectContainer(
 async function leaveNetwork(context: LocalContext, record: LocalRecord, networkId: string): Promise<void> {
   const before = record.stored;
   const all = before.joined ?? [];
-  const leaving = all.find((one) => one.networkId === networkId);
-  record.stored = withJoined(
-    before,
-    all.filter((one) => one.networkId !== networkId),
-  );
+  const remaining = all.filter((network) => network.networkId !== networkId);
+  record.stored = withJoined(before, remaining);
   // Save first: the next daemon must know about the change even if the rest fails.
   await context.files.save(record.stored);
   try {
-    if (runs(record)) await followLink(context, record, before);
+    if (runs(record)) await updateLink(context, record, before);
   } finally {
-    if (leaving?.kind === 'cluster') {
+    if (all.some((network) => network.networkId === networkId && network.kind === 'cluster')) {
       await context.networks.detach(before.id, networkId).catch((thrown: unknown) => {
-        context.log('debug', 'Cannot release an address now; it is tried again later.', {
+        context.log('debug', 'Cannot release an address now; retrying later.', {
           error: describeError(thrown),
         });
       });
@@ -130,27 +113,25 @@ async function leaveNetwork(context: LocalContext, record: LocalRecord, networkI
   }
 }
 
-/** Disconnects a container from a network. With `force`, a failure of its link is ignored. */
+/** With `force`, a failure of the link is ignored. */
 export async function disconnectContainer(
   context: LocalContext,
   record: LocalRecord,
   { network, force }: DisconnectContainerRequest,
 ): Promise<void> {
-  await settled(record);
+  await untilStarted(record);
   const { name } = record.stored.spec;
   if (network === 'bridge' && isOnBridge(record.stored.spec)) {
     throw new SkepError(
       'UNIMPLEMENTED',
       `container ${name} was created on the default bridge and cannot leave it`,
-      {
-        help: 'create it again with skep run --network NAME',
-      },
+      { help: 'create it again with skep run --network NAME' },
     );
   }
   const all = record.stored.joined ?? [];
   const joined =
-    findOneNamed(all, (one) => one.name, network) ??
-    all.find((one) => network.length >= 3 && one.networkId.startsWith(network));
+    findOneNamed(all, ({ name }) => name, network) ??
+    all.find(({ networkId }) => network.length >= 3 && networkId.startsWith(network));
   if (joined === undefined) {
     throw new SkepError('NOT_FOUND', `container ${name} is not in network ${network}`, {
       help: `skep inspect ${name} lists its networks`,
@@ -159,10 +140,8 @@ export async function disconnectContainer(
   if (runs(record) && joined.kind === 'macvlan') {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `cannot remove the macvlan device of the running container ${name}`,
-      {
-        help: `stop it first: skep stop ${name}`,
-      },
+      `cannot disconnect container ${name} while it is running: its macvlan device is only removed at its end`,
+      { help: `stop it first: skep stop ${name}` },
     );
   }
   await leaveNetwork(context, record, joined.networkId).catch((thrown: unknown) => {

@@ -5,7 +5,12 @@ import type {
   StopContainerRequest,
 } from '../../proto/messages.ts';
 import { ignoreGone } from '../executor/executor-calls.ts';
-import { type ContainerStop, parseSignal, SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
+import {
+  type ContainerStop,
+  effectiveGraceMs,
+  parseSignal,
+  SIGNAL_KILL,
+} from '../supervisor/core/stop-step.ts';
 import { isInNetworkState } from './container-networks.ts';
 import { untilTrue } from './container-wait.ts';
 import { type ContainerGoal, startedByUser } from './core/container-record.ts';
@@ -32,7 +37,7 @@ export function requireRunning(record: LocalRecord): void {
   if (!runs(record)) throw notRunning(record);
 }
 
-function requireExisting({ stored, isGone }: LocalRecord): void {
+export function requireExisting({ stored, isGone }: LocalRecord): void {
   if (!isGone && stored.goal !== 'removed') return;
   throw new SkepError('FAILED_PRECONDITION', `container ${stored.spec.name} is being removed`);
 }
@@ -59,22 +64,22 @@ export async function startContainer(
   requireExisting(record);
   if (runs(record) && record.stored.goal === 'running') return;
   if (!record.busy) record.streams = streams;
+  // A container that is still stopping starts again afterwards.
   record.stored = startedByUser(record.stored, runs(record) ? 'cycled' : 'running');
   return startNow(context, record);
 }
 
 function stopOf(context: LocalContext, record: LocalRecord, request: StopContainerRequest): ContainerStop {
   const { signal, graceMs } = request;
-  const own = record.stored.spec.container.stopGracePeriodMs;
   return {
     signal: signal === '' ? stopSignalOf(context, record.stored) : parseSignal(signal),
-    graceMs: graceMs === undefined ? own : graceMs < 0 ? null : graceMs,
+    graceMs: effectiveGraceMs(graceMs, record.stored.spec.container.stopGracePeriodMs),
     signalledAtMs: null,
     killedAtMs: null,
   };
 }
 
-/** Stops a container and resolves once it has ended. If it waits for a restart, cancels that. */
+/** Stops a container and resolves once it has ended. Also cancels a pending restart. */
 export async function stopContainer(
   context: LocalContext,
   record: LocalRecord,
@@ -83,10 +88,11 @@ export async function stopContainer(
   requireExisting(record);
   if (!isAlive(record) && !record.busy) return;
   record.stop = stopOf(context, record, request);
-  const { finalExits } = record;
+  const exitsBefore = record.finalExits;
   await setGoal(context, record, 'stopped');
   context.drive(record);
-  const hasStopped = () => record.isGone || record.finalExits > finalExits || (!runs(record) && !record.busy);
+  const hasStopped = () =>
+    record.isGone || record.finalExits > exitsBefore || (!runs(record) && !record.busy);
   await untilTrue(record, hasStopped);
   reportAction(context, record, 'stop');
 }
@@ -108,10 +114,7 @@ export async function restartContainer(
   reportAction(context, record, 'restart');
 }
 
-/**
- * Sends a signal. After SIGKILL or the stop signal, the container does not restart by its policy. After SIGKILL, also
- * waits for its end.
- */
+/** After SIGKILL or the stop signal, the restart policy does not apply. For SIGKILL, resolves after the end. */
 export async function killContainer(
   context: LocalContext,
   record: LocalRecord,
@@ -119,7 +122,7 @@ export async function killContainer(
 ): Promise<void> {
   if (!isAlive(record)) throw notRunning(record);
   const { executor, clock } = context;
-  const { exits } = record;
+  const exitsBefore = record.exits;
   const signal = text === '' ? SIGNAL_KILL : parseSignal(text);
   const endsContainer = signal === SIGNAL_KILL || signal === stopSignalOf(context, record.stored);
   if (endsContainer && record.stored.goal === 'running') {
@@ -134,20 +137,22 @@ export async function killContainer(
   const { id } = record.stored;
   reportAction(context, record, 'kill', { signal: String(signal) });
   await (signal === SIGNAL_KILL ? executor.kill(id) : executor.signal(id, signal)).catch(ignoreGone);
-  // As in Docker, any signal resumes a paused container without a stop signal.
+  // As in Docker, if a container has no stop signal configured, any signal resumes it from a pause.
   if (record.isPaused && (endsContainer || !hasStopSignal(context, record.stored))) {
     record.isPaused = false;
     await executor.unpause(id).catch(ignoreGone);
     notify(record);
   }
-  if (signal === SIGNAL_KILL) await untilTrue(record, () => record.isGone || record.exits > exits);
+  if (signal === SIGNAL_KILL) await untilTrue(record, () => record.isGone || record.exits > exitsBefore);
 }
 
 export async function pauseContainer(context: LocalContext, record: LocalRecord): Promise<void> {
   requireRunning(record);
   const { id, spec } = record.stored;
   if (record.isPaused) {
-    throw new SkepError('FAILED_PRECONDITION', `container ${spec.name} is already paused`);
+    throw new SkepError('FAILED_PRECONDITION', `container ${spec.name} is already paused`, {
+      help: `skep unpause ${spec.name} resumes it`,
+    });
   }
   await context.executor.pause(id);
   record.isPaused = true;
@@ -173,14 +178,12 @@ export async function removeContainer(
     throw new SkepError(
       'FAILED_PRECONDITION',
       `cannot remove container ${record.stored.spec.name}: it is running`,
-      {
-        help: 'stop it first, or use --force',
-      },
+      { help: 'stop it first, or use --force' },
     );
   }
   const removesVolumes = volumes || record.stored.removesVolumes || record.stored.spec.autoRemove;
   record.stored = { ...record.stored, goal: 'removed', removesVolumes };
-  // A stopped container is removed at once; the removal of a running one must survive this daemon.
+  // A stopped container is removed at once. For a running one, the next daemon must know about the removal.
   if (runs(record) || record.busy) await context.files.save(record.stored);
   context.drive(record);
   await untilTrue(record, () => record.isGone);

@@ -9,24 +9,23 @@ import { openDiscardedFolders, removeTree } from '../executor/writable-layers.ts
 import { createRecordWriter } from '../supervisor/record-files.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
 import type { StoredContainer } from './core/container-record.ts';
-import { ownerWord } from './core/owner.ts';
 import { accessArguments, type ContainerPath, containerPath } from './core/unpack-arguments.ts';
-import { type FileHelper, findOwner, prepareWritable } from './unpack-process.ts';
+import { type FileHelper, findOwner, ownerWord, prepareWritable } from './unpack-process.ts';
 
 /**
  * The files of local containers.
  *
  *     ID/container.json   see container-record.ts
  *     ID/upper, ID/work   the writable layer
- *     ID/log/             its output
- *     .gone/              removed containers, emptied in the background and at every start
+ *     ID/log/             the output
+ *     .gone/              removed containers, deleted in the background and at every start of the daemon
  */
 export interface ContainerFiles {
   /** Writes of one container happen in order; if several are waiting, only the newest is written. */
   save(stored: StoredContainer, options?: { readonly durably: boolean }): Promise<void>;
   load(): Promise<readonly StoredContainer[]>;
   /** Removes all files of a container at once. Idempotent. */
-  takeAway(id: string): Promise<void>;
+  discard(id: string): Promise<void>;
   /** Prepares a new mount of the writable layer: overlayfs refuses the `work` folder of a volatile mount. */
   removeWork(id: string): Promise<void>;
   folderOf(id: string): string;
@@ -40,9 +39,9 @@ interface Waiting {
   readonly durably: boolean;
 }
 
-function loadOne(folder: string, id: string, log: Log): Promise<StoredContainer | null> {
+function loadRecord(folder: string, id: string, log: Log): Promise<StoredContainer | null> {
   return readRecord(join(folder, id, RECORD), async (path, thrown) => {
-    // Without a record, the container was never reported to anybody.
+    // The user never got the ID of a container without a record, so its files can be removed.
     if (systemCodeOf(thrown) === 'ENOENT') await rename(join(folder, id), join(folder, GONE, id));
     else
       log('error', 'Cannot read the data of a container; it is ignored.', {
@@ -73,41 +72,43 @@ export async function openContainerFiles(folder: string, log: Log): Promise<Cont
     async load() {
       await discarded.resume();
       const names = (await readdir(folder)).filter((name) => name !== GONE);
-      return readRecords(names, (id) => loadOne(folder, id, log));
+      return readRecords(names, (id) => loadRecord(folder, id, log));
     },
-    async takeAway(id) {
+    async discard(id) {
       await writer.settled(id);
-      await discarded.takeAway(join(folder, id));
+      await discarded.discard(join(folder, id));
     },
     removeWork: (id) => removeTree(join(folder, id, 'work')),
     folderOf: (id) => join(folder, id),
   };
 }
 
-/** An answer has at most two paths, with two hexadecimal digits for each byte. */
+/** An answer contains at most two paths, with two hexadecimal digits for each byte. */
 const MAX_ANSWER_BYTES = 65_536;
 
-async function wordsFor(container: ContainerOnNode, writes: boolean): Promise<readonly string[]> {
+async function prepareAccess(container: ContainerOnNode, writes: boolean): Promise<readonly string[]> {
   if (container.pid === 0) await prepareWritable(container);
   return accessArguments(container, writes);
 }
 
-function numberOf(value: unknown): number {
+function numberOrZero(value: unknown): number {
   return typeof value === 'number' ? value : 0;
 }
 
-/** Parses the helper's answer about `path`. The target of a dangling link is returned as written. */
+/** Parses the native helper's answer about a path. */
 function parsePathStat({ path, name }: ContainerPath, text: string): PathStat {
   const answer = JSON.parse(text) as Record<string, unknown>;
   const target = Buffer.from(typeof answer.link === 'string' ? answer.link : '', 'hex').toString();
+  const isComplete = target === '' || target.startsWith('/');
   return {
     name: name === '.' ? '/' : name,
-    sizeBytes: numberOf(answer.size),
-    mode: numberOf(answer.mode),
+    sizeBytes: numberOrZero(answer.size),
+    mode: numberOrZero(answer.mode),
     modifiedAtMs:
-      numberOf(answer.seconds) * MS_PER_SECOND +
-      Math.floor(numberOf(answer.nanoseconds) / NANOSECONDS_PER_MS),
-    linkTarget: target === '' || target.startsWith('/') ? target : containerPath(`${path}/../${target}`).path,
+      numberOrZero(answer.seconds) * MS_PER_SECOND +
+      Math.floor(numberOrZero(answer.nanoseconds) / NANOSECONDS_PER_MS),
+    // A relative target begins at the folder of the link.
+    linkTarget: isComplete ? target : containerPath(`${path}/../${target}`).path,
   };
 }
 
@@ -118,26 +119,23 @@ export async function statContainerPath(
   text: string,
   signal?: AbortSignal,
 ): Promise<PathStat> {
-  const place = containerPath(text);
-  const { path, followsLink } = place;
-  const words = await wordsFor(container, false);
-  const what = `read ${container.name}:${path}`;
+  const parsedPath = containerPath(text);
+  const { path, followsLink } = parsedPath;
+  const access = await prepareAccess(container, false);
+  const operation = `read ${container.name}:${path}`;
+  const command = ['stat', followsLink ? `${path}/` : path];
   let answer = '';
-  for await (const piece of fileHelper.read(
-    [...words, 'stat', followsLink ? `${path}/` : path],
-    what,
-    signal,
-  )) {
+  for await (const piece of fileHelper.read([...access, ...command], operation, signal)) {
     answer += piece.toString();
     if (answer.length > MAX_ANSWER_BYTES)
-      throw new SkepError('INTERNAL', `cannot ${what}: the answer is too long`);
+      throw new SkepError('INTERNAL', `cannot ${operation}: the answer is too long`);
   }
-  return parsePathStat(place, answer);
+  return parsePathStat(parsedPath, answer);
 }
 
 /**
- * Returns a file or folder of a container as a tar archive. A symbolic link is archived as a link unless the path ends
- * with a slash. Throws NOT_FOUND. Other errors can also occur after part of the archive.
+ * A symbolic link is archived as a link unless the path ends with a slash. Throws NOT_FOUND. Other errors can also
+ * occur after part of the archive.
  */
 export async function* copyFromContainer(
   fileHelper: FileHelper,
@@ -146,9 +144,9 @@ export async function* copyFromContainer(
   signal?: AbortSignal,
 ): AsyncGenerator<{ readonly data: Uint8Array }> {
   const { path, name, followsLink } = containerPath(text);
-  const words = await wordsFor(container, false);
-  const work = ['pack', followsLink ? `${path}/` : path, followsLink ? 'follow' : 'keep', name];
-  const pieces = fileHelper.read([...words, ...work], `copy from ${container.name}:${path}`, signal);
+  const access = await prepareAccess(container, false);
+  const command = ['pack', followsLink ? `${path}/` : path, followsLink ? 'follow' : 'keep', name];
+  const pieces = fileHelper.read([...access, ...command], `copy from ${container.name}:${path}`, signal);
   for await (const data of pieces) yield { data };
 }
 
@@ -158,11 +156,11 @@ async function* dataOf(requests: AsyncIterator<CopyToRequest>): AsyncGenerator<U
   }
 }
 
-/** Reads the header of a copy into a container. Throws INVALID_ARGUMENT when it is missing. */
+/** Throws INVALID_ARGUMENT when the header is missing. */
 export async function copyToHeader(requests: AsyncIterator<CopyToRequest>): Promise<CopyToHeader> {
   const first = await requests.next();
   if (first.done === true || first.value.header === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', 'the first message must name the target container');
+    throw new SkepError('INVALID_ARGUMENT', 'the first message of a copy must contain its header');
   }
   return first.value.header;
 }
@@ -183,16 +181,14 @@ export async function copyToContainer(
   if (container.pid === 0 && container.isTask) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `container ${container.name} has ended and does not start again`,
-      {
-        help: 'files can still be copied from it',
-      },
+      `cannot copy to container ${container.name}: it has ended and does not start again`,
+      { help: 'files can still be copied from it' },
     );
   }
-  const words = await wordsFor(container, true);
+  const access = await prepareAccess(container, true);
   const user = header.toUser === true ? container.setting.user : '';
-  const owner = header.keepOwner ? 'keep' : ownerWord(await findOwner(fileHelper, words, user, signal));
-  const work = ['place', path, owner];
-  const what = `copy to ${container.name}:${path}`;
-  await fileHelper.write([...words, ...work], what, dataOf(requests), signal);
+  const owner = header.keepOwner ? 'keep' : ownerWord(await findOwner(fileHelper, access, user, signal));
+  const command = ['place', path, owner];
+  const operation = `copy to ${container.name}:${path}`;
+  await fileHelper.write([...access, ...command], operation, dataOf(requests), signal);
 }

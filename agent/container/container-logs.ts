@@ -3,8 +3,8 @@ import { SkepError } from '../../lib/errors.ts';
 import type { ContainerLogsMessage, ContainerLogsRequest } from '../../proto/messages.ts';
 import { DEFAULT_LOG_DRIVER, effectiveLogDriver } from '../logs/core/log-settings.ts';
 import type { LoggedContainer } from '../logs/forward/log-sources.ts';
-import { readLog } from '../logs/log-file.ts';
-import type { LogRecord } from '../logs/log-row.ts';
+import type { LogRecord } from '../logs/log-files.ts';
+import { readLog } from '../logs/read-log.ts';
 import { findOnNode } from './find-container.ts';
 import { isAlive, type LocalContext, type LocalRecord, logPathOf } from './local-context.ts';
 
@@ -18,25 +18,23 @@ function isWrittenTo(record: LocalRecord): boolean {
   return !record.isGone && (record.busy || isAlive(record));
 }
 
-/** Returns the logs of local containers for log shipping. */
 export function localLogs(context: LocalContext): readonly LoggedContainer[] {
   return [...context.records.values()].map((record) => ({
     id: record.stored.id,
     name: record.stored.spec.name,
     spec: record.stored.spec.container,
-    path: logPathOf(context, record.stored.id),
+    path: () => logPathOf(context, record.stored.id),
     isLive: () => isWrittenTo(record),
   }));
 }
 
-function requireKept({ facts }: LocalContext, name: string, logDriver: LogDriver | undefined): void {
+function requireLog({ facts }: LocalContext, name: string, logDriver: LogDriver | undefined): void {
   if (effectiveLogDriver(logDriver, facts.logDriver ?? DEFAULT_LOG_DRIVER).name !== 'none') return;
   throw new SkepError('FAILED_PRECONDITION', `container ${name} has no log: its log driver is none`, {
     help: 'attach to it, or create it again with another --log-driver',
   });
 }
 
-/** Returns a container's output, and with `follow` continues until it has ended. */
 export async function* containerLogs(
   context: LocalContext,
   request: ContainerLogsRequest,
@@ -46,7 +44,7 @@ export async function* containerLogs(
   const { id } = found;
   const { logDriver } =
     found.kind === 'local' ? found.record.stored.spec.container : found.entry.task.spec.container;
-  requireKept(context, found.name, logDriver);
+  requireLog(context, found.name, logDriver);
   const path = found.kind === 'local' ? logPathOf(context, id) : context.taskLogPath(id);
   const isLive = () =>
     found.kind === 'local'

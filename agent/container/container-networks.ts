@@ -28,25 +28,25 @@ export function networkedContainers({
   return [...records.values()].flatMap(({ stored }) => {
     const { id, spec } = stored;
     const links = linksOf(stored);
-    const isLinked = links.length > 0 || isNamedBy(targets, stored);
+    const isLinked = links.length > 0 || isLinkTarget(targets, stored);
     const attachments = shownAttachments(stored, isLinked);
     if (stored.runBy === '' || attachments.length === 0) return [];
     const { name, macAddress } = spec;
-    const own = {
+    const options = {
       ...(links.length === 0 ? {} : { links }),
       ...(macAddress === undefined ? {} : { macAddress }),
     };
-    return [{ id, name, attachments, ...own }];
+    return [{ id, name, attachments, ...options }];
   });
 }
 
-/** Returns the names and IDs to which containers have links. */
+/** Returns the names and IDs of the containers to which others have links. */
 function linkedNames(records: LocalContext['records']): ReadonlySet<string> {
   const links = [...records.values()].flatMap(({ stored }) => linksOf(stored));
   return new Set(links.map((link) => link.split(':', 1)[0] ?? ''));
 }
 
-function isNamedBy(targets: ReadonlySet<string>, { id, spec }: StoredContainer): boolean {
+function isLinkTarget(targets: ReadonlySet<string>, { id, spec }: StoredContainer): boolean {
   return targets.has(spec.name) || targets.has(id) || targets.has(shortId(id));
 }
 
@@ -57,7 +57,7 @@ export function isInNetworkState(
 ): boolean {
   if ((stored.joined?.length ?? 0) > 0 || stored.spec.macAddress !== undefined) return true;
   const targets = linkedNames(records);
-  return linksOf(stored).length > 0 || (targets.size > 0 && isNamedBy(targets, stored));
+  return linksOf(stored).length > 0 || (targets.size > 0 && isLinkTarget(targets, stored));
 }
 
 /** Reports whether a container is running or starting; a stopped one does not use its networks. */
@@ -65,14 +65,13 @@ function needsNetworks({ runBy, goal }: StoredContainer): boolean {
   return runBy !== '' || goal === 'running' || goal === 'cycled';
 }
 
-/** Returns the names of the containers that use a network. */
 export function usersOfNetwork(
   { records }: Pick<LocalContext, 'records'>,
   networkId: string,
 ): readonly string[] {
   return [...records.values()]
     .filter(({ stored }) => needsNetworks(stored))
-    .filter(({ stored }) => stored.joined?.some((one) => one.networkId === networkId))
+    .filter(({ stored }) => stored.joined?.some((network) => network.networkId === networkId))
     .map(({ stored }) => stored.spec.name);
 }
 
@@ -85,18 +84,17 @@ export function attachedContainers({ records }: Pick<LocalContext, 'records'>): 
 
 function heldAddresses({ records }: LocalContext, networkId: string, except: string): readonly HeldAddress[] {
   return [...records.values()].flatMap(({ stored }) => {
-    const joined =
-      stored.id === except ? undefined : stored.joined?.find((one) => one.networkId === networkId);
-    if (joined === undefined || joined.address === '') return [];
+    const joined = stored.joined?.find((network) => network.networkId === networkId);
+    if (stored.id === except || joined === undefined || joined.address === '') return [];
     const { address, address6 } = joined;
     return [{ address, ...(address6 === undefined ? {} : { address6 }), holder: stored.spec.name }];
   });
 }
 
-/** The last address given in each network, so that a freed one is not reused at once. */
-const lastGiven = new WeakMap<LocalContext['records'], Map<string, string>>();
+/** The last assigned address of each network, so that a released address is not used again at once. */
+const lastAssigned = new WeakMap<LocalContext['records'], Map<string, string>>();
 
-/** Assigns an address in a network of this node, synchronously, so that nobody else gets the same. */
+/** Assigns an address in a network of this node. Synchronous, so that no other container gets the same address. */
 export function joinLocalNetwork(context: LocalContext, id: string, joined: JoinedNetwork): JoinedNetwork {
   const network = context.networks.local(joined.networkId);
   if (network === undefined) {
@@ -105,20 +103,20 @@ export function joinLocalNetwork(context: LocalContext, id: string, joined: Join
     });
   }
   if (joined.address !== '') return joined;
-  const given = lastGiven.get(context.records) ?? new Map<string, string>();
-  lastGiven.set(context.records, given);
+  const lastAddresses = lastAssigned.get(context.records) ?? new Map<string, string>();
+  lastAssigned.set(context.records, lastAddresses);
   const { wantedAddress, wantedAddress6 } = joined;
   const wanted = {
     ...(wantedAddress === undefined ? {} : { address: wantedAddress }),
     ...(wantedAddress6 === undefined ? {} : { address6: wantedAddress6 }),
   };
   const held = heldAddresses(context, network.id, id);
-  const chosen = chooseAddress(network, held, wanted, given.get(network.id) ?? '');
-  if (wantedAddress === undefined) given.set(network.id, chosen.address);
+  const chosen = chooseAddress(network, held, wanted, lastAddresses.get(network.id) ?? '');
+  if (wantedAddress === undefined) lastAddresses.set(network.id, chosen.address);
   return { ...joined, ...chosen };
 }
 
-/** Assigns an address in a swarm network, as the leader decides. */
+/** Gets an address in a swarm network from the leader. */
 export async function joinSwarmNetwork(
   context: LocalContext,
   stored: StoredContainer,
@@ -137,37 +135,36 @@ export async function joinSwarmNetwork(
   return { ...others, address, ...(address6 === undefined ? {} : { address6 }) };
 }
 
-/** Replaces the record's entry for the same network. */
 export function replaceJoined(record: LocalRecord, joined: JoinedNetwork): void {
-  const all = record.stored.joined ?? [];
-  record.stored = withJoined(
-    record.stored,
-    all.map((one) => (one.networkId === joined.networkId ? joined : one)),
+  const networks = (record.stored.joined ?? []).map((network) =>
+    network.networkId === joined.networkId ? joined : network,
   );
+  record.stored = withJoined(record.stored, networks);
 }
 
-/** Gives a starting container an address in each of its networks. Throws when a network has none. */
+/** Gives a starting container an address in each of its networks. Throws when a network has no free address. */
 export async function joinNetworks(context: LocalContext, record: LocalRecord): Promise<void> {
   const { id, joined = [] } = record.stored;
-  for (const one of joined)
-    if (one.kind !== 'cluster') replaceJoined(record, joinLocalNetwork(context, id, one));
-  for (const one of joined) {
-    if (one.kind === 'cluster') replaceJoined(record, await joinSwarmNetwork(context, record.stored, one));
+  for (const network of joined) {
+    if (network.kind !== 'cluster') replaceJoined(record, joinLocalNetwork(context, id, network));
+  }
+  for (const network of joined) {
+    if (network.kind === 'cluster')
+      replaceJoined(record, await joinSwarmNetwork(context, record.stored, network));
   }
 }
 
-/** Leaves the swarm's networks after the end of a container; the next `keep` releases addresses that failed here. */
-export function leaveCluster(context: LocalContext, { id, joined = [] }: StoredContainer): void {
+/** After a failure, the node's next regular report of its attached containers releases the addresses. */
+export function leaveSwarmNetworks(context: LocalContext, { id, joined = [] }: StoredContainer): void {
   if (!joined.some(({ kind }) => kind === 'cluster')) return;
   context.networks.detach(id, '').catch((thrown: unknown) => {
-    context.log('debug', 'Cannot release the addresses of a container now; it is tried again later.', {
+    context.log('debug', 'Cannot release the addresses of a container now; retrying later.', {
       containerId: id,
       error: describeError(thrown),
     });
   });
 }
 
-/** Returns the device of a container in a macvlan network; null for others. */
 export async function macvlanLinkOf(
   context: LocalContext,
   stored: StoredContainer,

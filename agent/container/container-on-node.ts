@@ -6,7 +6,7 @@ import type { ProgramSetting } from '../executor/executor.ts';
 export interface ContainerOnNode {
   /** The keeper's ID; for a task's container the task ID. */
   readonly id: string;
-  /** Of a task's container: `web.1.<task id>`. */
+  /** The name of a task's container is that of the task: `web.1.<task id>`. */
   readonly name: string;
   readonly isTask: boolean;
   readonly state: LocalContainerState;

@@ -13,12 +13,12 @@ import { requireTaskRunning, serviceTaskError } from './task-actions.ts';
 const NO_DATA = new Uint8Array(0);
 const OPEN: StreamOutput = { open: true, stream: '', data: NO_DATA, closed: false };
 
-function closing(exitCode: number | null): StreamOutput {
+function closedMessage(exitCode: number | null): StreamOutput {
   const last = { open: false, stream: '', data: NO_DATA, closed: true };
   return exitCode === null ? last : { ...last, exitCode };
 }
 
-/** Passes on the user's input as fast as the program reads it. */
+/** Sends the user's input to the program, as fast as the program reads it. */
 async function passInput(
   inputs: AsyncIterator<StreamInput>,
   stream: ContainerStream,
@@ -27,7 +27,7 @@ async function passInput(
   for (let next = await inputs.next(); next.done !== true; next = await inputs.next()) {
     const { data, end, size } = next.value;
     if (size !== undefined) stream.resize(size);
-    // Do not end the input of a program without one: it may have ended already.
+    // A program that reads no input may have ended already, so nothing is sent to it.
     if (stdin && data.length > 0) await stream.write(data);
     if (stdin && end) stream.endInput();
   }
@@ -40,9 +40,9 @@ async function* pumpStream(
   inputs: AsyncIterator<StreamInput>,
   { stdin, signal, log }: { readonly stdin: boolean; readonly signal: AbortSignal; readonly log: Log },
 ): AsyncGenerator<StreamOutput> {
-  const release = () => stream.close();
-  signal.addEventListener('abort', release, { once: true });
-  if (signal.aborted) release();
+  const close = () => stream.close();
+  signal.addEventListener('abort', close, { once: true });
+  if (signal.aborted) close();
   passInput(inputs, stream, stdin).catch((thrown: unknown) => {
     // The program accepts no more input, or the caller disconnected; continue with the output.
     log('debug', 'The input of a stream ended early.', { error: describeError(thrown) });
@@ -52,23 +52,21 @@ async function* pumpStream(
     for await (const { stream: name, data } of stream.output) {
       yield { open: false, stream: name, data, closed: false };
     }
-    yield closing(await stream.ended);
+    yield closedMessage(await stream.ended);
   } finally {
-    signal.removeEventListener('abort', release);
-    stream.close();
+    signal.removeEventListener('abort', close);
+    close();
   }
 }
 
-/** Returns the first message of a stream, its header. */
 async function headerOf<Kind extends 'attach' | 'exec'>(
   inputs: AsyncIterator<StreamInput>,
   kind: Kind,
 ): Promise<NonNullable<StreamInput[Kind]>> {
   const first = await inputs.next();
-  if (first.done === true) throw new SkepError('INVALID_ARGUMENT', 'a stream must begin with its header');
-  const header = first.value[kind];
-  if (header === undefined) throw new SkepError('INVALID_ARGUMENT', `an ${kind} must begin with its header`);
-  return header;
+  const header = first.done === true ? undefined : first.value[kind];
+  if (header !== undefined) return header;
+  throw new SkepError('INVALID_ARGUMENT', `the first message of the stream must contain "${kind}"`);
 }
 
 function requireAlive(found: FoundContainer): void {
@@ -76,7 +74,11 @@ function requireAlive(found: FoundContainer): void {
   else requireTaskRunning(found.entry);
 }
 
-async function startFor(context: LocalContext, found: FoundContainer, header: AttachHeader): Promise<void> {
+async function startToAttach(
+  context: LocalContext,
+  found: FoundContainer,
+  header: AttachHeader,
+): Promise<void> {
   if (found.kind === 'task') throw serviceTaskError(found.entry, 'started');
   const { stdin, output, size } = header;
   // The first stream that reads output releases the held output.
@@ -98,7 +100,7 @@ async function attachTo(
   }
 }
 
-/** Attaches the caller to a container's standard streams; `start` starts it without losing output. */
+/** Attaches the caller to a container's standard streams. With `start`, also starts it, and loses no output. */
 export async function* attachContainer(
   context: LocalContext,
   requests: AsyncIterable<StreamInput>,
@@ -110,20 +112,20 @@ export async function* attachContainer(
   // Connecting only to resize the terminal does not count as an attach.
   if (found.kind === 'local' && (header.output || header.stdin))
     reportAction(context, found.record, 'attach');
-  if (header.start) await startFor(context, found, header);
+  if (header.start) await startToAttach(context, found, header);
   else requireAlive(found);
   const stream = await attachTo(context, found, header);
   if (stream === null) {
     yield OPEN;
-    yield closing(found.kind === 'local' ? found.record.stored.exitCode : null);
+    yield closedMessage(found.kind === 'local' ? found.record.stored.exitCode : null);
     return;
   }
   if (header.size !== undefined) stream.resize(header.size);
   yield* pumpStream(stream, inputs, { stdin: header.stdin, signal, log: context.log });
 }
 
-/** Starts a program. `onStart` is called before the start, because the program may not exist. */
-async function runIn(
+/** Starts a program. `onStart` is called first, so that the attempt is reported even if the program does not exist. */
+async function startProgram(
   context: LocalContext,
   found: FoundContainer,
   header: ExecHeader,
@@ -137,7 +139,7 @@ async function runIn(
     });
   }
   const { argv, env, tty, stdin, privileged, size } = header;
-  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
+  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'missing command to run in the container');
   onStart();
   return context.executor.execStream(found.id, argv, {
     env: mergeEnv(setting.env, tty ? ['TERM=xterm'] : [], env),
@@ -150,7 +152,6 @@ async function runIn(
   });
 }
 
-/** Runs a program inside a running container, connected to the caller, or with `detach` in the background. */
 export async function* execInContainer(
   context: LocalContext,
   requests: AsyncIterable<StreamInput>,
@@ -159,22 +160,22 @@ export async function* execInContainer(
   const inputs = requests[Symbol.asyncIterator]();
   const header = await headerOf(inputs, 'exec');
   const found = findOnNode(context, header.reference);
-  const tell = (action: string, more: Labels = {}) => {
+  const report = (action: string, more: Labels = {}) => {
     const execID = header.id === undefined ? {} : { execID: header.id };
     if (found.kind === 'local') reportAction(context, found.record, action, { ...execID, ...more });
   };
-  const asked = header.detach ? { ...header, tty: false, stdin: false } : header;
-  const stream = await runIn(context, found, asked, () => {
-    for (const action of ['exec_create', 'exec_start']) tell(`${action}: ${header.argv.join(' ')}`);
+  const program = header.detach ? { ...header, tty: false, stdin: false } : header;
+  const stream = await startProgram(context, found, program, () => {
+    for (const action of ['exec_create', 'exec_start']) report(`${action}: ${header.argv.join(' ')}`);
   });
   if (header.detach) {
     stream.close();
     yield OPEN;
-    yield closing(null);
+    yield closedMessage(null);
     return;
   }
   for await (const output of pumpStream(stream, inputs, { stdin: header.stdin, signal, log: context.log })) {
-    if (output.exitCode !== undefined) tell('exec_die', { exitCode: String(output.exitCode) });
+    if (output.exitCode !== undefined) report('exec_die', { exitCode: String(output.exitCode) });
     yield output;
   }
 }

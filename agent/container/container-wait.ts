@@ -3,9 +3,13 @@ import { isAlive, type LocalRecord } from './local-context.ts';
 
 const MAX_WAITERS = 1_024;
 
-/** Resolves once `holds` is true. Rejects with CANCELLED by the signal, RESOURCE_EXHAUSTED for too many waits. */
-export function untilTrue(record: LocalRecord, holds: () => boolean, signal?: AbortSignal): Promise<void> {
-  if (holds()) return Promise.resolve();
+/** Checks after every change of the container. Rejects with CANCELLED, or RESOURCE_EXHAUSTED for too many waits. */
+export function untilTrue(
+  record: LocalRecord,
+  condition: () => boolean,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (condition()) return Promise.resolve();
   const { name } = record.stored.spec;
   if (record.listeners.size >= MAX_WAITERS) {
     const message = `too many clients wait for container ${name}: the limit is ${MAX_WAITERS}`;
@@ -13,25 +17,25 @@ export function untilTrue(record: LocalRecord, holds: () => boolean, signal?: Ab
   }
   return new Promise((resolve, reject) => {
     const check = () => {
-      if (!holds()) return;
+      if (!condition()) return;
       release();
       resolve();
     };
-    const giveUp = () => {
+    const onAbort = () => {
       release();
       reject(new SkepError('CANCELLED', `the wait for container ${name} was cancelled`));
     };
     const release = () => {
       record.listeners.delete(check);
-      signal?.removeEventListener('abort', giveUp);
+      signal?.removeEventListener('abort', onAbort);
     };
     record.listeners.add(check);
-    if (signal?.aborted) giveUp();
-    else signal?.addEventListener('abort', giveUp);
+    if (signal?.aborted) onAbort();
+    else signal?.addEventListener('abort', onAbort);
   });
 }
 
-/** Returns the test for a condition, from now on. Exits followed by a restart count. Throws INVALID_ARGUMENT. */
+/** Only exits from now on count, also those before a restart. Throws INVALID_ARGUMENT for an unknown condition. */
 export function waitCondition(record: LocalRecord, condition: string): () => boolean {
   const { exits } = record;
   const hasExited = () => record.isGone || record.exits > exits;

@@ -20,15 +20,15 @@ import {
 } from './core/joined-networks.ts';
 import { findOnNode } from './find-container.ts';
 import {
+  addRecord,
   holdVolumes,
-  keepRecord,
   type LocalContext,
   newRecord,
   subjectOf,
   volumesOf,
 } from './local-context.ts';
 
-/** Maximum number of containers outside of tasks, including ended ones. */
+/** Maximum number of standalone containers on a node, running or ended. */
 export const MAX_LOCAL_CONTAINERS = 4_096;
 
 /** Reports whether a container of this node has or is about to get the name. */
@@ -36,7 +36,6 @@ export function nameIsTaken({ records, reservedNames }: LocalContext, name: stri
   return reservedNames.has(name) || [...records.values()].some(({ stored }) => stored.spec.name === name);
 }
 
-/** Throws unless the name is valid and free. */
 export function requireFreeName(context: LocalContext, name: string): void {
   requireContainerName(name);
   if (!nameIsTaken(context, name)) return;
@@ -55,8 +54,9 @@ function requireNodeNetwork(context: LocalContext, { network, links = [] }: Loca
 }
 
 function warningsOf(spec: LocalContainerSpec, joined: readonly JoinedNetwork[]): readonly string[] {
-  if ((hasOwnAddress(spec) && !isOnMacvlan({ joined })) || (spec.ports.length === 0 && !spec.publishAll))
-    return [];
+  const publishesPorts = spec.ports.length > 0 || spec.publishAll;
+  const canPublish = hasOwnAddress(spec) && !isOnMacvlan({ joined });
+  if (!publishesPorts || canPublish) return [];
   return [`published ports are ignored: the container has network ${spec.network}`];
 }
 
@@ -69,54 +69,53 @@ function hostnameOn(
   return network !== 'host' || isNamed ? {} : { hostname: context.facts.hostname };
 }
 
-/** Creates a container without starting it. Checks as much as possible now. */
+/** Checks as much as possible before the first start. */
 export async function createContainer(
   context: LocalContext,
-  asked: LocalContainerSpec,
+  spec: LocalContainerSpec,
 ): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
-  validateLocalContainer(asked);
-  requireNodeNetwork(context, asked);
+  validateLocalContainer(spec);
+  requireNodeNetwork(context, spec);
   if (context.records.size + context.reservedNames.size >= MAX_LOCAL_CONTAINERS) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
       `this node has ${MAX_LOCAL_CONTAINERS} containers, the maximum`,
-      {
-        help: 'remove ended containers with skep container prune',
-      },
+      { help: 'remove ended containers with skep container prune' },
     );
   }
-  const joined = networksOfSpec(asked, context.networks.find);
-  requireCompatible(asked.name || 'that is made', asked, joined);
+  const joined = networksOfSpec(spec, context.networks.find);
+  requireCompatible(spec, joined);
   const isTaken = (candidate: string) => nameIsTaken(context, candidate);
-  const name = asked.name === '' ? makeUpName(context.random.fraction, isTaken) : asked.name;
+  const name = spec.name === '' ? makeUpName(context.random.fraction, isTaken) : spec.name;
   requireFreeName(context, name);
-  const { container } = withVolumesFrom(context, asked);
+  const { container } = withVolumesFrom(context, spec);
   const image = context.images.resolve(container.imageId ?? container.image);
   const imageId = image.image.id;
   const stored = newContainer({
     id: hexOf(context.random.bytes(CONTAINER_ID_BYTES)),
-    spec: { ...asked, name, container: { ...container, ...hostnameOn(context, asked), imageId } },
+    spec: { ...spec, name, container: { ...container, ...hostnameOn(context, spec), imageId } },
     imageId,
     createdAtMs: context.clock.nowMs(),
     seenBy: context.keeperInstance(),
     joined,
   });
+  // Throws if neither the image nor the user specifies a command.
   argvOf(subjectOf(stored), image);
   const record = newRecord(stored, undefined);
   context.reservedNames.add(name);
   try {
     // A container that is removed at its end need not survive a crash; others are on disk before the user gets the ID.
-    await context.files.save(stored, { durably: !asked.autoRemove });
+    await context.files.save(stored, { durably: !spec.autoRemove });
     if (volumesOf(context, stored).length > 0) await holdVolumes(context, record, image.layerFolders);
   } catch (thrown) {
     await context.volumes.releaseAndPrune(stored.id);
-    await context.files.takeAway(stored.id);
+    await context.files.discard(stored.id);
     throw thrown;
   } finally {
     context.reservedNames.delete(name);
   }
-  keepRecord(context, record);
-  return { id: stored.id, warnings: warningsOf(asked, joined) };
+  addRecord(context, record);
+  return { id: stored.id, warnings: warningsOf(spec, joined) };
 }
 
 /** Returns the mounts of another container, with the names of its volumes. */
@@ -126,22 +125,20 @@ function mountsOf(context: LocalContext, reference: string): readonly Mount[] {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `cannot use the volumes of ${found.name}: it belongs to a service`,
-      {
-        help: 'add the volumes with --volume',
-      },
+      { help: 'add the volumes with --volume' },
     );
   }
   const { stored } = found.record;
-  const asked = new Map(stored.spec.container.mounts.map((mount) => [mount.target, mount]));
+  const mountsByTarget = new Map(stored.spec.container.mounts.map((mount) => [mount.target, mount]));
   const volumes = volumesOf(context, stored).map(({ name, target }): Mount => {
-    const mount = asked.get(target);
+    const mount = mountsByTarget.get(target);
     const subpath = mount?.kind === 'volume' && mount.subpath !== undefined ? { subpath: mount.subpath } : {};
     return { kind: 'volume', source: name, target, readOnly: mount?.readOnly ?? false, ...subpath };
   });
   return [...stored.spec.container.mounts.filter(({ kind }) => kind === 'bind'), ...volumes];
 }
 
-/** Adds the volumes and binds of other containers; own mounts win, then the last container. Throws NOT_FOUND. */
+/** Adds the mounts of other containers. For the same target, the container's own mount wins, then the last one. */
 function withVolumesFrom(context: LocalContext, spec: LocalContainerSpec): LocalContainerSpec {
   const { volumesFrom = [], container } = spec;
   if (volumesFrom.length === 0) return spec;

@@ -34,33 +34,25 @@ import {
 } from './local-context.ts';
 import { cgroupPathOf } from './usage-reader.ts';
 
-/** Enough to measure a writable layer with millions of files. */
+/** The time limit for measuring a writable layer, which may have millions of files. */
 const MEASURE_TIMEOUT_MS = 60_000;
 const BLOCK_BYTES = 1_024;
-
-function layersOf(context: LocalContext, imageId: string): readonly string[] {
-  return context.images.resolve(imageId).layerFolders;
-}
 
 function messageOf(context: LocalContext, found: FoundContainer): LocalContainerMessage {
   return found.kind === 'local' ? localMessage(context, found.record) : taskMessage(context, found.entry);
 }
 
-/** Returns the folder of a container's changes. Those of a task are removed with its container. */
 function writableFolderOf(context: LocalContext, found: FoundContainer): string {
   return found.kind === 'local' ? context.files.folderOf(found.id) : join(context.taskLayersFolder, found.id);
 }
 
-/** Finds a container for reading its files and processes: see container-on-node.ts. */
 export function containerOnNode(context: LocalContext, reference: string): ContainerOnNode {
   const found = findOnNode(context, reference);
   if (found.kind === 'task' && found.entry.isGone) {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `container ${found.name} has ended and its files were removed`,
-      {
-        help: 'its log is still available',
-      },
+      { help: 'its log is still available' },
     );
   }
   const { id, name, state, pid, spec, imageId, volumeFolders } = messageOf(context, found);
@@ -74,7 +66,7 @@ export function containerOnNode(context: LocalContext, reference: string): Conta
     pid,
     imageId: image,
     spec: spec.container,
-    layers: layersOf(context, image),
+    layers: context.images.resolve(image).layerFolders,
     writableFolder: writableFolderOf(context, found),
     stateFolder: join(context.stateFolder, id),
     cgroupPath: cgroupPathOf(context, found),
@@ -97,7 +89,7 @@ async function withSize(
   return { ...message, writableBytes: Number.isNaN(blocks) ? 0 : blocks * BLOCK_BYTES };
 }
 
-/** Adds the security labels of its first process. */
+/** Adds the security labels of the container's first process. */
 async function withLabels(message: LocalContainerMessage): Promise<LocalContainerMessage> {
   if (message.pid === 0) return message;
   const process = `/proc/${message.pid}`;
@@ -123,23 +115,19 @@ export async function inspectContainer(
   return size ? withSize(context, found, message) : message;
 }
 
-function isListed(context: LocalContext, record: LocalRecord, all: boolean): boolean {
-  return context.records.has(record.stored.id) && (all || isAlive(record));
-}
-
 /** Returns the containers of this node, including those of tasks, newest first. */
 export async function listContainers(
   context: LocalContext,
   { all, size }: { readonly all: boolean; readonly size: boolean },
 ): Promise<readonly LocalContainerMessage[]> {
-  const own = [...context.records.values()]
-    .filter((record) => isListed(context, record, all))
+  const standalone = [...context.records.values()]
+    .filter((record) => context.records.has(record.stored.id) && (all || isAlive(record)))
     .map((record) => localMessage(context, record));
   const ofTasks = context
     .tasks()
     .filter(({ container }) => all || container.exit === null)
     .map((entry) => taskMessage(context, entry));
-  const messages = [...own, ...ofTasks].sort((one, other) => other.createdAtMs - one.createdAtMs);
+  const messages = [...standalone, ...ofTasks].sort((left, right) => right.createdAtMs - left.createdAtMs);
   if (!size) return messages;
   const sized: LocalContainerMessage[] = [];
   for (const message of messages) sized.push(await sizedMessage(context, message));
@@ -173,7 +161,7 @@ function shownHealth(health: Health | null): string {
 }
 
 /**
- * Exit codes are unsigned in the protocol; a probe without one, which Docker shows as -1, gets the code of a failure.
+ * Exit codes are unsigned in the protocol. A probe without an exit code, which Docker shows as -1, gets the code 1.
  */
 function shownProbe(probe: HealthProbe): HealthProbeMessage {
   return { ...probe, exitCode: probe.exitCode < 0 ? 1 : probe.exitCode };
@@ -183,9 +171,9 @@ function pidOf(container: ContainerState | undefined): number {
   return container === undefined || container.exit !== null ? 0 : container.pid;
 }
 
-/** Returns an empty text without an address. */
-function macOf(id: string, address = '', given?: string): Pick<LocalContainerMessage, 'macAddress'> {
-  return address === '' ? {} : { macAddress: given ?? taskMac(taskLinkName(id)) };
+/** Returns no MAC address for a container without an IP address. */
+function macOf(id: string, address = '', requested?: string): Pick<LocalContainerMessage, 'macAddress'> {
+  return address === '' ? {} : { macAddress: requested ?? taskMac(taskLinkName(id)) };
 }
 
 function shownNetwork({
@@ -241,7 +229,6 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
   };
 }
 
-/** Converts a task's specification to that of a local container. */
 function specOfTask({ task }: TaskContainer): LocalContainerSpec {
   const { container, limits, reservations } = task.spec;
   return {
@@ -257,8 +244,8 @@ function specOfTask({ task }: TaskContainer): LocalContainerSpec {
   };
 }
 
-function imageOfTask({ task, imageId: prepared }: TaskContainer, images: ImageStore): string {
-  if (prepared !== '') return prepared;
+function imageOfTask({ task, imageId: preparedId }: TaskContainer, images: ImageStore): string {
+  if (preparedId !== '') return preparedId;
   const { imageId, image } = task.spec.container;
   if (imageId !== undefined) return imageId;
   try {
@@ -273,12 +260,12 @@ function taskMessage(dependencies: LocalDependencies, entry: TaskContainer): Loc
   const { exit } = container;
   const spec = specOfTask(entry);
   const imageId = imageOfTask(entry, dependencies.images);
-  const isPaused = exit === null && container.paused === true;
+  const runningState = container.paused === true ? 'paused' : 'running';
   return {
     id: task.id,
     name: spec.name,
     spec,
-    state: exit === null ? (isPaused ? 'paused' : 'running') : 'exited',
+    state: exit === null ? runningState : 'exited',
     imageId,
     createdAtMs: task.createdAtMs,
     startedAtMs: container.startedAtMs,

@@ -19,7 +19,7 @@ import {
 import { endedWithin } from './task-actions.ts';
 import { type FileHelper, prepareWritable } from './unpack-process.ts';
 
-/** How long a copy waits for a container that is changing its state. */
+/** The number and length of pauses while a copy waits for a container that is changing its state. */
 const MAX_WAITS = 100;
 const WAIT_MS = 50;
 
@@ -44,8 +44,25 @@ async function writeNetworkFiles(
   return new Map(await Promise.all(written));
 }
 
-/** Returns a container for reading its files; prepares the volumes of one that is not running. */
-export async function readyContainer(
+/** Creates the missing mount points of a stopped container, as its next start would. */
+async function createMountPoints(
+  context: LocalContext,
+  fileHelper: FileHelper,
+  record: LocalRecord,
+  container: ContainerOnNode,
+): Promise<void> {
+  const { id, name, spec, volumeFolders } = container;
+  if (record.hasMountPoints || spec.mounts.length + volumeFolders.size === 0) return;
+  await whileStopped(context, id, async () => {
+    if (runs(record)) return;
+    await prepareWritable(container);
+    const operation = `prepare the volumes of ${name}`;
+    for await (const _ of fileHelper.read(mountPointArguments(container), operation));
+  });
+}
+
+/** Finds a container for reading its files. If it is not running, prepares its volumes and mount points. */
+export async function prepareFileAccess(
   context: LocalContext,
   fileHelper: FileHelper,
   reference: string,
@@ -55,27 +72,20 @@ export async function readyContainer(
   if (found.kind === 'task' || container.pid > 0) return container;
   const { record } = found;
   await holdVolumes(context, record, container.layers);
-  const ready = containerOnNode(context, found.id);
-  for (const mount of ready.spec.mounts) {
+  const withVolumes = containerOnNode(context, found.id);
+  for (const mount of withVolumes.spec.mounts) {
     if (mount.kind === 'bind' && mount.createMountpoint === true) await makeSource(mount.source);
   }
-  if (!record.hasMountPoints && ready.spec.mounts.length + ready.volumeFolders.size > 0) {
-    await whileStopped(context, found.id, async () => {
-      if (runs(record)) return;
-      await prepareWritable(ready);
-      const what = `prepare the volumes of ${ready.name}`;
-      for await (const _ of fileHelper.read(mountPointArguments(ready), what));
-    });
-  }
+  await createMountPoints(context, fileHelper, record, withVolumes);
   record.hasMountPoints = true;
   return { ...containerOnNode(context, found.id), networkFiles: await writeNetworkFiles(context, record) };
 }
 
-/** The end of a container is reported within moments after its first process has gone. */
+/** The time limit for the keeper to report the end of a container after its first process has ended. */
 const END_REPORT_MS = 10_000;
 
 /** Reads from a container, and tries again if it ends meanwhile. */
-export async function* readOnNode<Piece>(
+export async function* readWithRetry<Piece>(
   context: LocalContext,
   find: () => Promise<ContainerOnNode>,
   read: (container: ContainerOnNode) => AsyncIterable<Piece>,
@@ -97,18 +107,18 @@ export async function* readOnNode<Piece>(
   }
 }
 
-/** Like {@link readOnNode}, for a single answer. */
-export async function askOnNode<Result>(
+/** Like {@link readWithRetry}, for a single result. */
+export async function callWithRetry<Result>(
   context: LocalContext,
   find: () => Promise<ContainerOnNode>,
-  ask: (container: ContainerOnNode) => Promise<Result>,
+  call: (container: ContainerOnNode) => Promise<Result>,
   signal?: AbortSignal,
 ): Promise<Result> {
-  const answers = readOnNode(
+  const answers = readWithRetry(
     context,
     find,
     async function* (container) {
-      yield await ask(container);
+      yield await call(container);
     },
     signal,
   );
@@ -117,8 +127,8 @@ export async function askOnNode<Result>(
 }
 
 /**
- * Runs `work` on the files of a stopped container and prevents its start meanwhile, because two mounts of one writable
- * folder are undefined. Throws FAILED_PRECONDITION while the container is starting or ending.
+ * Runs `work` on the files of a stopped container and prevents its start meanwhile, because overlayfs does not support
+ * two mounts of one writable folder. Throws FAILED_PRECONDITION while the container is starting or ending.
  */
 export async function whileStopped<Result>(
   context: LocalContext,
@@ -128,10 +138,10 @@ export async function whileStopped<Result>(
   const found = findOnNode(context, reference);
   if (found.kind === 'task' || runs(found.record)) return work();
   const { record } = found;
-  // A step takes moments, unless it waits for the network or a volume.
+  // A step usually ends in a moment, unless it waits for the network or a volume.
   for (let wait = 0; record.busy; wait++) {
     if (wait === MAX_WAITS) {
-      throw new SkepError('FAILED_PRECONDITION', `container ${found.name} is changing its state`, {
+      throw new SkepError('FAILED_PRECONDITION', `container ${found.name} is starting or stopping`, {
         help: 'try again in a moment',
       });
     }

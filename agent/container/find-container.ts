@@ -10,7 +10,6 @@ interface FoundBase {
   readonly container: ContainerState | undefined;
 }
 
-/** A container of this node: a local one, or one of a task. */
 export type FoundContainer =
   | (FoundBase & { readonly kind: 'local'; readonly record: LocalRecord })
   | (FoundBase & { readonly kind: 'task'; readonly entry: TaskContainer });
@@ -43,27 +42,25 @@ export function findReference<Item extends Named>(items: Iterable<Item>, referen
   // Like Docker, accept a slash before the name.
   const text = reference.replace(/^\//, '');
   let byId: Item | undefined;
-  const starting: Item[] = [];
+  const matches: Item[] = [];
   for (const item of items) {
     if (item.name === text) return item;
     if (item.id === text) byId = item;
-    else if (text !== '' && item.id.startsWith(text)) starting.push(item);
+    else if (text !== '' && item.id.startsWith(text)) matches.push(item);
   }
   if (byId !== undefined) return byId;
-  const [only, another] = starting;
-  if (only === undefined) {
+  const [match] = matches;
+  if (match === undefined) {
     throw new SkepError('NOT_FOUND', `no such container: ${reference}`, {
       help: 'skep ps -a lists the containers of this node',
     });
   }
-  if (another !== undefined) {
+  if (matches.length > 1) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `the container ID ${text} is ambiguous: ${starting.length} containers match`,
-      {
-        help: 'use a longer prefix or the name',
-      },
+      `the container ID ${text} is ambiguous: ${matches.length} containers match`,
+      { help: 'use a longer prefix or the name' },
     );
   }
-  return only;
+  return match;
 }

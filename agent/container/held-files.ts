@@ -2,7 +2,6 @@ import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 
 /** Longer texts are cut; the kernel's control group files have a few KiB. */
 const BUFFER_BYTES = 64 * 1024;
-/** Maximum number of files that stay open. */
 const MAX_HELD = 32_768;
 /** Maximum share of the process's limit of open files. */
 const MAX_SHARE_OF_LIMIT = 1 / 4;
@@ -17,17 +16,15 @@ interface HeldFiles {
    * File names must be unique per owner.
    */
   read(owner: string, folder: string, name: string): string;
-  /** Closes the files of owners that were not read for a while. */
   closeUnused(nowMs: number): void;
 }
 
-interface Owned {
-  /** By name. */
+interface OwnerFiles {
+  /** Descriptors by name. */
   readonly files: Map<string, number>;
   readAtMs: number;
 }
 
-/** Returns the limit of open files from the text of /proc/self/limits (proc_pid_limits(5)). */
 function openFilesLimit(): number {
   const limit = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'))?.[1];
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
@@ -35,9 +32,9 @@ function openFilesLimit(): number {
 
 export function createHeldFiles(nowMs: () => number): HeldFiles {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
-  const owners = new Map<string, Owned>();
+  const owners = new Map<string, OwnerFiles>();
   const maxHeld = Math.min(MAX_HELD, openFilesLimit() * MAX_SHARE_OF_LIMIT);
-  let held = 0;
+  let openCount = 0;
 
   const open = (path: string): number => {
     try {
@@ -55,9 +52,9 @@ export function createHeldFiles(nowMs: () => number): HeldFiles {
       return '';
     }
   };
-  const drop = (owner: string, { files }: Owned): void => {
+  const closeFiles = (owner: string, { files }: OwnerFiles): void => {
     for (const file of files.values()) if (file !== MISSING) closeSync(file);
-    held -= files.size;
+    openCount -= files.size;
     owners.delete(owner);
   };
 
@@ -69,18 +66,18 @@ export function createHeldFiles(nowMs: () => number): HeldFiles {
         owners.set(owner, owned);
       }
       owned.readAtMs = nowMs();
-      const known = owned.files.get(name);
-      if (known !== undefined) return textOf(known);
+      const openedFile = owned.files.get(name);
+      if (openedFile !== undefined) return textOf(openedFile);
       const file = open(`${folder}/${name}`);
       const text = textOf(file);
-      if (held < maxHeld) {
+      if (openCount < maxHeld) {
         owned.files.set(name, file);
-        held++;
+        openCount++;
       } else if (file !== MISSING) closeSync(file);
       return text;
     },
     closeUnused(now) {
-      for (const [owner, owned] of owners) if (now - owned.readAtMs >= KEEP_MS) drop(owner, owned);
+      for (const [owner, owned] of owners) if (now - owned.readAtMs >= KEEP_MS) closeFiles(owner, owned);
     },
   };
 }

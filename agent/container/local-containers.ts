@@ -4,21 +4,21 @@ import { ignoreGone, startOrFind } from '../executor/executor-calls.ts';
 import { SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
 import { createSupervisor, type Supervisor } from '../supervisor/supervisor.ts';
 import { openContainerFiles } from './container-files.ts';
-import { isInNetworkState, leaveCluster } from './container-networks.ts';
+import { isInNetworkState, leaveSwarmNetworks } from './container-networks.ts';
 import {
   afterExit,
   afterFailedStart,
   afterLoad,
   afterLostRun,
-  afterNoStart,
   type ContainerStep,
   isLocalContainerId,
   type StoredContainer,
+  withoutRun,
 } from './core/container-record.ts';
 import { hasOwnAddress } from './core/joined-networks.ts';
 import {
+  addRecord,
   healthCheckOf,
-  keepRecord,
   type LocalContext,
   type LocalDependencies,
   type LocalRecord,
@@ -33,12 +33,10 @@ import {
 } from './local-context.ts';
 import { localPorts, prepareRun } from './run-preparation.ts';
 
-/** The containers of this node outside of tasks. */
 export interface LocalContainers {
   readonly context: LocalContext;
   /** Begins to start and end containers; call this once the node's network is known. */
   begin(): void;
-  /** Reports whether a local container was created from the image. */
   usesImage(imageId: string): boolean;
   runningCount(): number;
   /** Stops watching. The containers keep running. */
@@ -52,19 +50,19 @@ function superviseContainers(
 ): Supervisor<LocalRecord> {
   return createSupervisor<LocalRecord, PerformedStep>(dependencies, {
     records,
-    recordWord: 'record',
+    recordNoun: 'record',
     isOwnId: isLocalContainerId,
     load: (containers) => loadContainers(contextOf(), containers),
     next: (record) => (contextOf().hasBegun && !record.isGone ? nextStepOf(contextOf(), record) : null),
     perform: (record, step) => perform(contextOf(), record, step),
     describe: ({ stored }) => ({
-      message: 'A step of a container failed; it is tried again.',
+      message: 'A step of a container failed; retrying.',
       fields: { containerId: stored.id, goal: stored.goal },
     }),
-    settled: notify,
+    onWait: notify,
     settingOf: ({ stored }) => settingOf(dependencies, stored),
     healthChanged: notify,
-    isOver: ({ stored: { goal } }) => goal === 'stopped' || goal === 'created',
+    mustNotRun: ({ stored: { goal } }) => goal === 'stopped' || goal === 'created',
   });
 }
 
@@ -75,17 +73,17 @@ async function loadContainers(
   for (const loaded of await context.files.load()) {
     const stored = afterLoad(loaded, context.keeperInstance());
     const record = newRecord(stored, containers.get(stored.id));
-    keepRecord(context, record);
+    addRecord(context, record);
     context.volumes.adopt({ taskId: stored.id, name: stored.spec.name }, volumesOf(context, stored));
     if (!runs(record)) continue;
     record.isPaused = record.container?.paused === true;
     if (hasOwnAddress(stored.spec)) context.network.adopt(stored.id);
-    await holdAgain(context, record);
+    await restoreRun(context, record);
   }
 }
 
-/** Restores what an earlier daemon held for a running container. */
-async function holdAgain(context: LocalContext, record: LocalRecord): Promise<void> {
+/** Restores the volumes and health checks of a container that an earlier daemon started. */
+async function restoreRun(context: LocalContext, record: LocalRecord): Promise<void> {
   const { stored, container } = record;
   try {
     record.volumeFolders = new Map(
@@ -139,13 +137,10 @@ export async function createLocalContainers(dependencies: LocalDependencies): Pr
   };
 }
 
-/** The exit codes of a program that is missing or not executable. */
-const PROGRAM_EXIT_CODES: readonly (number | undefined)[] = [126, 127];
-/** The exit code of a container that could not start for any other reason and never ran, as in Docker. */
+/** The exit code of a container that never ran and whose program is not the reason, as in Docker. */
 const EXIT_CODE_NOT_STARTED = 128;
 
-/** Settles the promise of a user who waits for a start. */
-function settleStart(record: LocalRecord, failure: unknown): void {
+function resolveStartWaiters(record: LocalRecord, failure: unknown): void {
   const waiters = record.startWaiters;
   record.startWaiters = [];
   for (const { resolve, reject } of waiters) {
@@ -167,18 +162,18 @@ async function finishRun(context: LocalContext, record: LocalRecord, next: Store
   record.exits++;
   if (next.goal !== 'running') {
     record.finalExits++;
-    leaveCluster(context, next);
+    leaveSwarmNetworks(context, next);
   }
   notify(record);
   if (goal === 'cycled') reportAction(context, record, 'stop');
   await Promise.all([
-    // A container with the goal `removed` is removed next; after a crash, the keeper's exit code leads here again.
+    // A container with the goal `removed` is removed next. After a crash, its end is handled again.
     next.goal === 'removed' ? undefined : context.files.save(next),
     ports.length === 0 ? undefined : closePorts(context),
   ]);
 }
 
-/** Closes ports. If the kernel refuses, retries with the newest ports. */
+/** After a failure, the network retries in the background. */
 async function closePorts({ network, records, log }: LocalContext): Promise<void> {
   try {
     await network.publish(localPorts(records.values()));
@@ -190,15 +185,14 @@ async function closePorts({ network, records, log }: LocalContext): Promise<void
 async function failStart(context: LocalContext, record: LocalRecord, thrown: unknown): Promise<void> {
   const byUser = record.startWaiters.length > 0;
   const reportedCode = exitCodeOfError(thrown);
-  const earlier = record.stored.exitCode || EXIT_CODE_NOT_STARTED;
-  const exitCode =
-    reportedCode !== undefined && PROGRAM_EXIT_CODES.includes(reportedCode) ? reportedCode : earlier;
+  const isProgramError = reportedCode === 126 || reportedCode === 127;
+  const exitCode = isProgramError ? reportedCode : record.stored.exitCode || EXIT_CODE_NOT_STARTED;
   const error = describeError(thrown);
   context.log('info', 'Cannot start a container.', { containerId: record.stored.id, error });
   const failure = { exitCode, error, byUser, nowMs: context.clock.nowMs() };
   record.container = undefined;
   await finishRun(context, record, afterFailedStart(record.stored, failure));
-  settleStart(record, thrown);
+  resolveStartWaiters(record, thrown);
 }
 
 async function start(context: LocalContext, record: LocalRecord): Promise<void> {
@@ -206,9 +200,10 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
   try {
     request = await prepareRun(context, record);
   } catch (thrown) {
-    const isPassing = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
-    if (isPassing && record.startWaiters.length === 0) {
-      record.stored = afterNoStart(record.stored);
+    const isTemporary = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+    // If no user waits for the start, the supervisor tries again.
+    if (isTemporary && record.startWaiters.length === 0) {
+      record.stored = withoutRun(record.stored);
       throw thrown;
     }
     return failStart(context, record, thrown);
@@ -218,14 +213,14 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
   } catch (thrown) {
     if (!(thrown instanceof SkepError && thrown.code === 'UNAVAILABLE'))
       return failStart(context, record, thrown);
-    // The keeper cannot be reached, so the state is unknown and nothing is decided.
-    settleStart(record, thrown);
+    // The keeper cannot be reached, so it is unknown whether the container has started.
+    resolveStartWaiters(record, thrown);
     throw thrown;
   }
   record.streams = null;
   record.stored = { ...record.stored, startedAtMs: record.container.startedAtMs };
   context.supervisor.watchHealth(record, healthCheckOf(context, record.stored), false);
-  settleStart(record, null);
+  resolveStartWaiters(record, null);
   notify(record);
 }
 
@@ -248,18 +243,18 @@ async function forget(context: LocalContext, record: LocalRecord): Promise<void>
   const { id, removesVolumes } = record.stored;
   if (removesVolumes) await context.volumes.releaseAndPrune(id);
   else context.volumes.release(id);
-  // From now on the container is unknown; one of the keeper without a record is cleaned up.
-  await context.files.takeAway(id);
+  // From now on the container has no record. After a crash, the supervisor removes it from the keeper.
+  await context.files.discard(id);
   if (record.container !== undefined) await context.executor.remove(id);
   context.records.delete(id);
   record.isGone = true;
-  settleStart(record, new SkepError('NOT_FOUND', `container ${record.stored.spec.name} was removed`));
+  resolveStartWaiters(record, new SkepError('NOT_FOUND', `container ${record.stored.spec.name} was removed`));
   notify(record);
 }
 
 type PerformedStep = Exclude<ContainerStep, { kind: 'wait' }>;
 
-/** Runs one step of a container. Rejects when it failed and should be retried. */
+/** Rejects when the step failed and should be retried. */
 async function perform(context: LocalContext, record: LocalRecord, step: PerformedStep): Promise<void> {
   const { id, spec, goal } = record.stored;
   switch (step.kind) {
@@ -286,7 +281,7 @@ async function perform(context: LocalContext, record: LocalRecord, step: Perform
     case 'noteLoss':
       return finishRun(context, record, afterLostRun(record.stored, context.clock.nowMs()));
     case 'noteNoStart':
-      record.stored = afterNoStart(record.stored);
+      record.stored = withoutRun(record.stored);
       return;
     case 'clear':
       await context.executor.remove(id);

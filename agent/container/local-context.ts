@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
-import type { Labels } from '../../lib/domain/objects.ts';
+import type { Attachment, Labels, Network } from '../../lib/domain/objects.ts';
 import type { Seams } from '../../lib/seams.ts';
 import type {
   ContainerNetwork,
@@ -26,9 +26,9 @@ import type { WantedVolume } from '../volume/core/wanted-volume.ts';
 import type { VolumeStore } from '../volume/volume-store.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { ContainerFiles } from './container-files.ts';
-import { type ContainerObservation, nextStep, type StoredContainer } from './core/container-record.ts';
+import { type ContainerStep, nextStep, type StoredContainer } from './core/container-record.ts';
 import type { HeldPort } from './core/host-ports.ts';
-import type { NamedNetworks } from './named-networks.ts';
+import type { JoinableNetwork } from './core/joined-networks.ts';
 
 /** The stream options of a user who waits for a container's start. */
 export interface FirstStreams {
@@ -63,7 +63,7 @@ export interface LocalRecord extends SupervisedRecord {
 
 export interface LocalNetwork {
   link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
-  /** Returns a link with these networks; the address is from the node-local pool, or empty without one. */
+  /** Returns a link to these networks, and its address in the node-local pool or an empty text. */
   memberLink(
     containerId: string,
     membership: LinkMembership,
@@ -77,23 +77,20 @@ export interface LocalNetwork {
 
 export interface LocalDependencies extends Seams {
   readonly executor: Executor;
-  /** Changes with the keeper, for example after a reboot. */
+  /** Returns the ID of the running keeper. A keeper that starts later, as after a reboot, has another ID. */
   readonly keeperInstance: () => string;
   readonly images: ImageStore;
   readonly volumes: VolumeStore;
   readonly network: LocalNetwork;
   readonly networks: NamedNetworks;
   readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders'>;
-  /** Contains a folder for each container. */
   readonly folder: string;
-  /** Of the keeper. */
+  /** The keeper's state folder. */
   readonly stateFolder: string;
-  /** Contains the writable layers of tasks' containers. */
   readonly taskLayersFolder: string;
   readonly cgroupParent: string;
   readonly tasks: () => readonly TaskContainer[];
   readonly taskLogPath: (taskId: string) => string;
-  /** Ports of this node that the swarm publishes. */
   readonly swarmPorts: () => readonly HeldPort[];
 }
 
@@ -117,7 +114,7 @@ export interface LocalContext extends LocalDependencies {
   /** Called for each new or loaded container, and after every change. */
   readonly watchers: Set<(record: LocalRecord) => void>;
   readonly actionWatchers: Set<(action: ContainerAction) => void>;
-  /** False until the node's network is known; before that containers are left alone. */
+  /** False until the node's network is known. Before that, no steps are performed. */
   hasBegun: boolean;
 }
 
@@ -138,35 +135,29 @@ export function newRecord(stored: StoredContainer, container: ContainerState | u
   };
 }
 
-export function keepRecord({ records, watchers }: LocalContext, record: LocalRecord): void {
-  const tell = () => {
+export function addRecord({ records, watchers }: LocalContext, record: LocalRecord): void {
+  const notifyWatchers = () => {
     for (const watcher of watchers) watcher(record);
   };
   records.set(record.stored.id, record);
-  record.listeners.add(tell);
-  tell();
+  record.listeners.add(notifyWatchers);
+  notifyWatchers();
 }
 
-export function observe(context: LocalContext, record: LocalRecord): ContainerObservation {
-  return {
+export function nextStepOf(context: LocalContext, record: LocalRecord): ContainerStep {
+  return nextStep({
     stored: record.stored,
     container: record.container,
     stop: record.stop,
     keeperInstance: context.keeperInstance(),
     nowMs: context.clock.nowMs(),
-  };
+  });
 }
 
-export function nextStepOf(context: LocalContext, record: LocalRecord) {
-  return nextStep(observe(context, record));
-}
-
-/** Notifies all waiters and watchers of a container. */
 export function notify(record: LocalRecord): void {
   for (const listener of [...record.listeners]) listener();
 }
 
-/** Reports an action on a container to the node's event listeners. */
 export function reportAction(
   { actionWatchers }: Pick<LocalContext, 'actionWatchers'>,
   record: LocalRecord,
@@ -181,13 +172,12 @@ export function runs(record: LocalRecord): boolean {
   return record.container !== undefined && record.container.exit === null;
 }
 
-/** Reports whether it is running or will restart by its policy or user, which counts as in Docker. */
+/** Reports whether the container is running or about to restart, which counts as running in Docker. */
 export function isAlive(record: LocalRecord): boolean {
   const { goal, startedAtMs } = record.stored;
   return runs(record) || goal === 'cycled' || (goal === 'running' && startedAtMs !== null);
 }
 
-/** Returns the container's data for a container request. */
 export function subjectOf({ id, spec, address, joined = [] }: StoredContainer): LocalSubject {
   const { container, limits, reservations } = spec;
   return {
@@ -204,7 +194,7 @@ export function logPathOf({ folder }: Pick<LocalDependencies, 'folder'>, id: str
   return join(folder, id, 'log', `${id}-json.log`);
 }
 
-/** Returns the settings of its health checks and later programs. */
+/** Returns the settings for health checks and other programs that are started inside the container. */
 export function settingOf({ images, facts }: LocalDependencies, stored: StoredContainer): ProgramSetting {
   return programSetting(subjectOf(stored), configOf(images, stored.imageId), facts.hostname);
 }
@@ -222,19 +212,17 @@ export function stopSignalOf({ images }: LocalDependencies, { spec, imageId }: S
   return effectiveStopSignal(spec.container, configOf(images, imageId));
 }
 
-/** Reports whether the container or its image sets a stop signal. */
 export function hasStopSignal({ images }: LocalDependencies, { spec, imageId }: StoredContainer): boolean {
   return (spec.container.stopSignal ?? configOf(images, imageId).stopSignal) !== '';
 }
 
-/** Returns a container's own volumes and those that its image declares. */
 export function volumesOf(
   { images }: Pick<LocalDependencies, 'images'>,
   { id, spec, imageId }: Pick<StoredContainer, 'id' | 'spec' | 'imageId'>,
 ): readonly WantedVolume[] {
   const volumes = containerVolumes(id, spec.container.mounts, configOf(images, imageId));
   if ((spec.volumesFrom ?? []).length === 0) return volumes;
-  return volumes.map((volume) => (volume.anonymous ? volume : { ...volume, mayBeOthers: true }));
+  return volumes.map((volume) => (volume.anonymous ? volume : { ...volume, mayBelongToAnother: true }));
 }
 
 /** Returns the folders of a container's volumes by target; prepares them when needed. */
@@ -247,4 +235,24 @@ export async function holdVolumes(
   const user = { taskId: stored.id, name: stored.spec.name };
   record.volumeFolders ??= await context.volumes.hold(user, volumesOf(context, stored), layerFolders);
   return record.volumeFolders;
+}
+
+export interface NamedNetworks {
+  /** Finds a network by name, ID or unique ID prefix. Throws NOT_FOUND or INVALID_ARGUMENT. */
+  find(reference: string): JoinableNetwork;
+  local(id: string): Network | undefined;
+  /** Gets an address in a swarm network. Rejects with the reason when there is none. */
+  attach(request: {
+    readonly containerId: string;
+    readonly containerName: string;
+    readonly network: string;
+    readonly aliases: readonly string[];
+    readonly address?: string;
+    readonly address6?: string;
+  }): Promise<Attachment>;
+  /** Releases the container's address in a swarm network, or in all of them if `networkId` is empty. */
+  detach(containerId: string, networkId: string): Promise<void>;
+  macvlanLink(network: Network, address: string, mac?: string): Promise<ContainerNetwork>;
+  /** Updates the node's network state after a container joined or left a network. */
+  changed(): void;
 }

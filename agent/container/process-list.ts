@@ -8,7 +8,7 @@ import { parseMemoryTotal, usageFolders } from './core/usage.ts';
 
 const MAX_PROCESSES = 10_000;
 const MAX_READS = 32;
-/** A container may create groups below its own. */
+/** Limits for the search in control groups, because a container may create groups. */
 const MAX_GROUP_DEPTH = 8;
 const MAX_GROUPS = 1_000;
 
@@ -38,14 +38,14 @@ async function pidsBelow(
   }
 }
 
-/** Returns the PIDs in a control group and those below it. Throws RESOURCE_EXHAUSTED for too many. */
+/** Returns the PIDs in a control group and in the groups below it. Throws RESOURCE_EXHAUSTED for too many. */
 async function pidsOfGroup(folder: string): Promise<readonly number[]> {
   const found = { groups: 0, pids: new Set<number>() };
   await pidsBelow(folder, found, 0);
   if (found.pids.size > MAX_PROCESSES) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
-      `the container has ${found.pids.size} processes, too many to list`,
+      `cannot list the processes of the container: it has ${found.pids.size}, the limit is ${MAX_PROCESSES}`,
     );
   }
   return [...found.pids];
@@ -62,7 +62,6 @@ async function factsOf(pid: number): Promise<ProcessFacts | null> {
   return { pid, stat, commandLine: commandLine ?? '', uid: idOf('Uid'), gid: idOf('Gid') };
 }
 
-/** Returns the processes of a running container with the columns for the arguments of ps; see processes.ts. */
 export async function listProcesses(
   container: ContainerOnNode,
   psArguments: readonly string[],
@@ -76,8 +75,8 @@ export async function listProcesses(
   const pids = await pidsOfGroup(folder ?? '');
   const all: ProcessFacts[] = [];
   for (let start = 0; start < pids.length; start += MAX_READS) {
-    const some = await Promise.all(pids.slice(start, start + MAX_READS).map(factsOf));
-    all.push(...some.filter((facts) => facts !== null));
+    const batch = await Promise.all(pids.slice(start, start + MAX_READS).map(factsOf));
+    all.push(...batch.filter((facts) => facts !== null));
   }
   const [uptime, memory, users, groups] = await Promise.all(
     ['/proc/uptime', '/proc/meminfo', '/etc/passwd', '/etc/group'].map(textOf),

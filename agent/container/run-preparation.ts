@@ -19,22 +19,20 @@ import { holdVolumes, type LocalContext, type LocalRecord, logPathOf, subjectOf 
 const CONTAINER_PREFIX = 'container:';
 
 /** Returns the ID of the running container in a mode such as `container:web`. */
-function joinedId(context: LocalContext, mode: string): string {
+function sharedContainerId(context: LocalContext, mode: string): string {
   const found = findOnNode(context, mode.slice(CONTAINER_PREFIX.length));
   if (found.container?.exit !== null) {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `cannot share the namespaces of container ${found.name}: it is not running`,
-      {
-        help: `start it first: skep start ${found.name}`,
-      },
+      { help: `start it first: skep start ${found.name}` },
     );
   }
   return found.id;
 }
 
 function resolveMode(context: LocalContext, mode: string | undefined): string | undefined {
-  return mode?.startsWith(CONTAINER_PREFIX) ? CONTAINER_PREFIX + joinedId(context, mode) : mode;
+  return mode?.startsWith(CONTAINER_PREFIX) ? CONTAINER_PREFIX + sharedContainerId(context, mode) : mode;
 }
 
 /** Replaces names of other containers in the specification with IDs. */
@@ -57,13 +55,13 @@ async function networkOf(
   if (network === 'host') return { address: '', network: { kind: 'host' } };
   if (network === 'none') return { address: '', network: { kind: 'none' } };
   if (network.startsWith(CONTAINER_PREFIX))
-    return { address: '', network: { kind: 'container', id: joinedId(context, network) } };
+    return { address: '', network: { kind: 'container', id: sharedContainerId(context, network) } };
   const device = await macvlanLinkOf(context, stored);
   if (device !== null) return { address: '', network: device };
   const membership = membershipOf(stored);
   if (membership.attachments.length > 0 || membership.mac !== undefined)
     return context.network.memberLink(id, membership);
-  // The container left its last network and has no connection.
+  // A container that is not on the default bridge has left its last network, and has no connection.
   return isOnBridge(stored.spec) ? context.network.link(id) : { address: '', network: { kind: 'none' } };
 }
 
@@ -73,14 +71,14 @@ function withDnsServers(context: LocalContext, stored: StoredContainer, spec: Co
   return { ...spec, dns: outerServers(context.facts.hostResolvConf, context.facts.resolverAddress) };
 }
 
-/** Returns the node's ports that others than `except` use. */
+/** Returns the ports of the node that are in use, except by the container `except`. */
 function heldPorts(context: LocalContext, except: string): readonly HeldPort[] {
-  const own = [...context.records.values()].flatMap(({ stored }) =>
+  const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
     stored.id === except
       ? []
       : stored.ports.map((port) => ({ ...port, holder: `container ${stored.spec.name}` })),
   );
-  return [...own, ...context.swarmPorts()];
+  return [...containerPorts, ...context.swarmPorts()];
 }
 
 export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[] {
@@ -89,14 +87,13 @@ export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[]
   );
 }
 
-/** Returns the stream options; without a terminal size or a waiting user, the keeper's defaults apply. */
+/** Returns the stream options of the user who waits for the start. The keeper has defaults for missing options. */
 function streamsOf({ streams, stored: { spec } }: LocalRecord): Partial<ContainerRequest> {
   if (streams === null) return spec.stdinOnce === true ? { stdinOnce: true } : {};
   const { holdOutput, stdinOnce, size } = streams;
   return { holdOutput, stdinOnce, ...(size === undefined ? {} : { terminalSize: size }) };
 }
 
-/** Returns the options that only local containers have. */
 function placementOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
   const { cgroupParent, cgroupnsMode, domainname, umask } = spec;
   return {
@@ -119,9 +116,9 @@ function requestOf(
 ): ContainerRequest {
   const { id, spec } = stored;
   // Earlier releases created containers on the node's network without the node's host name.
-  const named =
+  const withHostname =
     parts.network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
-  const container = withDnsServers(context, stored, withContainerIds(context, named));
+  const container = withDnsServers(context, stored, withContainerIds(context, withHostname));
   const subject = subjectOf({ ...stored, spec: { ...spec, container } });
   const facts = {
     ...context.facts,
@@ -138,7 +135,7 @@ function requestOf(
   };
 }
 
-/** Prepares a run with address and ports, and saves the record. Rejects when the node cannot meet the spec. */
+/** Assigns addresses and ports, and saves the record. Rejects when the node cannot provide what is requested. */
 export async function prepareRun(context: LocalContext, record: LocalRecord): Promise<ContainerRequest> {
   const { id, spec, imageId, startedAtMs } = record.stored;
   const image = context.images.resolve(imageId);
@@ -155,7 +152,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
       : [];
   const held = () => heldPorts(context, id);
   const ports = wanted.length === 0 ? [] : await choosePorts(wanted, held, context.random);
-  // Check synchronously with the write: another start may have taken a port.
+  // Another start may have taken a port in the meantime. There is no `await` between this check and `beginRun`.
   for (const port of ports) requireFree(port, held());
   const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
   const address = mainAddress({ ...record.stored, ...onBridge });
@@ -170,7 +167,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   return request;
 }
 
-/** How many ports in use by node processes are skipped. */
+/** The number of automatically chosen ports to try, because processes of the node may use some of them. */
 const MAX_TRIES = 64;
 
 type ProbeResult = 'free' | 'taken' | 'no-address';
@@ -201,48 +198,50 @@ function probe({ protocol, hostAddress, hostPort }: PortBinding): Promise<ProbeR
   });
 }
 
-async function requireAvailable(binding: PortBinding): Promise<boolean> {
+/** Reports whether no process of the node uses the port. Throws INVALID_ARGUMENT for an address of another machine. */
+async function isAvailable(binding: PortBinding): Promise<boolean> {
   const result = await probe(binding);
   if (result === 'no-address') {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `cannot publish on ${binding.hostAddress}: this node does not have the address`,
+      `cannot publish a port on ${binding.hostAddress}: this node does not have the address`,
+      { help: 'use an address of this node, or omit it to publish on all addresses' },
     );
   }
   return result === 'free';
 }
 
-async function chooseOne(
+async function choosePort(
   binding: PortBinding,
   held: readonly HeldPort[],
   random: Random,
 ): Promise<PortBinding> {
   if (binding.hostPort !== 0) {
     requireFree(binding, held);
-    if (await requireAvailable(binding)) return binding;
+    if (await isAvailable(binding)) return binding;
     throw portInUseError(binding, 'a process on the node');
   }
   for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
     const hostPort = freePort(binding, held, random.fraction());
     if (hostPort === null) break;
     const chosen = { ...binding, hostPort };
-    if (await requireAvailable(chosen)) return chosen;
+    if (await isAvailable(chosen)) return chosen;
   }
-  throw new SkepError('RESOURCE_EXHAUSTED', `no free ${binding.protocol} port on this node`);
+  throw new SkepError('RESOURCE_EXHAUSTED', `no free ${binding.protocol} port on this node`, {
+    help: 'choose a port yourself, or remove containers that publish ports',
+  });
 }
 
-/** Returns the bindings with free node ports. Throws ALREADY_EXISTS with the holder of a requested one. */
+/** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
 async function choosePorts(
   wanted: readonly PortBinding[],
-  heldNow: () => readonly HeldPort[],
+  held: () => readonly HeldPort[],
   random: Random,
 ): Promise<readonly PortBinding[]> {
   const chosen: PortBinding[] = [];
   for (const binding of wanted) {
-    const own = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
-    chosen.push(await chooseOne(binding, [...heldNow(), ...own], random));
+    const alreadyChosen = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
+    chosen.push(await choosePort(binding, [...held(), ...alreadyChosen], random));
   }
-  // Others may have taken one of the ports meanwhile.
-  for (const port of chosen) requireFree(port, heldNow());
   return chosen;
 }

@@ -3,11 +3,11 @@ import { taskName } from '../../lib/identifiers.ts';
 import type { StopContainerRequest } from '../../proto/messages.ts';
 import type { ContainerState } from '../executor/executor.ts';
 import { ignoreGone } from '../executor/executor-calls.ts';
-import { parseSignal, SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
+import { effectiveGraceMs, parseSignal, SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { LocalContext } from './local-context.ts';
 
-/** How long a caller waits for a kill; the worker continues to retry it. */
+/** How long a call waits for the end of a killed container. After that, the worker continues to try. */
 const KILL_TIMEOUT_MS = 10_000;
 
 /** Returns the error for an action on a task's container that only its service may do. */
@@ -24,7 +24,7 @@ export function requireTaskRunning({ task, container }: TaskContainer): void {
   throw new SkepError('FAILED_PRECONDITION', `container ${taskName(task)} is not running`);
 }
 
-/** Resolves true when the container ended in time; null = no limit. */
+/** Resolves to whether the container ended within `limitMs`; null = no limit. */
 export function endedWithin(
   { executor, clock }: Pick<LocalContext, 'executor' | 'clock'>,
   isRunning: () => boolean,
@@ -35,18 +35,18 @@ export function endedWithin(
   if (!isRunning()) return Promise.resolve(true);
   return new Promise((resolve) => {
     let cancel: () => void = () => undefined;
-    const giveUp = () => settle(false);
-    const settle = (ended: boolean) => {
+    const onAbort = () => finish(false);
+    const finish = (ended: boolean) => {
       cancel();
       unsubscribe();
-      signal?.removeEventListener('abort', giveUp);
+      signal?.removeEventListener('abort', onAbort);
       resolve(ended);
     };
     const unsubscribe = executor.onExit((state: ContainerState) => {
-      if (state.id === id) settle(true);
+      if (state.id === id) finish(true);
     });
-    signal?.addEventListener('abort', giveUp);
-    if (limitMs !== null) cancel = clock.schedule(limitMs, () => settle(false));
+    signal?.addEventListener('abort', onAbort);
+    if (limitMs !== null) cancel = clock.schedule(limitMs, () => finish(false));
   });
 }
 
@@ -69,8 +69,7 @@ export async function stopTask(
   const { task, container, stopSignal } = entry;
   if (container.exit !== null) return;
   const { executor } = context;
-  const ownMs = task.spec.container.stopGracePeriodMs;
-  const limitMs = graceMs === undefined ? ownMs : graceMs < 0 ? null : graceMs;
+  const limitMs = effectiveGraceMs(graceMs, task.spec.container.stopGracePeriodMs);
   const number = signal === '' ? stopSignal : parseSignal(signal);
   if (number !== SIGNAL_KILL) {
     const ended = endedWithin(context, () => isTaskRunning(context, task.id), task.id, limitMs);

@@ -4,40 +4,39 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
-import { type Owner, ROOT_OWNER, resolveOwner } from './core/owner.ts';
 
 const MAX_HELPERS = 16;
 const MAX_REASON_CHARACTERS = 4_096;
 
 /** The native helper that reads and changes files of containers and builds, in a process for each call. */
 export interface FileHelper {
-  /** Returns the helper's output as a stream with flow control; errors are thrown at its end. It may read `input`. */
+  /** Returns the output of the helper with flow control; errors are thrown at its end. `input` is its standard input. */
   read(
-    words: readonly string[],
-    what: string,
+    helperArguments: readonly string[],
+    operation: string,
     signal?: AbortSignal,
     input?: string | Uint8Array,
   ): AsyncGenerator<Buffer>;
   /** Sends `source` to the helper with flow control, and waits for its end. */
   write(
-    words: readonly string[],
-    what: string,
+    helperArguments: readonly string[],
+    operation: string,
     source: AsyncIterable<Uint8Array>,
     signal?: AbortSignal,
   ): Promise<void>;
 }
 
-/** Creates the writable folders of a container that never ran. */
 export async function prepareWritable({ writableFolder }: ContainerOnNode): Promise<void> {
   for (const name of ['upper', 'work']) {
     await mkdir(join(writableFolder, name), { recursive: true, mode: 0o755 });
   }
 }
 
-/** Converts the helper's exit code to an error: see its refuse.h. */
-function failure(code: number | null, stderr: string, what: string): SkepError {
-  const reason = stderr.trim().split('\n')[0] ?? '';
-  const message = `cannot ${what}: ${reason === '' ? `the native helper failed with ${code === null ? 'a signal' : `exit code ${code}`}` : reason}`;
+/** Converts the helper's exit code to an error; the codes are in its refuse.h. */
+function failure(code: number | null, stderr: string, operation: string): SkepError {
+  const [reason = ''] = stderr.trim().split('\n');
+  const ending = code === null ? 'a signal' : `exit code ${code}`;
+  const message = `cannot ${operation}: ${reason === '' ? `the native helper failed with ${ending}` : reason}`;
   if (code === 1) return new SkepError('INVALID_ARGUMENT', message);
   if (code === 4) return new SkepError('NOT_FOUND', message);
   if (code === 5) return new SkepError('FAILED_PRECONDITION', message);
@@ -75,7 +74,7 @@ function killOnAbort(child: ChildProcessWithoutNullStreams, signal: AbortSignal 
 
 async function* readFrom(
   child: ChildProcessWithoutNullStreams,
-  what: string,
+  operation: string,
   signal: AbortSignal | undefined,
   input: string | Uint8Array,
 ): AsyncGenerator<Buffer> {
@@ -87,7 +86,7 @@ async function* readFrom(
     for await (const piece of child.stdout) yield piece as Buffer;
     const { code, stderr } = await ended;
     if (signal?.aborted === true) throw new SkepError('CANCELLED', 'the call was cancelled');
-    if (code !== 0) throw failure(code, stderr, what);
+    if (code !== 0) throw failure(code, stderr, operation);
   } finally {
     release();
     child.kill('SIGKILL');
@@ -97,7 +96,7 @@ async function* readFrom(
 
 async function writeTo(
   child: ChildProcessWithoutNullStreams,
-  what: string,
+  operation: string,
   source: AsyncIterable<Uint8Array>,
   signal: AbortSignal | undefined,
 ): Promise<void> {
@@ -109,19 +108,20 @@ async function writeTo(
       yield* source;
     } catch (thrown) {
       sourceError = ensureError(thrown);
-      // Otherwise the helper could take the end of the stream for the end of the archive.
+      // Otherwise the helper could mistake the interrupted stream for a complete archive.
       child.kill('SIGKILL');
       throw thrown;
     }
   }
   child.stdout.resume();
-  const fed = pipeline(watched(), child.stdin).catch(() => undefined);
+  const inputSent = pipeline(watched(), child.stdin).catch(() => undefined);
   try {
     const { code, stderr } = await ended;
     if (sourceError !== null) throw sourceError;
     if (signal?.aborted === true) throw new SkepError('CANCELLED', 'the call was cancelled');
-    if (code !== 0) throw failure(code, stderr, what);
-    await fed;
+    if (code !== 0) throw failure(code, stderr, operation);
+    // The source can also fail after the helper has ended.
+    await inputSent;
     if (sourceError !== null) throw sourceError;
   } finally {
     release();
@@ -130,17 +130,19 @@ async function writeTo(
 
 export function createFileHelper(binaryPath: string): FileHelper {
   let running = 0;
-  const start = (words: readonly string[]): ChildProcessWithoutNullStreams => {
+  const start = (helperArguments: readonly string[]): ChildProcessWithoutNullStreams => {
     if (running >= MAX_HELPERS) {
       throw new SkepError(
         'RESOURCE_EXHAUSTED',
         `too many requests for files of containers: the limit is ${MAX_HELPERS}`,
-        {
-          help: 'try again when one of them is finished',
-        },
+        { help: 'try again when one of them is finished' },
       );
     }
-    const child = spawn(binaryPath, [...words], { stdio: ['pipe', 'pipe', 'pipe'], env: {}, cwd: '/' });
+    const child = spawn(binaryPath, [...helperArguments], {
+      stdio: ['pipe', 'pipe', 'pipe'],
+      env: {},
+      cwd: '/',
+    });
     running++;
     let isRunning = true;
     const onEnd = () => {
@@ -152,28 +154,72 @@ export function createFileHelper(binaryPath: string): FileHelper {
     return child;
   };
   return {
-    read: async function* (words, what, signal, input = '') {
-      yield* readFrom(start(words), what, signal, input);
+    read: async function* (helperArguments, operation, signal, input = '') {
+      yield* readFrom(start(helperArguments), operation, signal, input);
     },
-    write: async (words, what, source, signal) => {
-      await writeTo(start(words), what, source, signal);
+    write: async (helperArguments, operation, source, signal) => {
+      await writeTo(start(helperArguments), operation, source, signal);
     },
   };
 }
 
-/** Returns the numbers for `user[:group]`; empty = root. `words` tell the helper which files contain /etc/passwd. */
+/** Returns the IDs for `user[:group]`; empty = root. `helperArguments` give the helper access to the files. */
 export async function findOwner(
   fileHelper: FileHelper,
-  words: readonly string[],
+  helperArguments: readonly string[],
   text: string,
   signal?: AbortSignal,
 ): Promise<Owner> {
   if (/^\d+:\d+$/.test(text)) return resolveOwner(text, '', '');
   const read = async (path: string): Promise<string> => {
     const pieces: Uint8Array[] = [];
-    for await (const piece of fileHelper.read([...words, 'read', path], `read ${path}`, signal))
+    for await (const piece of fileHelper.read([...helperArguments, 'read', path], `read ${path}`, signal))
       pieces.push(piece);
     return Buffer.concat(pieces).toString();
   };
   return text === '' ? ROOT_OWNER : resolveOwner(text, await read('/etc/passwd'), await read('/etc/group'));
+}
+
+export interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+const ROOT_OWNER: Owner = { uid: 0, gid: 0 };
+
+const MAX_ID = 4_294_967_294;
+
+function rowsOf(text: string): readonly (readonly string[])[] {
+  return text.split('\n').map((line) => line.split(':'));
+}
+
+function numberOf(text: string): number | null {
+  const value = /^\d{1,10}$/.test(text) ? Number(text) : Number.NaN;
+  return value <= MAX_ID ? value : null;
+}
+
+function idOf(text: string, table: string, kind: 'user' | 'group'): number {
+  const number = numberOf(text) ?? numberOf(rowsOf(table).find(([name]) => name === text)?.[2] ?? '');
+  if (number !== null) return number;
+  throw new SkepError('INVALID_ARGUMENT', `the image has no ${kind} ${JSON.stringify(text)}`, {
+    help: `use a number, or add the ${kind} in an earlier instruction`,
+  });
+}
+
+/**
+ * Returns the IDs for `user[:group]`, from the image's /etc/passwd and /etc/group. If there is no group, the group in
+ * passwd applies, or the user's ID when passwd does not contain it, as in Docker. Empty = root. Throws INVALID_ARGUMENT
+ * for an unknown name.
+ */
+export function resolveOwner(text: string, passwd: string, group: string): Owner {
+  if (text === '') return ROOT_OWNER;
+  const [userText = '', groupText] = text.split(':');
+  const uid = userText === '' ? 0 : idOf(userText, passwd, 'user');
+  if (groupText !== undefined && groupText !== '') return { uid, gid: idOf(groupText, group, 'group') };
+  const defaultGroup = rowsOf(passwd).find(([, , number]) => number === String(uid))?.[3];
+  return { uid, gid: numberOf(defaultGroup ?? '') ?? uid };
+}
+
+export function ownerWord({ uid, gid }: Owner): string {
+  return `${uid}:${gid}`;
 }

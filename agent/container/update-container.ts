@@ -1,9 +1,9 @@
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
-import { SkepError } from '../../lib/errors.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
 import type { UpdateContainerRequest } from '../../proto/messages.ts';
 import type { CgroupLimits } from '../executor/executor.ts';
 import { nodeOptions } from '../request/node-options.ts';
+import { requireExisting } from './container-actions.ts';
 import { type LocalContext, type LocalRecord, reportAction, runs } from './local-context.ts';
 
 function limitsOf({ container, limits, reservations }: LocalContainerSpec): CgroupLimits {
@@ -11,7 +11,7 @@ function limitsOf({ container, limits, reservations }: LocalContainerSpec): Cgro
 }
 
 function changed(spec: LocalContainerSpec, request: UpdateContainerRequest): LocalContainerSpec {
-  const { controlGroup: _before, ...container } = spec.container;
+  const { controlGroup: _previous, ...container } = spec.container;
   const { limits, reservations, restart, controlGroup } = request;
   const settings = controlGroup === undefined ? {} : { controlGroup };
   return { ...spec, limits, reservations, restart, container: { ...container, ...settings } };
@@ -23,8 +23,7 @@ export async function updateContainer(
   record: LocalRecord,
   request: UpdateContainerRequest,
 ): Promise<void> {
-  if (record.isGone || record.stored.goal === 'removed')
-    throw new SkepError('FAILED_PRECONDITION', `container ${record.stored.spec.name} is being removed`);
+  requireExisting(record);
   const before = record.stored.spec;
   const spec = changed(before, request);
   validateLocalContainer(spec);
@@ -32,7 +31,7 @@ export async function updateContainer(
     const change = { before: limitsOf(before), after: limitsOf(spec) };
     await context.executor.limit(record.stored.id, change);
   }
-  // It may have been renamed meanwhile.
+  // The container may have been renamed meanwhile.
   record.stored = { ...record.stored, spec: changed(record.stored.spec, request) };
   await context.files.save(record.stored);
   reportAction(context, record, 'update');

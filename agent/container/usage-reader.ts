@@ -21,7 +21,7 @@ const RESPONSE_TIMEOUT_MS = 10_000;
 
 /** Reads the usage of containers without blocking the daemon. */
 export interface UsageReader {
-  /** In the order of the containers, with zeros for missing ones. Rejects with UNAVAILABLE after a timeout. */
+  /** Returns a reading for each container, with zeros for missing ones. Rejects with UNAVAILABLE after a timeout. */
   read(containers: readonly ContainerToRead[], withMemory: boolean): Promise<readonly UsageReading[]>;
   close(): Promise<void>;
 }
@@ -56,7 +56,6 @@ function startThread(onEnd: (thread: Thread) => void): Thread {
   return thread;
 }
 
-/** Creates a reader whose thread starts with the first request. */
 export function createUsageReader(clock: Clock): UsageReader {
   let thread: Thread | undefined;
   let lastRequestId = 0;
@@ -112,18 +111,16 @@ export interface UsageRequest {
 
 export interface UsageReading extends Measured {
   readonly sampledAtMs: number;
-  /** The number of processes killed at the memory limit. */
   readonly oomKills: number;
   readonly memory?: MemoryFigures;
 }
 
-/** In the order of the containers. */
+/** The readings have the order of the containers in the request. */
 export interface UsageResponse {
   readonly requestId: number;
   readonly readings: readonly UsageReading[];
 }
 
-/** A container of this node, for reading its usage. */
 export interface MeasuredContainer {
   /** The keeper's ID; for a task's container the task ID. */
   readonly id: string;
@@ -138,13 +135,12 @@ export interface MeasuredContainer {
 
 type Searched = Pick<LocalContext, 'records' | 'tasks' | 'cgroupParent'>;
 
-/** Returns a container's control group below the mount point of each hierarchy. */
 export function cgroupPathOf(
   { cgroupParent }: Pick<LocalContext, 'cgroupParent'>,
   found: FoundContainer,
 ): string {
-  const own = found.kind === 'local' ? found.record.stored.spec.cgroupParent : undefined;
-  return join(own === undefined ? cgroupParent : join('/', own), found.id);
+  const customParent = found.kind === 'local' ? found.record.stored.spec.cgroupParent : undefined;
+  return join(customParent === undefined ? cgroupParent : join('/', customParent), found.id);
 }
 
 function measured(context: Searched, found: FoundContainer): MeasuredContainer {
@@ -186,20 +182,18 @@ function containersOf(
   references: readonly string[],
   requireAll: boolean,
 ): readonly MeasuredContainer[] {
-  const wanted = references.length > 0 ? references : running();
-  if (wanted.length > MAX_CONTAINERS) {
+  const candidates = references.length > 0 ? references : running();
+  if (candidates.length > MAX_CONTAINERS) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
-      `too many containers: ${wanted.length}, the limit is ${MAX_CONTAINERS}`,
-      {
-        help: 'name fewer containers',
-      },
+      `too many containers: ${candidates.length}, the limit is ${MAX_CONTAINERS}`,
+      { help: 'name fewer containers' },
     );
   }
   const found = new Map<string, MeasuredContainer>();
-  for (const one of wanted) {
+  for (const candidate of candidates) {
     try {
-      const container = typeof one === 'string' ? find(one) : one;
+      const container = typeof candidate === 'string' ? find(candidate) : candidate;
       found.set(container.id, container);
     } catch (thrown) {
       // The container was removed since the last sample.
@@ -209,22 +203,22 @@ function containersOf(
   return [...found.values()];
 }
 
-interface RoundOptions {
+interface SampleOptions {
   /** The previous samples for the ratios; updated with the new ones. */
   readonly before: Map<string, UsageSample>;
   readonly withMemory: boolean;
 }
 
-/** Reads the usage of all containers once; stopped ones use nothing. */
-async function round(
+/** Reads the usage of all containers once, with zeros for stopped containers. */
+async function sample(
   { reader, clock }: SamplerDependencies,
   containers: readonly MeasuredContainer[],
-  { before, withMemory }: RoundOptions,
+  { before, withMemory }: SampleOptions,
 ): Promise<ContainerStatsMessage> {
   const running = containers.filter(({ pid }) => pid > 0);
   const toRead = running.map(({ id, pid, cgroupPath }) => ({ id, pid, cgroupPath }));
   const readings = await reader.read(toRead, withMemory);
-  const byId = new Map(running.map(({ id }, place) => [id, readings[place]]));
+  const byId = new Map(running.map(({ id }, index) => [id, readings[index]]));
   const usages = containers.map(({ id, name }): ContainerUsage => {
     const reading = byId.get(id);
     if (reading === undefined) return { id, name, sampledAtMs: clock.nowMs(), ...NO_USAGE };
@@ -247,12 +241,12 @@ export async function* containerStats(
   signal?: AbortSignal,
 ): AsyncGenerator<ContainerStatsMessage> {
   const options = { before: new Map<string, UsageSample>(), withMemory: request.withMemory === true };
-  const first = await round(dependencies, containersOf(dependencies, request.references, true), options);
+  const first = await sample(dependencies, containersOf(dependencies, request.references, true), options);
   if (request.stream) yield first;
   for (;;) {
     await pause(dependencies.clock, request.stream ? PERIOD_MS : SINGLE_MS, signal);
     if (signal?.aborted === true) return;
-    yield await round(dependencies, containersOf(dependencies, request.references, false), options);
+    yield await sample(dependencies, containersOf(dependencies, request.references, false), options);
     if (!request.stream) return;
   }
 }

@@ -42,7 +42,7 @@ const NO_BYTES: NetworkBytes = { receivedBytes: 0, sentBytes: 0 };
 assert(parentPort !== null, 'this file runs in a worker thread');
 const port = parentPort;
 const { nowMs } = systemClock;
-const held = createHeldFiles(nowMs);
+const heldFiles = createHeldFiles(nowMs);
 
 function textOf(path: string): string {
   try {
@@ -52,7 +52,7 @@ function textOf(path: string): string {
   }
 }
 
-function networkSpaceOf(process: string): string {
+function networkNamespaceOf(process: string): string {
   try {
     return readlinkSync(`/proc/${process}/ns/net`);
   } catch {
@@ -84,23 +84,23 @@ function linkNameOf(id: string): string {
   return name;
 }
 
-/** Returns a container's traffic: it received what the node's end of the link sent. Ignores the node's links. */
+/** The node's end of a link counts traffic in the opposite direction. A container on the node's network has no link. */
 function networkOf({ id, pid }: ContainerToRead, { links }: Round): NetworkBytes {
   const link = links.get(linkNameOf(id));
   if (link !== undefined) return { receivedBytes: link.sentBytes, sentBytes: link.receivedBytes };
-  const space = networkSpaceOf(String(pid));
-  if (space === '' || space === networkSpaceOf('self')) return NO_BYTES;
+  const namespace = networkNamespaceOf(String(pid));
+  if (namespace === '' || namespace === networkNamespaceOf('self')) return NO_BYTES;
   return parseNetworkBytes(textOf(`/proc/${pid}/net/dev`));
 }
 
-function readOne(container: ContainerToRead, round: Round): UsageReading {
+function readUsage(container: ContainerToRead, round: Round): UsageReading {
   const { id, pid, cgroupPath } = container;
   const { version, cpu, memory, pids, blocks } = round.roots;
   const names = FILES[version];
   // A restarted container has new groups with the same names.
   const owner = `${id} ${pid}`;
   const read = (root: string | undefined, name: string | null): string =>
-    root === undefined || name === null ? '' : held.read(owner, root + cgroupPath, name);
+    root === undefined || name === null ? '' : heldFiles.read(owner, root + cgroupPath, name);
   const texts = {
     version,
     cpu: read(cpu, names.cpu),
@@ -116,7 +116,7 @@ function readOne(container: ContainerToRead, round: Round): UsageReading {
   return {
     sampledAtMs: nowMs(),
     ...usage,
-    // Without a limit there are no kills.
+    // The kernel kills processes for exceeding a limit only if the container has one.
     oomKills: hasLimit ? parseOomKills(read(memory, names.oomKills)) : 0,
     ...(round.withMemory ? { memory: parseMemory(texts, read(memory, names.maxMemory)) } : {}),
   };
@@ -129,7 +129,10 @@ port.on('message', ({ requestId, containers, withMemory }: UsageRequest) => {
     links: parseLinks(textOf('/proc/self/net/dev')),
     withMemory,
   };
-  const response: UsageResponse = { requestId, readings: containers.map((one) => readOne(one, round)) };
+  const response: UsageResponse = {
+    requestId,
+    readings: containers.map((container) => readUsage(container, round)),
+  };
   port.postMessage(response);
-  held.closeUnused(nowMs());
+  heldFiles.closeUnused(nowMs());
 });

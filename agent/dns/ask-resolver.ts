@@ -15,10 +15,7 @@ export interface Attempt {
   cancel(): void;
 }
 
-/**
- * Sends a query to a resolver under a new ID. Packets that do not answer it are ignored, since anyone could have sent
- * them (RFC 5452, 9.1).
- */
+/** Ignores packets that do not answer the query, since anyone could have sent them (RFC 5452, 9.1). */
 export function askResolver(
   query: Query,
   bytes: Uint8Array,

@@ -31,25 +31,16 @@ import {
   type Transport,
 } from './core/response.ts';
 
-/** Limits for TCP connections: in total, for one client, and the idle time. */
 const MAX_CONNECTIONS = 256;
-const MAX_CONNECTIONS_PER_ASKER = 32;
+const MAX_CONNECTIONS_PER_CLIENT = 32;
 const CONNECTION_IDLE_MS = 10_000;
 const LENGTH_BYTES = 2;
 
-export interface DnsServerOptions {
+export interface DnsServerOptions extends Omit<QueryHandlerOptions, 'index'> {
   readonly address: string;
   /** The UDP and TCP port. Tests use 0 for any free port. */
   readonly port: number;
   readonly networkState: () => NetworkState;
-  /** See `QueryHandlerOptions`. */
-  readonly settled?: () => Promise<void>;
-  /** Returns the resolvers for other names of a client, in order. */
-  readonly resolvers: (asker: string) => readonly Resolver[];
-  readonly log: Log;
-  readonly clock: Clock;
-  /** Timeouts of forwarded queries. */
-  readonly timing?: ForwardTiming;
 }
 
 export interface DnsServer {
@@ -58,18 +49,11 @@ export interface DnsServer {
   close(): Promise<void>;
 }
 
-/** Creates the name server of a node. It answers from the network state, and forwards everything else. */
+/** Answers from the network state, and forwards everything else. */
 export function createDnsServer(options: DnsServerOptions): DnsServer {
   const udp = createSocket('udp4');
   const indexOf = createNetworkStateIndexer();
-  const handle = createQueryHandler({
-    index: () => indexOf(options.networkState()),
-    settled: options.settled,
-    resolvers: options.resolvers,
-    log: options.log,
-    clock: options.clock,
-    timing: options.timing,
-  });
+  const handle = createQueryHandler({ ...options, index: () => indexOf(options.networkState()) });
   const connections = new Map<Socket, string>();
   const tcp = createServer((socket) => acceptConnection(connections, socket, handle));
   tcp.maxConnections = MAX_CONNECTIONS;
@@ -84,17 +68,14 @@ export function createDnsServer(options: DnsServerOptions): DnsServer {
         const port = await bindUdp(udp, options.port, options.address);
         await listenTcp(tcp, port, options.address);
         udp.on('error', (error) => {
-          options.log('warn', 'The name server met an error.', { error: describeError(error) });
+          options.log('warn', 'The socket of the DNS server failed.', { error: describeError(error) });
         });
         return port;
       } catch (cause) {
         throw new SkepError(
           'FAILED_PRECONDITION',
           `cannot listen for DNS on ${options.address}:${options.port}`,
-          {
-            cause,
-            help: 'the node needs this address, and no other DNS server may use it',
-          },
+          { cause, help: 'stop other DNS servers that use this address' },
         );
       }
     },
@@ -107,19 +88,19 @@ export function createDnsServer(options: DnsServerOptions): DnsServer {
 }
 
 function acceptConnection(connections: Map<Socket, string>, socket: Socket, handle: HandleQuery): void {
-  const asker = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
-  const own = [...connections.values()].filter((other) => other === asker).length;
-  if (own >= MAX_CONNECTIONS_PER_ASKER) {
+  const client = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
+  const clientConnections = [...connections.values()].filter((other) => other === client).length;
+  if (clientConnections >= MAX_CONNECTIONS_PER_CLIENT) {
     socket.destroy();
     return;
   }
-  connections.set(socket, asker);
+  connections.set(socket, client);
   socket.on('close', () => connections.delete(socket));
-  serveConnection(socket, asker, handle);
+  serveConnection(socket, client, handle);
 }
 
-/** Serves one TCP connection. Queries are answered one at a time, so that answers cannot pile up. */
-function serveConnection(socket: Socket, asker: string, handle: HandleQuery): void {
+/** Queries are answered one at a time, so that answers cannot pile up. */
+function serveConnection(socket: Socket, client: string, handle: HandleQuery): void {
   let received = Buffer.alloc(0);
   let isBusy = false;
   socket.setTimeout(CONNECTION_IDLE_MS, () => socket.destroy());
@@ -130,7 +111,7 @@ function serveConnection(socket: Socket, asker: string, handle: HandleQuery): vo
     isBusy = true;
     received = received.subarray(LENGTH_BYTES + query.length);
     socket.pause();
-    const response = await handle(query, asker, 'tcp');
+    const response = await handle(query, client, 'tcp');
     isBusy = false;
     if (response === null || socket.destroyed) {
       socket.destroy();
@@ -166,30 +147,29 @@ function listenTcp(server: Server, port: number, address: string): Promise<void>
   });
 }
 
-/** Limits for forwarded queries: in total, and for one client, so that none can use them all. */
+/** Limits for concurrent forwarded queries: in total, and for one client, so that none can block others. */
 const MAX_IN_FLIGHT = 1_024;
-const MAX_IN_FLIGHT_PER_ASKER = 128;
+const MAX_IN_FLIGHT_PER_CLIENT = 128;
 
 interface QueryHandlerOptions {
-  /** Returns the index of the latest network state. */
   readonly index: () => NetworkStateIndex;
   /** Resolves, within a bounded time, when the kernel has the routes of the latest network state. */
-  readonly settled?: (() => Promise<void>) | undefined;
-  /** Returns the resolvers for other names of a client, in order. */
-  readonly resolvers: (asker: string) => readonly Resolver[];
+  readonly routesApplied?: () => Promise<void>;
+  /** Returns the resolvers for names outside the cluster, in the client's order. */
+  readonly resolvers: (client: string) => readonly Resolver[];
   readonly log: Log;
   readonly clock: Clock;
-  readonly timing?: ForwardTiming | undefined;
+  readonly timing?: ForwardTiming;
 }
 
 /** Null means no answer, because the message was not a query. Never rejects. */
-type HandleQuery = (bytes: Uint8Array, asker: string, transport: Transport) => Promise<Uint8Array | null>;
+type HandleQuery = (bytes: Uint8Array, client: string, transport: Transport) => Promise<Uint8Array | null>;
 
-/** Creates the handler of queries. It answers from the network state, the cache, or the resolvers. */
+/** Answers from the network state, the cache, or the resolvers. */
 export function createQueryHandler(options: QueryHandlerOptions): HandleQuery {
   const forward = createForwarding(options);
   let rotation = 0;
-  return async (bytes, asker, transport) => {
+  return async (bytes, client, transport) => {
     const query = readQuery(bytes);
     if (query === 'not-a-question') return null;
     if (query === 'malformed') return buildHeaderFailure(bytes, FORMAT_ERROR);
@@ -199,68 +179,69 @@ export function createQueryHandler(options: QueryHandlerOptions): HandleQuery {
     if (query.type === TYPE_AXFR || query.type === TYPE_IXFR) return buildFailure(query, REFUSED);
     rotation = (rotation + 1) % 0x1_0000;
     const { name, type } = query;
-    const answer = answerQuestion(options.index(), { name, type, asker, rotation });
-    if (answer.kind === 'forward') return forward(query, asker, transport);
+    const answer = answerQuestion(options.index(), { name, type, client, rotation });
+    if (answer.kind === 'forward') return forward(query, client, transport);
     // The client connects as soon as it has the answer, so the route has to exist first.
-    await options.settled?.();
+    await options.routesApplied?.();
     return buildResponse(query, answer, transport);
   };
 }
 
-type Forward = (query: Query, asker: string, transport: Transport) => Promise<Uint8Array>;
+type Forward = (query: Query, client: string, transport: Transport) => Promise<Uint8Array>;
 
 function createForwarding(options: QueryHandlerOptions): Forward {
   const { log, clock } = options;
   const cache = createAnswerCache();
   const forwarder = createForwarder(clock, options.timing);
   const inFlight = createInFlight();
-  return async (query, asker, transport) => {
-    const resolvers = options.resolvers(asker);
+  return async (query, client, transport) => {
+    const resolvers = options.resolvers(client);
     const question = cacheKey(query);
     const key = question === null ? null : `${resolvers.map(resolverKey).join(',')} ${question}`;
-    const kept = key === null ? null : cache.find(key, query, clock.nowMs());
-    if (kept !== null) return kept.length <= responseLimit(query, transport) ? kept : buildTruncated(query);
-    if (!inFlight.enter(asker)) return buildFailure(query, SERVER_FAILURE);
+    const cached = key === null ? null : cache.find(key, query, clock.nowMs());
+    if (cached !== null)
+      return cached.length <= responseLimit(query, transport) ? cached : buildTruncated(query);
+    if (!inFlight.enter(client)) return buildFailure(query, SERVER_FAILURE);
     try {
       const response = await forwarder.ask(query, transport, resolvers);
       if (key !== null) cache.keep(key, response, clock.nowMs());
       return response;
     } catch (error) {
-      log('debug', 'A name could not be asked for.', { error: describeError(error), asker });
+      log('debug', 'Cannot forward a DNS query.', { error: describeError(error), client });
       return buildFailure(query, SERVER_FAILURE);
     } finally {
-      inFlight.leave(asker);
+      inFlight.leave(client);
     }
   };
 }
 
 interface InFlight {
   /** Returns false when there are too many queries. */
-  enter(asker: string): boolean;
-  leave(asker: string): void;
+  enter(client: string): boolean;
+  leave(client: string): void;
 }
 
 function createInFlight(): InFlight {
   const counts = new Map<string, number>();
   let all = 0;
   return {
-    enter: (asker) => {
-      const own = counts.get(asker) ?? 0;
-      if (own >= MAX_IN_FLIGHT_PER_ASKER || all >= MAX_IN_FLIGHT) return false;
-      counts.set(asker, own + 1);
+    enter: (client) => {
+      const clientCount = counts.get(client) ?? 0;
+      if (clientCount >= MAX_IN_FLIGHT_PER_CLIENT || all >= MAX_IN_FLIGHT) return false;
+      counts.set(client, clientCount + 1);
       all++;
       return true;
     },
-    leave: (asker) => {
-      const left = (counts.get(asker) ?? 1) - 1;
-      if (left === 0) counts.delete(asker);
-      else counts.set(asker, left);
+    leave: (client) => {
+      const remaining = (counts.get(client) ?? 1) - 1;
+      if (remaining === 0) counts.delete(client);
+      else counts.set(client, remaining);
       all--;
     },
   };
 }
 
-/** A resolver that is silent for this long gets another query, or the next resolver does. */
+/** The time to wait for an answer before the query is also sent to the next resolver, or again to a single one. */
 const STEP_MS = 1_000;
 /** Shorter than the 5 s after which most programs ask again. */
 const TOTAL_MS = 4_000;
@@ -272,7 +253,6 @@ interface ForwardTiming {
   readonly totalMs: number;
 }
 
-/** Forwards queries to resolvers. */
 interface Forwarder {
   /**
    * Returns the first answer, with the ID of the query. A refusal or failure is returned only when no resolver has a
@@ -281,7 +261,6 @@ interface Forwarder {
   ask(query: Query, transport: Transport, resolvers: readonly Resolver[]): Promise<Uint8Array>;
 }
 
-/** Creates a forwarder that remembers silent resolvers between queries. */
 export function createForwarder(
   clock: Clock,
   timing: ForwardTiming = { stepMs: STEP_MS, totalMs: TOTAL_MS },
@@ -289,11 +268,11 @@ export function createForwarder(
   let avoided: Avoided = new Map();
   return {
     ask: (query, transport, resolvers) => {
-      const note = (resolver: Resolver, hasAnswered: boolean): void => {
+      const recordAttempt = (resolver: Resolver, hasAnswered: boolean): void => {
         avoided = afterAttempt(avoided, resolver, hasAnswered, clock.nowMs());
       };
       const ordered = orderResolvers(resolvers, avoided, clock.nowMs());
-      return race({ query, transport, resolvers: ordered, clock, timing, note });
+      return race({ query, transport, resolvers: ordered, clock, timing, recordAttempt });
     },
   };
 }
@@ -304,80 +283,89 @@ interface RaceOptions {
   readonly resolvers: readonly Resolver[];
   readonly clock: Clock;
   readonly timing: ForwardTiming;
-  readonly note: (resolver: Resolver, hasAnswered: boolean) => void;
+  readonly recordAttempt: (resolver: Resolver, hasAnswered: boolean) => void;
 }
 
 interface Running {
   readonly resolver: Resolver;
-  /** The resolver was silent for a whole step. */
+  /** True when the resolver did not answer for a whole step. */
   isLate: boolean;
 }
 
 interface Race {
   readonly attempts: Map<Attempt, Running>;
-  /** Resolvers whose attempt failed. They are not asked again. */
-  readonly out: Set<Resolver>;
+  /** Resolvers whose attempt failed. They get no other query. */
+  readonly failed: Set<Resolver>;
   started: number;
-  /** The first negative answer. */
-  poor: Uint8Array | null;
+  /** The first refusal or failure of a resolver. */
+  refusal: Uint8Array | null;
 }
 
-function race({ query, transport, resolvers, clock, timing, note }: RaceOptions): Promise<Uint8Array> {
+function race({
+  query,
+  transport,
+  resolvers,
+  clock,
+  timing,
+  recordAttempt,
+}: RaceOptions): Promise<Uint8Array> {
   // A new ID, so that nobody who guesses the client's ID can answer in the resolver's place.
   const id = randomInt(0x1_0000);
   const bytes = withId(query.bytes, id);
-  const state: Race = { attempts: new Map(), out: new Set(), started: 0, poor: null };
+  const state: Race = { attempts: new Map(), failed: new Set(), started: 0, refusal: null };
   return new Promise((resolve, reject) => {
+    /** Cancels all attempts, and returns the response to the caller; null means that no resolver has answered. */
     const end = (response: Uint8Array | null): void => {
       cancelStep();
       cancelLast();
       for (const [attempt, { resolver, isLate }] of state.attempts) {
         attempt.cancel();
         // A resolver that was asked a moment ago has not failed yet.
-        if (isLate) note(resolver, false);
+        if (isLate) recordAttempt(resolver, false);
       }
       state.attempts.clear();
       if (response !== null) resolve(withId(response, query.id));
       else reject(noAnswer(resolvers));
     };
+    /** Asks the next resolver. Ends the race when none is left and no attempt is running. */
     const begin = (): void => {
       const resolver = nextResolver(state, resolvers);
       if (resolver === null) {
-        if (state.attempts.size === 0) end(state.poor);
+        if (state.attempts.size === 0) end(state.refusal);
         return;
       }
       state.started++;
       const attempt = askResolver(query, bytes, id, transport, resolver);
       state.attempts.set(attempt, { resolver, isLate: false });
-      const over = (response: Uint8Array | null): void => {
+      const finish = (response: Uint8Array | null): void => {
         if (!state.attempts.delete(attempt)) return;
-        note(resolver, response !== null);
-        if (response !== null && !isPoor(response)) {
-          // The same resolver may have been asked twice.
-          for (const [other, asked] of state.attempts) if (asked.resolver === resolver) drop(state, other);
+        recordAttempt(resolver, response !== null);
+        if (response !== null && !isRefusal(response)) {
+          // The same resolver may have several queries.
+          for (const [other, running] of state.attempts) {
+            if (running.resolver !== resolver) continue;
+            state.attempts.delete(other);
+            other.cancel();
+          }
           end(response);
           return;
         }
-        state.poor ??= response;
-        state.out.add(resolver);
+        state.refusal ??= response;
+        state.failed.add(resolver);
         begin();
       };
-      attempt.response.then(over, () => over(null));
+      attempt.response.then(finish, () => finish(null));
     };
-    const stepOn = (): void => {
-      cancelStep = clock.schedule(timing.stepMs, stepOn);
+    /** Also asks the next resolver, without ending the attempts that are late. */
+    const sendAnother = (): void => {
+      cancelStep = clock.schedule(timing.stepMs, sendAnother);
       for (const running of state.attempts.values()) running.isLate = true;
       begin();
     };
-    let cancelStep = clock.schedule(timing.stepMs, stepOn);
-    const cancelLast = clock.schedule(timing.totalMs, () => end(state.poor));
+    let cancelStep = clock.schedule(timing.stepMs, sendAnother);
+    const cancelLast = clock.schedule(timing.totalMs, () => end(state.refusal));
     begin();
   });
-}
-
-function drop(state: Race, attempt: Attempt): void {
-  state.attempts.delete(attempt);
-  attempt.cancel();
 }
 
 /** Takes resolvers in turn, and starts again after the last, because packets may have been lost. */
@@ -385,13 +373,13 @@ function nextResolver(state: Race, resolvers: readonly Resolver[]): Resolver | n
   if (state.started >= MAX_ATTEMPTS) return null;
   for (let step = 0; step < resolvers.length; step++) {
     const resolver = resolvers[(state.started + step) % resolvers.length];
-    if (resolver !== undefined && !state.out.has(resolver)) return resolver;
+    if (resolver !== undefined && !state.failed.has(resolver)) return resolver;
   }
   return null;
 }
 
-/** Another resolver may have a better answer. The resolver of libc does the same. */
-function isPoor(response: Uint8Array): boolean {
+/** Reports whether another resolver may have a better answer. The resolver of libc also ignores these answers. */
+function isRefusal(response: Uint8Array): boolean {
   return [SERVER_FAILURE, NOT_IMPLEMENTED, REFUSED].includes(uint16(response, 2) & 15);
 }
 
@@ -402,7 +390,8 @@ function withId(bytes: Uint8Array, id: number): Uint8Array {
 }
 
 function noAnswer(resolvers: readonly Resolver[]): SkepError {
-  return new SkepError('UNAVAILABLE', `none of the ${resolvers.length} name servers answered`, {
+  const servers = resolvers.map(({ address }) => address).join(', ');
+  return new SkepError('UNAVAILABLE', `no name server answered; asked: ${servers || 'none'}`, {
     help: 'check the nameserver lines in /etc/resolv.conf of the node',
   });
 }

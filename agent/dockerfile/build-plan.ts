@@ -26,7 +26,6 @@ export interface StagePlan {
   readonly base: StageBase;
   /** Other stages that it needs, including its base. */
   readonly dependsOn: readonly number[];
-  readonly images: readonly string[];
   readonly position: Position;
 }
 
@@ -35,7 +34,6 @@ export interface BuildPlan {
   readonly stages: readonly StagePlan[];
   /** The index of the target stage, as in StagePlan. */
   readonly target: number;
-  /** Sentences for the user, for example about unused build arguments. */
   readonly warnings: readonly string[];
 }
 
@@ -57,7 +55,7 @@ export type RunMount =
       readonly target: string;
       readonly from: FileSource;
       readonly source: string;
-      /** Writes are visible only in this step, and then discarded. */
+      /** When false, the step can write, but its changes are discarded afterwards. */
       readonly readOnly: boolean;
     }
   | { readonly kind: 'tmpfs'; readonly target: string; readonly sizeBytes: number | null }
@@ -124,9 +122,7 @@ export type BuildAction =
 export interface BuildOperation {
   readonly action: BuildAction;
   readonly config: ImageConfig;
-  /** For users: `RUN make`. */
+  /** For users and the image's history: `RUN make`. */
   readonly text: string;
-  /** For the image's history, as in BuildKit: `RUN /bin/sh -c make # buildkit`. */
-  readonly createdBy: string;
   readonly position: Position;
 }

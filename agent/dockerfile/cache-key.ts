@@ -1,11 +1,7 @@
 import { createHash } from 'node:crypto';
-import type { HealthCheck } from '../../lib/domain/container-spec.ts';
-import { formatDuration } from '../../lib/text/units.ts';
 import type { BuildAction, BuildOperation, RunMount } from './build-plan.ts';
-import type { CopyAction } from './copy-action.ts';
 import { PROXY_ARGS } from './plan-build.ts';
-import { type RemoteSource, shownAddress } from './remote-source.ts';
-import type { StageArgument } from './syntax.ts';
+import type { RemoteSource } from './remote-source.ts';
 
 /** Increase this when an operation's result changes without its description. */
 const KEY_VERSION = 1;
@@ -97,53 +93,4 @@ export function operationKey(
   const { action, config } = operation;
   if (action.kind === 'config') return parentKey;
   return hash([KEY_VERSION, parentKey, actionParts(action, new Set(config.env)), inputs]);
-}
-
-const SUFFIX = ' # buildkit';
-/** Formats `["a" "b"]`, as Go prints a list of quoted strings. */
-export function quotedList(texts: readonly string[]): string {
-  return `[${texts.map((text) => JSON.stringify(text)).join(' ')}]`;
-}
-
-/** Formats `RUN |1 VERSION=2 /bin/sh -c make # buildkit`. */
-export function runText(
-  args: readonly StageArgument[],
-  variables: ReadonlyMap<string, string>,
-  argv: readonly string[],
-): string {
-  const words = args.map(({ name, value }) => `${name}=${variables.get(name) ?? value ?? ''}`);
-  const count = words.length === 0 ? [] : [`|${words.length}`];
-  return `RUN ${[...count, ...words, ...argv].join(' ')}${SUFFIX}`;
-}
-
-/** Formats `COPY --chown=web a b /srv/ # buildkit`. */
-export function copyText(action: CopyAction): string {
-  const flags = [
-    ...(action.owner === '' ? [] : [`--chown=${action.owner}`]),
-    ...(action.mode === null ? [] : [`--chmod=${action.mode.toString(8).padStart(4, '0')}`]),
-    ...(action.modeChange === undefined ? [] : [`--chmod=${action.modeChange.text}`]),
-    ...(action.keepsParents ? ['--parents'] : []),
-    ...action.exclude.map((pattern) => `--exclude=${pattern}`),
-  ];
-  const sources = [
-    ...action.sources.map((source) => (source === '' ? '.' : source)),
-    ...action.remotes.map(({ address }) => shownAddress(address)),
-    ...action.inline.map((file) => `<<${file.name}`),
-  ];
-  return `${action.name} ${[...flags, ...sources, action.destination].join(' ')}${SUFFIX}`;
-}
-
-/** Formats `HEALTHCHECK &{["CMD-SHELL" "…"] "30s" "3s" "0s" "5s" '\x03'}`, a Go struct of BuildKit. */
-export function healthText(health: HealthCheck): string {
-  const times = [health.intervalMs, health.timeoutMs, health.startPeriodMs, health.startIntervalMs];
-  const retries = health.retries.toString(16).padStart(2, '0');
-  return `HEALTHCHECK &{${quotedList(health.test)} ${times.map((time) => `"${formatDuration(time)}"`).join(' ')} '\\x${retries}'}`;
-}
-
-/** Formats `EXPOSE map[80/tcp:{} 443/tcp:{}]` with Go's order of keys. */
-export function exposeText(ports: readonly string[]): string {
-  return `EXPOSE map[${[...ports]
-    .sort()
-    .map((port) => `${port}:{}`)
-    .join(' ')}]`;
 }

@@ -1,5 +1,5 @@
-import { resolveFolder } from '../image/core/config-change.ts';
 import type { BuildAction, FileSource, InlineFile } from './build-plan.ts';
+import { resolveFolder } from './config-change.ts';
 import { expandDocument, expandWord, type Scope } from './expand.ts';
 import { parseModeChange } from './mode-change.ts';
 import { remoteProblem } from './parse-instruction.ts';
@@ -15,6 +15,8 @@ import {
 
 /** The maximum length of a here-document after expansion. */
 const MAX_INLINE_LENGTH = 4 * MAX_DOCUMENT_LENGTH;
+/** The last part is empty, `.` or `..`, so the path is a folder. */
+const FOLDER_PATH = /(?:^|\/)\.{0,2}$/;
 
 function expandSource(scope: Scope, word: Word): Word {
   const text = expandWord(scope, word);
@@ -26,7 +28,8 @@ function expandSource(scope: Scope, word: Word): Word {
 function cleanSource({ text }: Word, keepsParents: boolean): string {
   const clean = (path: string): string => resolveFolder('/', path).slice(1);
   const pivot = keepsParents ? text.indexOf('/./') : -1;
-  const above = clean(text.slice(0, Math.max(0, pivot)));
+  if (pivot <= 0) return clean(text);
+  const above = clean(text.slice(0, pivot));
   return above === '' ? clean(text) : `${above}/./${clean(text.slice(pivot + 3))}`;
 }
 
@@ -41,7 +44,7 @@ function remoteSource(scope: Scope, word: Word, body: CopyInstruction, isFolder:
     problem(scope.syntax.file, word.position, `${quoted(shownAddress(word.text))}: ${reason}`);
   if (typeof found === 'string') throw fail(found);
   if (found.kind === 'file' && found.name === '' && isFolder && !found.unpacks) {
-    throw fail('the address has no file name: expected a destination with one');
+    throw fail('the address has no file name: expected a destination that contains the file name');
   }
   return found;
 }
@@ -65,7 +68,7 @@ function planDestination(scope: Scope, body: CopyInstruction, workdir: string): 
   const text = expandWord(scope, body.destination);
   const path = resolveFolder(workdir, text);
   const count = body.sources.length + body.documents.length;
-  const isFolder = count > 1 || body.keepsParents || /(?:^|\/)\.{0,2}$/.test(text);
+  const isFolder = count > 1 || body.keepsParents || FOLDER_PATH.test(text);
   return isFolder && path !== '/' ? `${path}/` : path;
 }
 

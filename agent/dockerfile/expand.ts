@@ -9,7 +9,6 @@ import {
 } from './syntax.ts';
 import { readTemplate, type TemplateMode, type TemplatePart, type VariableChange } from './template.ts';
 
-/** The remaining limits for the expansions of a stage. */
 export interface ExpansionBudget extends StepBudget {
   charactersLeft: number;
 }
@@ -29,23 +28,47 @@ interface Piece {
   readonly isQuoted: boolean;
 }
 
+/** Counts an expanded text towards the limits, and returns it. */
 function spend(scope: Scope, word: Word, text: string, limit: number): string {
   scope.budget.charactersLeft -= text.length;
   if (text.length > limit) {
     throw tooLarge(
       scope.syntax.file,
       word.position,
-      `with its variables replaced it is longer than ${limit} characters`,
+      `this text is longer than ${limit} characters after replacing variables`,
     );
   }
   if (scope.budget.charactersLeft < 0) {
     throw tooLarge(
       scope.syntax.file,
       word.position,
-      `the variables of this stage make more than ${MAX_EXPANDED_LENGTH} characters`,
+      `the texts of this stage exceed ${MAX_EXPANDED_LENGTH} characters after replacing variables`,
     );
   }
   return text;
+}
+
+type Evaluate = (parts: readonly TemplatePart[]) => string;
+
+/** Expands `${a#pattern}`, `${a/pattern/text}` and similar changes of a value. */
+function changeByPattern(
+  { syntax, budget }: Scope,
+  word: Word,
+  value: string,
+  change: Extract<VariableChange, { kind: 'cut' | 'replace' }>,
+  evaluate: Evaluate,
+): string {
+  const pattern = readShellPattern(evaluate(change.pattern));
+  let result: string;
+  if (change.kind === 'replace') {
+    const replacement = evaluate(change.replacement).replace(/\\([}/])/g, '$1');
+    result = replaceMatches(value, pattern, replacement, change.isEvery, budget);
+  } else {
+    const cut = change.end === 'front' ? cutFront : cutEnd;
+    result = cut(value, pattern, change.isLongest, budget);
+  }
+  if (budget.stepsLeft >= 0) return result;
+  throw tooLarge(syntax.file, word.position, 'the patterns of this stage take too long to match');
 }
 
 function changeValue(
@@ -55,29 +78,9 @@ function changeValue(
   change: Exclude<VariableChange, { kind: 'none' }>,
 ): string {
   const value = scope.values.get(name);
-  const evaluate = (parts: readonly TemplatePart[]): string =>
-    joinParts(scope, word, parts, MAX_VALUE_LENGTH);
-  if (change.kind === 'cut' || change.kind === 'replace') {
-    const pattern = readShellPattern(evaluate(change.pattern));
-    const text = value ?? '';
-    const { budget } = scope;
-    let result: string;
-    if (change.kind === 'replace') {
-      result = replaceMatches(
-        text,
-        pattern,
-        evaluate(change.replacement).replace(/\\([}/])/g, '$1'),
-        change.isEvery,
-        budget,
-      );
-    } else {
-      result = (change.end === 'front' ? cutFront : cutEnd)(text, pattern, change.isLongest, budget);
-    }
-    if (budget.stepsLeft < 0) {
-      throw tooLarge(scope.syntax.file, word.position, 'the patterns of this stage take too long to match');
-    }
-    return result;
-  }
+  const evaluate: Evaluate = (parts) => joinParts(scope, word, parts, MAX_VALUE_LENGTH);
+  if (change.kind === 'cut' || change.kind === 'replace')
+    return changeByPattern(scope, word, value ?? '', change, evaluate);
   const isSet = value !== undefined && !(change.emptyIsUnset && value === '');
   if (change.kind === 'alternative') return isSet ? evaluate(change.word) : '';
   if (isSet) return value;
@@ -171,7 +174,10 @@ function readShellPattern(text: string): readonly PatternToken[] {
   return tokens;
 }
 
-/** Returns the length of the shortest or longest match at a position; -1 = none. Tries all positions at once. */
+/**
+ * Returns the length of the shortest or longest match at a position; -1 = none. Reads each character once: `states` are
+ * all positions in the pattern that the text so far can have reached.
+ */
 function matchLength(
   value: readonly string[],
   from: number,
@@ -253,7 +259,7 @@ function replaceMatches(
       result += characters[at] ?? '';
       at++;
     }
-    // The caller limits the result; this only prevents excessive growth until then.
+    // The caller limits the length of the result, but only after this loop.
     if (result.length > 1 << 21) budget.stepsLeft = -1;
   }
   return result;

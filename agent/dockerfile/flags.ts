@@ -57,7 +57,6 @@ export const INSTRUCTION_NAMES: readonly InstructionName[] = Object.keys(FLAGS) 
 
 export interface Flag {
   readonly name: string;
-  /** Null = no value. */
   readonly value: Word | null;
   readonly position: Position;
 }
@@ -72,10 +71,10 @@ function checkFlag(flag: Flag, name: InstructionName, seen: ReadonlySet<string>,
   const shown = `${name} --${flag.name}`;
   const rule = Object.hasOwn(rules, flag.name) ? rules[flag.name] : undefined;
   if (rule === undefined) {
-    const known = Object.keys(rules).filter((known) => typeof rules[known] === 'string');
-    const near = nearestWord(flag.name, known);
+    const supported = Object.keys(rules).filter((name) => typeof rules[name] === 'string');
+    const near = nearestWord(flag.name, supported);
     const expected =
-      known.length === 0 ? 'no flags' : `one of ${known.map((item) => `--${item}`).join(', ')}`;
+      supported.length === 0 ? 'no flags' : `one of ${supported.map((item) => `--${item}`).join(', ')}`;
     const hint = near === null ? '' : `; did you mean --${near}?`;
     throw problem(syntax.file, flag.position, `${shown} is not supported: expected ${expected}${hint}`);
   }

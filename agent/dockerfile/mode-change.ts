@@ -39,16 +39,20 @@ export function parseModeChange(text: string): ModeChange | null {
   return { text, steps };
 }
 
-/** Applies a change to a mode. `X` is `x` for folders and for files that somebody may already execute. */
+function bitsOf(letters: string, table: Readonly<Record<string, number>>): number {
+  return [...letters].reduce((bits, letter) => bits | (table[letter] ?? 0), 0);
+}
+
+/** `X` is `x` for folders and for files that somebody may already execute. */
 export function changeMode({ steps }: ModeChange, mode: number, isFolder: boolean): number {
   let changed = mode;
   for (const { classes, sign, permissions } of steps) {
-    const touched = [...classes].reduce((bits, one) => bits | (CLASS_BITS[one] ?? 0), 0);
-    const reach = classes === '' ? ALL & ~MASK : touched;
-    const canRun = isFolder || (changed & 0o111) !== 0;
-    const named = [...permissions].map((one) => (one === 'X' ? (canRun ? 'x' : '') : one));
-    const bits = named.reduce((sum, one) => sum | (PERMISSION_BITS[one] ?? 0), 0) & reach;
-    if (sign === '=') changed &= ~(classes === '' ? ALL : touched);
+    const classBits = classes === '' ? ALL : bitsOf(classes, CLASS_BITS);
+    const isExecutable = isFolder || (changed & 0o111) !== 0;
+    const plainPermissions = permissions.replaceAll('X', isExecutable ? 'x' : '');
+    let bits = bitsOf(plainPermissions, PERMISSION_BITS) & classBits;
+    if (classes === '') bits &= ~MASK;
+    if (sign === '=') changed &= ~classBits;
     changed = sign === '-' ? changed & ~bits : changed | bits;
   }
   return changed;

@@ -1,7 +1,7 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
+import { parseDurationMs } from '../../lib/text/units.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
-import { readDurationMs } from '../image/core/config-change.ts';
 import { checkWord } from './expand.ts';
 import { type Flags, flagWord, type InstructionName, isFlagSet, readFlags } from './flags.ts';
 import {
@@ -36,7 +36,6 @@ import {
 const NETWORKS = ['default', 'none', 'host'] as const;
 const SECURITIES = ['sandbox', 'insecure'] as const;
 
-/** Returns the value of a RUN flag with fixed choices; null when the flag is missing. */
 function choiceOf<Choice extends string>(
   flags: Flags,
   name: string,
@@ -63,38 +62,18 @@ function parseRun(flags: Flags, documents: readonly HereDocument[], syntax: Synt
   return { kind: 'run', command, mounts, network, insecure, documents };
 }
 
-/** Returns the words that are not here-document marks, and whether the last one comes after all marks. */
+/** Returns the words that are not here-document marks. `hasLastWord` is true when a word follows the last mark. */
 function wordsWithoutMarks(rest: SourceText): {
   readonly words: readonly Word[];
-  readonly endsPlain: boolean;
+  readonly hasLastWord: boolean;
 } {
   const marks = findDocumentMarks(rest.text);
   const ends = [0, ...marks.map(({ end }) => end)];
   const pieces = ends.map((end, index) => splitAtBlanks(sliceSource(rest, end, marks[index]?.start)));
-  return { words: pieces.flat(), endsPlain: pieces.at(-1)?.length !== 0 };
+  return { words: pieces.flat(), hasLastWord: pieces.at(-1)?.length !== 0 };
 }
 
-function parseCopy(
-  name: 'ADD' | 'COPY',
-  flags: Flags,
-  documents: readonly HereDocument[],
-  syntax: Syntax,
-): CopyInstruction {
-  const { words, endsPlain } =
-    documents.length > 0
-      ? wordsWithoutMarks(flags.rest)
-      : { words: readList(flags.rest, syntax), endsPlain: true };
-  const destination = words.at(-1);
-  if (destination === undefined || words.length + documents.length < 2 || !endsPlain) {
-    throw problem(
-      syntax.file,
-      positionAt(flags.rest, 0),
-      `${name}: expected one or more sources and a destination`,
-    );
-  }
-  const sources = words.slice(0, -1);
-  const remote = name === 'COPY' ? sources.find((word) => isRemote(word.text)) : undefined;
-  if (remote !== undefined) throw remoteProblem(remote, syntax);
+function readCopyFrom(flags: Flags, documents: readonly HereDocument[], syntax: Syntax): Word | null {
   const from = flagWord(flags, 'from');
   if (from?.text.includes('$')) {
     throw problem(
@@ -106,6 +85,31 @@ function parseCopy(
   if (from !== null && documents.length > 0) {
     throw problem(syntax.file, from.position, 'COPY --from: expected no here-document');
   }
+  return from;
+}
+
+function parseCopy(
+  name: 'ADD' | 'COPY',
+  flags: Flags,
+  documents: readonly HereDocument[],
+  syntax: Syntax,
+): CopyInstruction {
+  const { words, hasLastWord } =
+    documents.length > 0
+      ? wordsWithoutMarks(flags.rest)
+      : { words: readList(flags.rest, syntax), hasLastWord: true };
+  const destination = words.at(-1);
+  if (destination === undefined || words.length + documents.length < 2 || !hasLastWord) {
+    throw problem(
+      syntax.file,
+      positionAt(flags.rest, 0),
+      `${name}: expected one or more sources and a destination`,
+    );
+  }
+  const sources = words.slice(0, -1);
+  const remote = name === 'COPY' ? sources.find((word) => isRemote(word.text)) : undefined;
+  if (remote !== undefined) throw remoteProblem(remote, syntax);
+  const from = readCopyFrom(flags, documents, syntax);
   const exclude = flags.list.flatMap((flag) =>
     flag.name === 'exclude' && flag.value !== null ? [flag.value] : [],
   );
@@ -170,7 +174,6 @@ function parseWords(kind: 'expose' | 'volume', rest: SourceText, syntax: Syntax)
   return { kind, words };
 }
 
-/** Parses the arguments of an instruction except FROM and ONBUILD. */
 export function parseBody(
   name: Exclude<InstructionName, 'FROM' | 'ONBUILD'>,
   source: SourceText,
@@ -215,6 +218,13 @@ export function parseBody(
         throw problem(syntax.file, positionAt(rest, 0), 'MAINTAINER: the name is missing');
       return { kind: 'maintainer', author: rest.text };
   }
+}
+
+/** Parses `1m30s` to milliseconds; null when it is invalid or too large for the field. */
+function readDurationMs(text: string): number | null {
+  const durationMs = parseDurationMs(text);
+  if (durationMs === undefined || durationMs > Number.MAX_SAFE_INTEGER / 1_000_000) return null;
+  return Math.round(durationMs);
 }
 
 function readDuration(flags: Flags, name: string, fallbackMs: number, syntax: Syntax): number {

@@ -21,6 +21,7 @@ import {
   formatPlace,
   type HereDocument,
   type Instruction,
+  MAX_INSTRUCTION_LENGTH,
   MAX_INSTRUCTIONS,
   MAX_STAGES,
   MAX_WARNINGS,
@@ -47,6 +48,7 @@ interface StageHead {
   readonly position: Position;
 }
 
+/** The content of the file so far. */
 interface Draft {
   readonly globals: ArgumentDeclaration[];
   readonly heads: StageHead[];
@@ -74,7 +76,7 @@ function instructionText(name: string, rest: SourceText, documents: readonly Her
   return [line, ...documents.map((document) => `${document.content}${document.name}`)].join('\n');
 }
 
-function parseOne(keyword: Keyword, documents: readonly HereDocument[], syntax: Syntax): Instruction {
+function parseInstruction(keyword: Keyword, documents: readonly HereDocument[], syntax: Syntax): Instruction {
   const { name, position, rest } = keyword;
   const text = instructionText(name, rest, documents);
   if (name === 'FROM') throw problem(syntax.file, position, 'unexpected FROM');
@@ -89,7 +91,7 @@ function parseOne(keyword: Keyword, documents: readonly HereDocument[], syntax: 
       `ONBUILD ${inner.name} is not allowed: expected another instruction`,
     );
   }
-  return { body: { kind: 'onbuild', trigger: parseOne(inner, documents, syntax) }, position, text };
+  return { body: { kind: 'onbuild', trigger: parseInstruction(inner, documents, syntax) }, position, text };
 }
 
 /** Parses `FROM [--platform=…] image [AS name]`. */
@@ -129,9 +131,9 @@ function warn(draft: Draft, position: Position, message: string, syntax: Syntax)
 
 function addFrom(draft: Draft, keyword: Keyword, syntax: Syntax): void {
   const head = parseFrom(keyword, syntax);
-  const same = draft.heads.findLast((other) => other.name !== '' && other.name === head.name);
-  if (same !== undefined) {
-    const message = `duplicate stage name ${quoted(head.name)}: from here on it no longer means the stage in line ${same.position.line}`;
+  const previous = draft.heads.findLast((other) => other.name !== '' && other.name === head.name);
+  if (previous !== undefined) {
+    const message = `duplicate stage name ${quoted(head.name)}: from here on it no longer means the stage in line ${previous.position.line}`;
     warn(draft, head.position, message, syntax);
   }
   if (['scratch', 'context'].includes(head.name)) {
@@ -150,7 +152,7 @@ function addInstruction(
   documents: readonly HereDocument[],
   syntax: Syntax,
 ): void {
-  const instruction = parseOne(keyword, documents, syntax);
+  const instruction = parseInstruction(keyword, documents, syntax);
   const stage = draft.bodies.at(-1);
   if (stage !== undefined) stage.push(instruction);
   else if (instruction.body.kind === 'arg') draft.globals.push(...instruction.body.declarations);
@@ -171,7 +173,7 @@ function addInstruction(
   }
 }
 
-/** Returns the instruction whose here-documents follow: for ONBUILD, that of the trigger. */
+/** Reports whether here-documents may follow the instruction; for ONBUILD, its trigger decides. */
 function takesDocuments(keyword: Keyword): boolean {
   if (TAKES_DOCUMENTS.includes(keyword.name)) return true;
   const inner = /^\S*/.exec(keyword.rest.text)?.[0] ?? '';
@@ -211,7 +213,7 @@ function addLine(draft: Draft, lines: readonly string[], line: LogicalLine, synt
 
 /**
  * Parses a Dockerfile and checks every stage, needed or not. Throws INVALID_ARGUMENT with file, line, column and the
- * expected syntax, or RESOURCE_EXHAUSTED above a limit of `dockerfile-limits.ts`. `frontend` overrides `# syntax=`.
+ * expected syntax, or RESOURCE_EXHAUSTED above a limit of `syntax.ts`. `frontend` overrides `# syntax=`.
  */
 export function parseDockerfile(text: string, name: string, frontend = ''): Dockerfile {
   const lines = splitLines(text, name);
@@ -245,7 +247,7 @@ export function triggerSyntax(image: string): Syntax {
   return { file: `ONBUILD of ${image.slice(0, 200)}`, escape: '\\' };
 }
 
-/** Parses an ONBUILD instruction of an image. `position` is that of the stage's FROM. */
+/** `position` is that of the stage's FROM. */
 export function parseTrigger(text: string, syntax: Syntax, position: Position): Instruction {
   const lines = splitLines(text, syntax.file);
   const line = readLogicalLine(lines, 0, syntax);
@@ -258,7 +260,20 @@ export function parseTrigger(text: string, syntax: Syntax, position: Position): 
   const { documents } = takesDocuments(keyword)
     ? readDocuments(lines, line.next, keyword.rest, syntax)
     : { documents: [] };
-  return { ...parseOne(keyword, documents, syntax), position };
+  return { ...parseInstruction(keyword, documents, syntax), position };
+}
+
+/** A change can contain line ends, in a value for example. An error has the number of the change as its line. */
+export function parseChanges(changes: readonly string[], syntax: Syntax): readonly Instruction[] {
+  return changes.map((text, index) => {
+    const position = { line: index + 1, column: 1 };
+    if (index >= MAX_INSTRUCTIONS)
+      throw tooLarge(syntax.file, position, `more than ${MAX_INSTRUCTIONS} changes`);
+    if (text.length > MAX_INSTRUCTION_LENGTH)
+      throw tooLarge(syntax.file, position, `longer than ${MAX_INSTRUCTION_LENGTH} characters`);
+    const source = trimSource({ text, segments: [{ offset: 0, position }] });
+    return parseInstruction(readKeyword(source, syntax), [], syntax);
+  });
 }
 
 interface Directives {

@@ -1,8 +1,8 @@
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { parseReference } from '../../lib/images/image-reference.ts';
 import { formatPlatform, parsePlatform } from '../../lib/images/platform.ts';
 import type { BuildPlan, FileSource, StageBase, StagePlan } from './build-plan.ts';
 import { createExpansionBudget, expandWord, type Scope } from './expand.ts';
-import { checkReference, findStage, findStageAbove, resolveSource } from './file-source.ts';
 import type { Syntax } from './source-text.ts';
 import {
   type Dockerfile,
@@ -41,7 +41,7 @@ function planBase(dockerfile: Dockerfile, stage: Stage, scope: Scope, options: P
       `FROM ${quoted(stage.base.text)} is empty after expansion: ${hint}`,
     );
   }
-  // `FROM debian AS debian` means the image, and so does the name of a later stage.
+  // Only earlier stages count: `FROM debian AS debian` uses the image.
   const index = findStageAbove(dockerfile, reference, stage.index);
   if (index !== null) return { kind: 'stage', index };
   if (reference === 'scratch') return { kind: 'scratch' };
@@ -49,21 +49,25 @@ function planBase(dockerfile: Dockerfile, stage: Stage, scope: Scope, options: P
   return { kind: 'image', reference, platform };
 }
 
-/** Returns the words that name the sources of an instruction. */
 function sourceWords(body: InstructionBody): readonly Word[] {
   if (body.kind === 'copy') return body.from === null ? [] : [body.from];
   if (body.kind === 'run') return body.mounts.flatMap((mount) => mount.options.from ?? []);
   return [];
 }
 
-/** Returns the instructions of a stage, including ONBUILD instructions of its base stage. */
+/** Returns the instructions of a stage, after the ONBUILD instructions of its base stage. */
 function instructionsOf(dockerfile: Dockerfile, stage: Stage, base: StageBase): readonly Instruction[] {
-  const under = base.kind === 'stage' ? (dockerfile.stages[base.index]?.instructions ?? []) : [];
-  const triggers = under.flatMap(({ body }) => (body.kind === 'onbuild' ? [body.trigger] : []));
+  const baseInstructions = base.kind === 'stage' ? (dockerfile.stages[base.index]?.instructions ?? []) : [];
+  const triggers = baseInstructions.flatMap(({ body }) => (body.kind === 'onbuild' ? [body.trigger] : []));
   return [...triggers, ...stage.instructions];
 }
 
-function planOne(dockerfile: Dockerfile, stage: Stage, scope: Scope, options: PlanOptions): StagePlan {
+function planDependencies(
+  dockerfile: Dockerfile,
+  stage: Stage,
+  scope: Scope,
+  options: PlanOptions,
+): StagePlan {
   const base = planBase(dockerfile, stage, scope, options);
   const instructions = instructionsOf(dockerfile, stage, base);
   for (const { body } of instructions) requireAllowed(body, options.allow, scope.syntax);
@@ -72,13 +76,11 @@ function planOne(dockerfile: Dockerfile, stage: Stage, scope: Scope, options: Pl
   );
   const stages = sources.flatMap((source) => (source.kind === 'stage' ? [source.index] : []));
   if (base.kind === 'stage') stages.push(base.index);
-  const images = sources.flatMap((source) => (source.kind === 'image' ? [source.reference] : []));
   return {
     index: stage.index,
     name: stage.name,
     base,
     dependsOn: [...new Set(stages)].sort((left, right) => left - right),
-    images: [...new Set(images)],
     position: stage.position,
   };
 }
@@ -104,7 +106,7 @@ export function planBuild(dockerfile: Dockerfile, options: PlanOptions): BuildPl
   // Stages depend only on earlier ones, so one reverse pass finds all dependencies.
   for (const stage of [...dockerfile.stages].reverse()) {
     if (!needed.has(stage.index)) continue;
-    const plan = planOne(dockerfile, stage, scope, options);
+    const plan = planDependencies(dockerfile, stage, scope, options);
     for (const index of plan.dependsOn) needed.add(index);
     stages.unshift(plan);
   }
@@ -119,7 +121,6 @@ export function planBuild(dockerfile: Dockerfile, options: PlanOptions): BuildPl
 /** The value of `--allow` for `RUN --security=insecure`. */
 const INSECURE = 'security.insecure';
 
-/** Throws when an instruction needs rights on the node that the user did not allow. */
 export function requireAllowed(body: InstructionBody, allow: PlanOptions['allow'], syntax: Syntax): void {
   if (body.kind !== 'run' || body.insecure === null || allow?.includes(INSECURE)) return;
   const reason = 'it gives the step all rights on this node';
@@ -169,19 +170,18 @@ export function evaluateGlobals(dockerfile: Dockerfile, options: PlanOptions): R
   ] as const);
   const known = new Map<string, string>(values);
   for (const name of values.keys()) {
-    const given = userArgument(options, name);
-    if (given !== null) known.set(name, given);
+    const fromUser = userArgument(options, name);
+    if (fromUser !== null) known.set(name, fromUser);
   }
   const scope: Scope = { syntax: syntaxOf(dockerfile), values: known, budget: createExpansionBudget() };
   for (const { name, value } of dockerfile.globals) {
-    const given = userArgument(options, name.text);
-    if (given !== null) known.set(name.text, given);
+    const fromUser = userArgument(options, name.text);
+    if (fromUser !== null) known.set(name.text, fromUser);
     else if (value !== null) known.set(name.text, expandWord(scope, value));
   }
   return known;
 }
 
-/** Returns the user's value of an argument; null = none. */
 export function userArgument(options: Pick<PlanOptions, 'buildArgs'>, name: string): string | null {
   return Object.hasOwn(options.buildArgs, name) ? (options.buildArgs[name] ?? null) : null;
 }
@@ -200,4 +200,57 @@ function unusedArguments(dockerfile: Dockerfile, options: PlanOptions): string |
   return unused.length === 0
     ? null
     : `[Warning] One or more build-args [${unused.sort().join(' ')}] were not consumed`;
+}
+
+function checkReference(word: Word, file: string): void {
+  try {
+    parseReference(word.text);
+  } catch (error) {
+    if (!(error instanceof SkepError)) throw error;
+    throw problem(
+      file,
+      word.position,
+      `${quoted(word.text)} is neither an earlier stage nor an image: ${error.message}`,
+    );
+  }
+}
+
+/** Returns the last stage with this name above `index`, as in BuildKit; null when the name is an image. */
+export function findStageAbove(dockerfile: Dockerfile, text: string, index: number): number | null {
+  const name = text.toLowerCase();
+  const found = dockerfile.stages.findLast(
+    (stage) => stage.index < index && stage.name !== '' && stage.name === name,
+  );
+  return found?.index ?? null;
+}
+
+/** Returns the index of a stage by name or number; null when there is none. */
+function findStage(dockerfile: Dockerfile, text: string): number | null {
+  const found = findStageAbove(dockerfile, text, dockerfile.stages.length);
+  if (found !== null) return found;
+  return /^\d{1,6}$/.test(text) && Number(text) < dockerfile.stages.length ? Number(text) : null;
+}
+
+/** Resolves `--from` or `from=` in a stage to an earlier stage or an image. */
+export function resolveSource(dockerfile: Dockerfile, word: Word, inStage: number): FileSource {
+  const index = findStageAbove(dockerfile, word.text, inStage) ?? findStage(dockerfile, word.text);
+  if (index !== null && index >= inStage) {
+    const what = index === inStage ? 'the stage itself' : 'a later stage';
+    throw problem(
+      dockerfile.name,
+      word.position,
+      `${quoted(word.text)} is ${what}: expected an earlier stage, or an image`,
+    );
+  }
+  if (index !== null) return { kind: 'stage', index };
+  if (/^\d+$/.test(word.text)) {
+    const expected =
+      inStage === 0 ? 'the first stage cannot use another one' : `expected 0 to ${inStage - 1}`;
+    throw problem(dockerfile.name, word.position, `unknown stage ${word.text.slice(0, 20)}: ${expected}`);
+  }
+  if (word.text.toLowerCase() === 'scratch') {
+    throw problem(dockerfile.name, word.position, 'scratch has no files: expected a stage or an image');
+  }
+  checkReference(word, dockerfile.name);
+  return { kind: 'image', reference: word.text };
 }

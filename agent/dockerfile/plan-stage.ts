@@ -1,52 +1,28 @@
-import {
-  DEFAULT_SHELL,
-  isSignalName,
-  resolveFolder,
-  withEnv,
-  withPorts,
-  withTrigger,
-  withVolumes,
-} from '../image/core/config-change.ts';
-import {
-  DEFAULT_PATH,
-  EMPTY_IMAGE_CONFIG,
-  MAX_EXPOSED_PORTS,
-  MAX_IMAGE_VOLUMES,
-  MAX_TRIGGERS,
-  namesHostPort,
-  PORT_FORM,
-  parsePortList,
-} from '../image/image-config.ts';
+import { DEFAULT_PATH, EMPTY_IMAGE_CONFIG } from '../image/image-config.ts';
 import type { ImageConfig } from '../image/image-store.ts';
 import type { BuildOperation, FileSource, Position } from './build-plan.ts';
-import { copyText, exposeText, healthText, quotedList, runText } from './cache-key.ts';
+import { type ConfigBody, planConfigChange, variablesOf } from './config-change.ts';
 import { planCopy } from './copy-action.ts';
-import {
-  createExpansionBudget,
-  type ExpansionBudget,
-  expandWord,
-  expandWords,
-  type Scope,
-} from './expand.ts';
-import { findStageAbove, resolveSource } from './file-source.ts';
+import { createExpansionBudget, type ExpansionBudget, expandWord, type Scope } from './expand.ts';
 import { parseTrigger, triggerSyntax } from './parse.ts';
-import { evaluateGlobals, requireAllowed, syntaxOf, userArgument } from './plan-build.ts';
+import {
+  evaluateGlobals,
+  findStageAbove,
+  requireAllowed,
+  resolveSource,
+  syntaxOf,
+  userArgument,
+} from './plan-build.ts';
 import { planRun } from './run-action.ts';
 import type { Syntax } from './source-text.ts';
 import {
   type ArgumentDeclaration,
-  type Command,
   type Dockerfile,
   formatPlace,
   type Instruction,
-  type InstructionBody,
   MAX_ARGUMENTS,
-  MAX_ENVIRONMENT_LENGTH,
   MAX_EXPANDED_LENGTH,
-  MAX_LABELS,
-  MAX_VARIABLES,
   MAX_WARNINGS,
-  type Pair,
   problem,
   quoted,
   type Stage,
@@ -68,7 +44,6 @@ export interface StageStart {
 export interface PlannedStage {
   /** In order, beginning with the ONBUILD instructions of the base. */
   readonly operations: readonly BuildOperation[];
-  /** The configuration of the resulting image. */
   readonly config: ImageConfig;
   /** For stages based on this one. */
   readonly arguments: readonly StageArgument[];
@@ -84,7 +59,7 @@ export const SCRATCH_CONFIG: ImageConfig = {
   workingDir: '/',
 };
 
-interface Walk {
+interface PlanState {
   readonly dockerfile: Dockerfile;
   readonly stage: Stage;
   readonly options: StageOptions;
@@ -104,126 +79,118 @@ interface Walk {
 
 /** Returns the initial variables: the arguments of the base stage, overridden by the variables of its image. */
 function firstVariables({ config, arguments: args }: StageStart): Map<string, string> {
-  const variables = new Map<string, string>();
-  for (const { name, value } of args) if (value !== null) variables.set(name, value);
-  for (const line of config.env) {
-    const [name = ''] = line.split('=', 1);
-    variables.set(name, line.slice(name.length + 1));
-  }
-  return variables;
+  const given = args.flatMap(({ name, value }) => (value === null ? [] : [[name, value] as const]));
+  return new Map([...given, ...variablesOf(config)]);
 }
 
-function scopeOf({ variables, budget }: Walk, syntax: Syntax): Scope {
+function scopeOf({ variables, budget }: PlanState, syntax: Syntax): Scope {
   return { syntax, values: variables, budget };
 }
 
-function stageArguments(walk: Walk): readonly StageArgument[] {
-  return [...walk.args].map(([name, value]) => ({ name, value }));
+function stageArguments(state: PlanState): readonly StageArgument[] {
+  return [...state.args].map(([name, value]) => ({ name, value }));
 }
 
 /** Declares an argument with the user's value, its default, or the value of the ARG before the first FROM. */
-function declare(walk: Walk, declaration: ArgumentDeclaration, syntax: Syntax): string {
+function declare(state: PlanState, declaration: ArgumentDeclaration, syntax: Syntax): void {
   const name = declaration.name.text;
-  const scope = scopeOf(walk, syntax);
+  const scope = scopeOf(state, syntax);
   const value =
-    userArgument(walk.options, name) ??
-    (declaration.value === null ? (walk.globals.get(name) ?? null) : expandWord(scope, declaration.value));
+    userArgument(state.options, name) ??
+    (declaration.value === null ? (state.globals.get(name) ?? null) : expandWord(scope, declaration.value));
   // A declaration without a value keeps the value from the base stage.
-  if (value !== null || !walk.args.has(name)) walk.args.set(name, value);
-  if (value !== null) walk.variables.set(name, value);
-  if (walk.args.size > MAX_ARGUMENTS) {
+  if (value !== null || !state.args.has(name)) state.args.set(name, value);
+  if (value !== null) state.variables.set(name, value);
+  if (state.args.size > MAX_ARGUMENTS) {
     throw tooLarge(
       syntax.file,
       declaration.name.position,
       `more than ${MAX_ARGUMENTS} build arguments in a stage`,
     );
   }
-  return value === null ? name : `${name}=${value}`;
 }
 
 /** As in BuildKit, ONBUILD of an image may name stages of the current file. */
-function resolveIn({ dockerfile, stage }: Walk, syntax: Syntax): (word: Word) => FileSource {
+function sourceResolver({ dockerfile, stage }: PlanState, syntax: Syntax): (word: Word) => FileSource {
   const file = { ...dockerfile, name: syntax.file };
   return (word) => resolveSource(file, word, stage.index);
 }
 
 /** Returns the `NAME=value` environment of a program, those of the image first. */
-function environmentOf({ config, args, variables }: Walk): readonly string[] {
+function environmentOf({ config, args, variables }: PlanState): readonly string[] {
   const names = new Set(config.env.map((line) => line.split('=', 1)[0] ?? ''));
   for (const [name, value] of args) if (value !== null) names.add(name);
   return [...names].map((name) => `${name}=${variables.get(name) ?? ''}`);
 }
 
-function addOperation(
-  walk: Walk,
-  instruction: Instruction,
-  action: BuildOperation['action'],
-  createdBy: string,
-): void {
-  const [text = ''] = instruction.text.split('\n', 1);
-  // The history of each RUN repeats all build arguments, which adds up with long ones.
-  walk.budget.charactersLeft -= createdBy.length;
-  if (walk.budget.charactersLeft < 0) {
-    const reason = `the history of this stage is longer than ${MAX_EXPANDED_LENGTH} characters`;
-    throw tooLarge(walk.dockerfile.name, instruction.position, reason);
-  }
-  walk.operations.push({ action, config: walk.config, text, createdBy, position: instruction.position });
+/** Counts the build arguments towards the limit of the stage, for each RUN again, because each gets a copy. */
+function countArguments({ args, budget, dockerfile }: PlanState, { position }: Instruction): void {
+  for (const value of args.values()) budget.charactersLeft -= value?.length ?? 0;
+  if (budget.charactersLeft >= 0) return;
+  const reason = `the build arguments of all RUN instructions of this stage have more than ${MAX_EXPANDED_LENGTH} characters`;
+  throw tooLarge(dockerfile.name, position, reason);
 }
 
-function runInstruction(walk: Walk, instruction: Instruction, syntax: Syntax): void {
+function addOperation(state: PlanState, instruction: Instruction, action: BuildOperation['action']): void {
+  const [text = ''] = instruction.text.split('\n', 1);
+  state.operations.push({ action, config: state.config, text, position: instruction.position });
+}
+
+function runInstruction(state: PlanState, instruction: Instruction, syntax: Syntax): void {
   const { body } = instruction;
-  const scope = scopeOf(walk, syntax);
-  const resolve = resolveIn(walk, syntax);
+  const scope = scopeOf(state, syntax);
+  const resolve = sourceResolver(state, syntax);
   if (body.kind === 'run') {
-    const shell = walk.config.shell ?? DEFAULT_SHELL;
-    const { config, options } = walk;
+    const { config, options } = state;
     requireAllowed(body, options.allow, syntax);
-    const environment = environmentOf(walk);
+    countArguments(state, instruction);
     const action = planRun(body, {
       scope,
       config,
-      shell,
-      environment,
+      environment: environmentOf(state),
       buildArgs: options.buildArgs,
       network: options.network,
       resolve,
     });
-    addOperation(walk, instruction, action, runText(stageArguments(walk), walk.variables, action.argv));
+    addOperation(state, instruction, action);
   } else if (body.kind === 'copy') {
-    const action = planCopy(body, scope, walk.config.workingDir, resolve);
-    addOperation(walk, instruction, action, copyText(action));
+    addOperation(state, instruction, planCopy(body, scope, state.config.workingDir, resolve));
   } else if (body.kind === 'arg') {
-    const words = body.declarations.map((declaration) => declare(walk, declaration, syntax));
-    addOperation(walk, instruction, { kind: 'config' }, `ARG ${words.join(' ')}`);
+    for (const declaration of body.declarations) declare(state, declaration, syntax);
+    addOperation(state, instruction, { kind: 'config' });
   } else {
-    const { position } = instruction;
-    const change = planConfigChange(body, { scope, config: walk.config, hasCmd: walk.hasCmd, position });
-    walk.config = change.config;
-    for (const [name, value] of change.variables ?? []) walk.variables.set(name, value);
-    if (change.warning !== undefined && walk.warnings.length < MAX_WARNINGS)
-      walk.warnings.push(`${formatPlace(syntax.file, position)}: ${change.warning}`);
-    if (body.kind === 'cmd') walk.hasCmd = true;
-    if (body.kind === 'maintainer') walk.author = body.author;
-    const { workingDir: path, user } = walk.config;
+    changeConfig(state, body, instruction.position, syntax);
+    const { workingDir: path, user } = state.config;
     const action =
       body.kind === 'workdir' ? ({ kind: 'folder', path, user } as const) : ({ kind: 'config' } as const);
-    addOperation(walk, instruction, action, change.createdBy);
+    addOperation(state, instruction, action);
   }
 }
 
+function changeConfig(state: PlanState, body: ConfigBody, position: Position, syntax: Syntax): void {
+  const scope = scopeOf(state, syntax);
+  const change = planConfigChange(body, { scope, config: state.config, hasCmd: state.hasCmd, position });
+  state.config = change.config;
+  for (const [name, value] of change.variables ?? []) state.variables.set(name, value);
+  if (change.warning !== undefined && state.warnings.length < MAX_WARNINGS)
+    state.warnings.push(`${formatPlace(syntax.file, position)}: ${change.warning}`);
+  if (body.kind === 'cmd') state.hasCmd = true;
+  if (body.kind === 'maintainer') state.author = body.author;
+}
+
 /** Runs the ONBUILD instructions of the base: instructions of this file, or texts of an image. */
-function runTriggers(walk: Walk, texts: readonly string[], syntax: Syntax): void {
-  const { stage, dockerfile, globals, budget } = walk;
-  const under = baseStageOf(dockerfile, stage, { syntax, values: globals, budget });
-  if (under !== null) {
-    for (const { body } of under.instructions) {
-      if (body.kind === 'onbuild') runInstruction(walk, body.trigger, syntax);
+function runTriggers(state: PlanState, texts: readonly string[], syntax: Syntax): void {
+  const { stage, dockerfile, globals, budget } = state;
+  const base = baseStageOf(dockerfile, stage, { syntax, values: globals, budget });
+  if (base !== null) {
+    for (const { body } of base.instructions) {
+      if (body.kind === 'onbuild') runInstruction(state, body.trigger, syntax);
     }
     return;
   }
   const imageSyntax = triggerSyntax(stage.base.text);
   for (const text of texts)
-    runInstruction(walk, parseTrigger(text, imageSyntax, stage.position), imageSyntax);
+    runInstruction(state, parseTrigger(text, imageSyntax, stage.position), imageSyntax);
 }
 
 function baseStageOf(dockerfile: Dockerfile, stage: Stage, scope: Scope): Stage | null {
@@ -231,7 +198,7 @@ function baseStageOf(dockerfile: Dockerfile, stage: Stage, scope: Scope): Stage 
   return index === null ? null : (dockerfile.stages[index] ?? null);
 }
 
-/** Plans a stage. Image sources outside of `StagePlan.images` come from ONBUILD. Throws like parseDockerfile. */
+/** Throws like parseDockerfile. */
 export function planStage(
   dockerfile: Dockerfile,
   index: number,
@@ -243,7 +210,7 @@ export function planStage(
     throw problem(dockerfile.name, { line: 1, column: 1 }, `unknown stage ${quoted(String(index))}`);
   }
   const { onBuild, ...config } = start.config;
-  const walk: Walk = {
+  const state: PlanState = {
     dockerfile,
     stage,
     options,
@@ -258,207 +225,13 @@ export function planStage(
     hasCmd: false,
   };
   const syntax = syntaxOf(dockerfile);
-  runTriggers(walk, onBuild ?? [], syntax);
-  for (const instruction of stage.instructions) runInstruction(walk, instruction, syntax);
+  runTriggers(state, onBuild ?? [], syntax);
+  for (const instruction of stage.instructions) runInstruction(state, instruction, syntax);
   return {
-    operations: walk.operations,
-    config: walk.config,
-    arguments: stageArguments(walk),
-    author: walk.author,
-    warnings: walk.warnings,
+    operations: state.operations,
+    config: state.config,
+    arguments: stageArguments(state),
+    author: state.author,
+    warnings: state.warnings,
   };
-}
-
-/** An instruction that changes only the configuration. */
-type ConfigBody = Exclude<InstructionBody, { kind: 'run' | 'copy' | 'arg' }>;
-
-interface ConfigContext {
-  readonly scope: Scope;
-  readonly config: ImageConfig;
-  /** True when this stage has a CMD. */
-  readonly hasCmd: boolean;
-  readonly position: Position;
-}
-
-interface ConfigChange {
-  readonly config: ImageConfig;
-  readonly createdBy: string;
-  /** Variables from ENV for the following instructions. */
-  readonly variables?: readonly (readonly [name: string, value: string])[];
-  /** A sentence without its position. */
-  readonly warning?: string;
-}
-
-function expandPairs(context: ConfigContext, pairs: readonly Pair[]): readonly (readonly [string, string])[] {
-  return pairs.map((pair) => {
-    const name = expandWord(context.scope, pair.name);
-    if (name === '' || /[=\0]/.test(name)) {
-      throw problem(context.scope.syntax.file, pair.name.position, `${quoted(name)}: expected a name`);
-    }
-    return [name, expandWord(context.scope, pair.value)];
-  });
-}
-
-function requireAtMost(context: ConfigContext, count: number, limit: number, what: string): void {
-  if (count > limit)
-    throw tooLarge(context.scope.syntax.file, context.position, `more than ${limit} ${what}`);
-}
-
-function changeEnv(context: ConfigContext, pairs: readonly Pair[]): ConfigChange {
-  const expanded = expandPairs(context, pairs);
-  const config = withEnv(context.config, expanded);
-  requireAtMost(context, config.env.length, MAX_VARIABLES, 'variables');
-  const length = config.env.reduce((total, line) => total + line.length + 1, 0);
-  if (length > MAX_ENVIRONMENT_LENGTH) {
-    throw tooLarge(
-      context.scope.syntax.file,
-      context.position,
-      `the environment is longer than ${MAX_ENVIRONMENT_LENGTH} characters`,
-    );
-  }
-  const createdBy = `ENV ${expanded.map((pair) => pair.join('=')).join(' ')}`;
-  return { config, createdBy, variables: expanded };
-}
-
-function changeLabels(context: ConfigContext, pairs: readonly Pair[]): ConfigChange {
-  const expanded = expandPairs(context, pairs);
-  // Labels are looked up by name, so a name must not be a property of every object.
-  const bad = expanded.findIndex(([name]) => name === '__proto__');
-  const pair = pairs[bad];
-  if (pair !== undefined)
-    throw problem(context.scope.syntax.file, pair.name.position, 'invalid name "__proto__"');
-  const labels = { ...context.config.labels, ...Object.fromEntries(expanded) };
-  requireAtMost(context, Object.keys(labels).length, MAX_LABELS, 'labels');
-  const createdBy = `LABEL ${expanded.map((item) => item.join('=')).join(' ')}`;
-  return { config: { ...context.config, labels }, createdBy };
-}
-
-function argvOf(context: ConfigContext, command: Command): readonly string[] {
-  return command.kind === 'exec' ? command.argv : [...(context.config.shell ?? DEFAULT_SHELL), command.line];
-}
-
-/** ENTRYPOINT removes the CMD of the base, which belongs to the base's entrypoint, but keeps one of this stage. */
-function changeEntrypoint(context: ConfigContext, command: Command): ConfigChange {
-  const entrypoint = argvOf(context, command);
-  const cmd = context.hasCmd ? context.config.cmd : [];
-  return {
-    config: { ...context.config, entrypoint, cmd },
-    createdBy: `ENTRYPOINT ${quotedList(entrypoint)}`,
-  };
-}
-
-function changePorts(context: ConfigContext, words: readonly Word[]): ConfigChange {
-  const { file } = context.scope.syntax;
-  const texts = words.flatMap((word) => expandWords(context.scope, word).map((text) => ({ text, word })));
-  const ports = parsePortList(
-    texts.map(({ text }) => text),
-    (text) => {
-      const place = texts.find((one) => one.text === text)?.word.position ?? context.position;
-      throw problem(file, place, `EXPOSE ${quoted(text)}: expected ${PORT_FORM}`);
-    },
-  );
-  const config = ports === null ? null : withPorts(context.config, ports);
-  if (ports === null || config === null) {
-    throw tooLarge(file, context.position, `more than ${MAX_EXPOSED_PORTS} ports`);
-  }
-  const change = { config, createdBy: exposeText(ports) };
-  const published = texts.find(({ text }) => namesHostPort(text));
-  if (published === undefined) return change;
-  const warning = `EXPOSE ${quoted(published.text)}: ignored the host port; publish ports with skep run --publish`;
-  return { ...change, warning };
-}
-
-function changeVolumes(context: ConfigContext, words: readonly Word[]): ConfigChange {
-  const { file } = context.scope.syntax;
-  let warning: string | undefined;
-  const paths = words.map((word) => {
-    const path = expandWord(context.scope, word);
-    if (path === '') throw problem(file, word.position, 'VOLUME "": expected a path');
-    if (path.startsWith('/')) return path;
-    // Docker mounts such a volume relative to the root and ignores WORKDIR.
-    const absolute = resolveFolder('/', path);
-    warning = `VOLUME ${quoted(path)} means ${absolute}: use an absolute path`;
-    return absolute;
-  });
-  const config = withVolumes(context.config, paths);
-  if (config === null) throw tooLarge(file, context.position, `more than ${MAX_IMAGE_VOLUMES} volumes`);
-  const change = { config, createdBy: `VOLUME [${paths.join(' ')}]` };
-  return warning === undefined ? change : { ...change, warning };
-}
-
-function changeFolder(context: ConfigContext, word: Word): ConfigChange {
-  const text = expandWord(context.scope, word);
-  if (text === '')
-    throw problem(context.scope.syntax.file, word.position, 'WORKDIR is empty: expected a path');
-  const workingDir = resolveFolder(context.config.workingDir, text);
-  return { config: { ...context.config, workingDir }, createdBy: `WORKDIR ${workingDir}` };
-}
-
-function changeUser(context: ConfigContext, word: Word): ConfigChange {
-  const user = expandWord(context.scope, word);
-  if (/[\s/]/.test(user)) {
-    throw problem(context.scope.syntax.file, word.position, `USER ${quoted(user)}: expected USER[:GROUP]`);
-  }
-  const change = { config: { ...context.config, user }, createdBy: `USER ${user}` };
-  if (user !== '') return change;
-  return { ...change, warning: `USER ${quoted(word.text)} is empty after expansion and means root` };
-}
-
-function changeSignal(context: ConfigContext, word: Word): ConfigChange {
-  const stopSignal = expandWord(context.scope, word).toUpperCase();
-  if (!isSignalName(stopSignal)) {
-    throw problem(
-      context.scope.syntax.file,
-      word.position,
-      `STOPSIGNAL ${quoted(stopSignal)}: expected a signal such as SIGTERM or 15`,
-    );
-  }
-  return { config: { ...context.config, stopSignal }, createdBy: `STOPSIGNAL ${stopSignal}` };
-}
-
-function addTrigger(context: ConfigContext, text: string): ConfigChange {
-  const config = withTrigger(context.config, text);
-  if (config === null) {
-    throw tooLarge(
-      context.scope.syntax.file,
-      context.position,
-      `more than ${MAX_TRIGGERS} ONBUILD instructions`,
-    );
-  }
-  return { config, createdBy: `ONBUILD ${text}` };
-}
-
-/** Returns the configuration after such an instruction, with its history text. */
-function planConfigChange(body: ConfigBody, context: ConfigContext): ConfigChange {
-  const { config } = context;
-  switch (body.kind) {
-    case 'env':
-      return changeEnv(context, body.pairs);
-    case 'label':
-      return changeLabels(context, body.pairs);
-    case 'cmd': {
-      const cmd = argvOf(context, body.command);
-      return { config: { ...config, cmd }, createdBy: `CMD ${quotedList(cmd)}` };
-    }
-    case 'entrypoint':
-      return changeEntrypoint(context, body.command);
-    case 'expose':
-      return changePorts(context, body.words);
-    case 'volume':
-      return changeVolumes(context, body.words);
-    case 'workdir':
-      return changeFolder(context, body.word);
-    case 'user':
-      return changeUser(context, body.word);
-    case 'stopsignal':
-      return changeSignal(context, body.word);
-    case 'shell':
-      return { config: { ...config, shell: body.argv }, createdBy: `SHELL [${body.argv.join(' ')}]` };
-    case 'healthcheck':
-      return { config: { ...config, health: body.health }, createdBy: healthText(body.health) };
-    case 'onbuild':
-      return addTrigger(context, body.trigger.text);
-    case 'maintainer':
-      return { config, createdBy: `MAINTAINER ${body.author}` };
-  }
 }

@@ -75,7 +75,7 @@ function splitPair(word: Word, name: string, syntax: Syntax): Pair {
 
 /** Parses `a=1 b="two words"`, or the old form `a the rest of the line`. */
 export function readPairs(source: SourceText, name: string, syntax: Syntax): readonly Pair[] {
-  const { words } = splitWords(source, syntax.escape);
+  const words = splitWords(source, syntax.escape);
   const [first] = words;
   if (first === undefined) throw problem(syntax.file, positionAt(source, 0), `${name}: expected name=value`);
   const pairs: Pair[] = [];
@@ -103,7 +103,7 @@ export function readPairs(source: SourceText, name: string, syntax: Syntax): rea
 
 /** Parses `a b=1`. */
 export function readDeclarations(source: SourceText, syntax: Syntax): readonly ArgumentDeclaration[] {
-  const { words } = splitWords(source, syntax.escape);
+  const words = splitWords(source, syntax.escape);
   if (words.length === 0) {
     throw problem(syntax.file, positionAt(source, 0), 'ARG: expected NAME or NAME=DEFAULT');
   }

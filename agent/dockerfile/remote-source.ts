@@ -68,17 +68,19 @@ export function readRemoteSource(source: string, settings: RemoteSettings): Remo
   const isHttp = HTTP_SCHEMES.includes(scheme);
   if (scheme === 'ssh') return 'ssh is not supported: expected https, with the secret GIT_AUTH_TOKEN';
   if (!isHttp && scheme !== 'git') return `${scheme} is not supported: expected http, https or git`;
-  if (!URL.canParse(source)) return 'invalid address';
+  if (!URL.canParse(source)) return 'invalid address: expected one such as https://example.org/file';
   const [address, reference, folder] = splitFragment(source);
   const { checksum, keepsGitFolder, unpacks } = settings;
   if (!isHttp || new URL(address).pathname.endsWith('.git')) {
     if (/^-|\.\.|[\s~^?*[\\]/.test(reference))
       return `${JSON.stringify(reference)} is not a branch, tag or commit`;
     if (folder.split('/').includes('..')) return 'its folder is outside of the repository';
-    if (!/^(?:[0-9a-f]{7,64})?$/.test(checksum)) return 'its --checksum must be a commit ID';
+    if (!/^(?:[0-9a-f]{7,64})?$/.test(checksum))
+      return 'its --checksum must be a commit ID of 7 to 64 hexadecimal digits';
     return { kind: 'git', address, reference, folder, commit: checksum, keepsGitFolder };
   }
   if (keepsGitFolder) return '--keep-git-dir needs a repository, whose address ends with .git';
-  if (!/^(?:sha256:[0-9a-f]{64})?$/.test(checksum)) return '--checksum must be sha256:… with 64 digits';
+  if (!/^(?:sha256:[0-9a-f]{64})?$/.test(checksum))
+    return '--checksum must be sha256: and 64 hexadecimal digits';
   return { kind: 'file', address, name: nameIn(new URL(address)), checksum, unpacks };
 }

@@ -1,14 +1,14 @@
 import { parseByteCount } from '../../lib/text/units.ts';
-import { resolveFolder } from '../image/core/config-change.ts';
 import { DEFAULT_PATH } from '../image/image-config.ts';
 import type { ImageConfig } from '../image/image-store.ts';
 import type { BuildAction, FileSource, InlineFile, RunMount } from './build-plan.ts';
+import { DEFAULT_SHELL, resolveFolder } from './config-change.ts';
 import { expandWord, type Scope } from './expand.ts';
 import { proxyLines } from './plan-build.ts';
 import { findDocumentMarks } from './source-text.ts';
 import { type MountFlag, problem, quoted, type RunInstruction, type Word } from './syntax.ts';
 
-/** The folder of scripts from here-documents with `#!` in a step. */
+/** The folder in a RUN container for here-documents that start with `#!`. */
 export const SCRIPT_FOLDER = '/dev/pipes';
 const MAX_ID = 2 ** 32 - 2;
 
@@ -37,7 +37,7 @@ function refuse(reader: MountReader, name: string, expected: string): Error {
   );
 }
 
-function isOn(reader: MountReader, name: string): boolean {
+function readSwitch(reader: MountReader, name: string): boolean {
   const text = option(reader, name).toLowerCase();
   if (['true', '1', 't'].includes(text)) return true;
   if (['', 'false', '0', 'f'].includes(text)) return false;
@@ -70,8 +70,8 @@ function targetOf(reader: MountReader): string {
 
 function isReadOnly(reader: MountReader, fallback: boolean): boolean {
   const { options } = reader.mount;
-  if (options.readwrite !== undefined) return !isOn(reader, 'readwrite');
-  return options.readonly === undefined ? fallback : isOn(reader, 'readonly');
+  if (options.readwrite !== undefined) return !readSwitch(reader, 'readwrite');
+  return options.readonly === undefined ? fallback : readSwitch(reader, 'readonly');
 }
 
 function fromOf(reader: MountReader): FileSource | null {
@@ -86,21 +86,23 @@ function sourceOf(reader: MountReader): string {
 
 function secretMount(reader: MountReader): RunMount {
   const environment = option(reader, 'env');
-  const written = option(reader, 'target');
-  const named = [option(reader, 'id'), option(reader, 'source')].filter((text) => text !== '');
-  if (named.length > 1) throw refuse(reader, 'source', 'id= or source=, not both');
-  const id = named[0] ?? (written === '' ? environment : (written.split('/').at(-1) ?? ''));
+  const targetText = option(reader, 'target');
+  const names = [option(reader, 'id'), option(reader, 'source')].filter((text) => text !== '');
+  if (names.length > 1) throw refuse(reader, 'source', 'id= or source=, not both');
+  // Without id= and source=, the secret has the name of the target file, or else of the variable.
+  const defaultName = targetText === '' ? environment : targetText.split('/').at(-1);
+  const id = names[0] ?? defaultName ?? '';
   if (!/^[^\s\0]{1,200}$/.test(id) || id.endsWith('/')) throw refuse(reader, 'id', 'the name of a secret');
   if (environment !== '' && !/^[A-Za-z_]\w*$/.test(environment))
     throw refuse(reader, 'env', 'the name of a variable');
-  const isInFile = written !== '' || environment === '';
-  const target = written === '' ? `/run/secrets/${id.split('/').at(-1)}` : targetOf(reader);
+  const isInFile = targetText !== '' || environment === '';
+  const target = targetText === '' ? `/run/secrets/${id.split('/').at(-1)}` : targetOf(reader);
   return {
     kind: 'secret',
     id,
     target: isInFile ? target : '',
     environment,
-    required: isOn(reader, 'required'),
+    required: readSwitch(reader, 'required'),
     mode: modeOf(reader, 0o400),
     uid: numberOf(reader, 'uid', 0),
     gid: numberOf(reader, 'gid', 0),
@@ -157,16 +159,16 @@ function planCommand(
 ): { readonly argv: readonly string[]; readonly script: InlineFile | null } {
   const { command, documents } = body;
   if (command.kind === 'exec') return { argv: command.argv, script: null };
-  const [only] = documents;
-  if (only === undefined) return { argv: [...shell, command.line], script: null };
+  const [document] = documents;
+  if (document === undefined) return { argv: [...shell, command.line], script: null };
   const line = command.line.trim();
   const [mark] = findDocumentMarks(line);
   const isAlone = mark?.start === 0 && mark.end === line.length;
-  if (isAlone && only.content.startsWith('#!')) {
-    const name = only.name.replaceAll('/', '_');
-    return { argv: [`${SCRIPT_FOLDER}/${name}`], script: { name, content: only.content } };
+  if (isAlone && document.content.startsWith('#!')) {
+    const name = document.name.replaceAll('/', '_');
+    return { argv: [`${SCRIPT_FOLDER}/${name}`], script: { name, content: document.content } };
   }
-  if (isAlone) return { argv: [...shell, only.content], script: null };
+  if (isAlone) return { argv: [...shell, document.content], script: null };
   const parts = [command.line, ...documents.map((document) => `${document.content}${document.name}`)];
   return { argv: [...shell, parts.join('\n')], script: null };
 }
@@ -174,7 +176,6 @@ function planCommand(
 export interface RunContext {
   readonly scope: Scope;
   readonly config: ImageConfig;
-  readonly shell: readonly string[];
   readonly environment: readonly string[];
   readonly buildArgs: Readonly<Record<string, string>>;
   readonly network: 'default' | 'none' | 'host';
@@ -190,7 +191,7 @@ function environmentOf(context: RunContext): readonly string[] {
 }
 
 export function planRun(body: RunInstruction, context: RunContext): Extract<BuildAction, { kind: 'run' }> {
-  const { argv, script } = planCommand(body, context.shell);
+  const { argv, script } = planCommand(body, context.config.shell ?? DEFAULT_SHELL);
   const workdir = context.config.workingDir === '' ? '/' : context.config.workingDir;
   const { scope, resolve } = context;
   return {

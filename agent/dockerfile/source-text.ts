@@ -65,11 +65,8 @@ export function splitAtBlanks(source: SourceText): readonly Word[] {
   }));
 }
 
-/** Splits at unquoted blanks; quotes and escapes stay. `closed` is false when the last quote has no end. */
-export function splitWords(
-  source: SourceText,
-  escapeSign: string,
-): { readonly words: readonly Word[]; readonly closed: boolean } {
+/** Splits at unquoted blanks; quotes and escapes stay. */
+export function splitWords(source: SourceText, escapeSign: string): readonly Word[] {
   const { text } = source;
   const words: Word[] = [];
   let start = -1;
@@ -86,7 +83,7 @@ export function splitWords(
     else if (quote === '' && (character === '"' || character === "'")) quote = character;
   }
   if (start >= 0) words.push({ text: text.slice(start), position: positionAt(source, start) });
-  return { words, closed: quote === '' };
+  return words;
 }
 
 export interface Syntax {
@@ -101,7 +98,7 @@ export interface LogicalLine {
   readonly emptyLine: Position | null;
 }
 
-/** Splits a file into lines. Carriage returns are removed only where lines are joined. */
+/** Carriage returns are removed only where lines are joined. */
 export function splitLines(text: string, file: string): readonly string[] {
   if (text.length > MAX_DOCKERFILE_LENGTH) {
     throw tooLarge(
@@ -127,14 +124,15 @@ function isSkipped(line: string): boolean {
 
 /** Returns the next instruction at or after a line with its continued lines; null at the end of the file. */
 export function readLogicalLine(lines: readonly string[], start: number, syntax: Syntax): LogicalLine | null {
-  let at = start;
-  while (at < lines.length && isSkipped(lines[at] ?? '')) at++;
-  if (at >= lines.length) return null;
+  let first = start;
+  while (first < lines.length && isSkipped(lines[first] ?? '')) first++;
+  if (first >= lines.length) return null;
   const segments: { offset: number; position: Position }[] = [];
   let text = '';
   let emptyLine: Position | null = null;
   let continues = true;
-  for (const first = at; continues && at < lines.length; at++) {
+  let at = first;
+  for (; continues && at < lines.length; at++) {
     const line = lines[at] ?? '';
     if (at > first && isSkipped(line)) {
       if (line.trim() === '') emptyLine ??= { line: at + 1, column: 1 };
@@ -171,7 +169,7 @@ interface ShellWord {
   readonly text: string;
   readonly start: number;
   /** True inside `$((…))`, where `<<` shifts bits. */
-  readonly isCounted: boolean;
+  readonly isArithmetic: boolean;
 }
 
 /** Splits a line into words with quotes and backslashes. Leaves an unclosed quote to the shell, like BuildKit. */
@@ -180,17 +178,17 @@ function shellWords(text: string): readonly ShellWord[] {
   let start = -1;
   let quote = '';
   let depth = 0;
-  let isCounted = false;
+  let isArithmetic = false;
   for (let at = 0; at <= text.length; at++) {
     const character = text.charAt(at);
     if (quote === '' && (character === '' || /\s/.test(character))) {
-      if (start >= 0) words.push({ text: text.slice(start, at), start, isCounted });
+      if (start >= 0) words.push({ text: text.slice(start, at), start, isArithmetic });
       start = -1;
       continue;
     }
     if (start < 0) {
       start = at;
-      isCounted = depth > 0;
+      isArithmetic = depth > 0;
     }
     if (character === '\\' && quote !== "'") at++;
     else if (quote !== '') quote = character === quote ? '' : quote;
@@ -201,6 +199,7 @@ function shellWords(text: string): readonly ShellWord[] {
   return quote === '' ? words : [];
 }
 
+/** Removes quotes and backslashes. */
 function plainWord(written: string): string {
   return written.replace(
     /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.?)/gs,
@@ -209,22 +208,26 @@ function plainWord(written: string): string {
   );
 }
 
-function readMark(sign: ShellWord, word: ShellWord | undefined): DocumentMark | null {
-  const match = /^\d*<<(-?)([^<]*)$/s.exec(sign.text);
-  if (match === null || sign.isCounted) return null;
-  const isApart = match[2] === '';
-  // A number after a blank is not a name: `1 << 3` shifts bits.
-  if (isApart && (word === undefined || /^\d|</.test(word.text))) return null;
-  const written = isApart ? (word?.text ?? '') : (match[2] ?? '');
+/** Returns the mark that begins with a word; its name may be the next word. */
+function readMark(word: ShellWord, nextWord: ShellWord | undefined): DocumentMark | null {
+  const match = /^\d*<<(-?)([^<]*)$/s.exec(word.text);
+  if (match === null || word.isArithmetic) return null;
+  let written = match[2] ?? '';
+  let last = word;
+  if (written === '') {
+    // A number after a blank is not a name: `1 << 3` shifts bits.
+    if (nextWord === undefined || /^\d|</.test(nextWord.text)) return null;
+    written = nextWord.text;
+    last = nextWord;
+  }
   const name = plainWord(written);
   if (name === '') return null;
-  const last = isApart && word !== undefined ? word : sign;
   return {
     name,
     // As in BuildKit, quotes disable the expansion of the document, but a backslash does not.
     expands: !/["']/.test(written.replace(/\\./gs, '')),
     dropsTabs: match[1] === '-',
-    start: sign.start,
+    start: word.start,
     end: last.start + last.text.length,
   };
 }
@@ -268,7 +271,6 @@ function readDocument(
   }
 }
 
-/** Returns the here-documents of an instruction from the lines after it. */
 export function readDocuments(
   lines: readonly string[],
   start: number,

@@ -16,7 +16,6 @@ export interface Pair {
 /** `ARG name[=default]`. */
 export interface ArgumentDeclaration {
   readonly name: Word;
-  /** Null = no default. */
   readonly value: Word | null;
 }
 
@@ -121,7 +120,6 @@ export function formatPlace(file: string, position: Position): string {
   return `${file}:${position.line}:${position.column}`;
 }
 
-/** Returns an error with the position, the problem and the expected syntax. */
 export function problem(file: string, position: Position, message: string): SkepError {
   return new SkepError('INVALID_ARGUMENT', `${formatPlace(file, position)}: ${message}`);
 }
@@ -175,7 +173,7 @@ export const MAX_ENVIRONMENT_LENGTH = 1 << 20;
 export const MAX_VARIABLES = 1_000;
 export const MAX_ARGUMENTS = 500;
 export const MAX_LABELS = 1_000;
-/** In characters for all expansions and history texts of a stage. */
+/** In characters for all expansions of a stage. */
 export const MAX_EXPANDED_LENGTH = 16 << 20;
 /** Comparisons per stage for `${a%pattern}` and similar expansions. */
 export const MAX_PATTERN_STEPS = 20_000_000;

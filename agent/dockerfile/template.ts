@@ -100,7 +100,7 @@ function readVariable(reader: Reader, isQuoted: boolean, depth: number): Templat
   if (depth >= MAX_EXPANSION_DEPTH) throw reader.failDepth(start);
   reader.at++;
   const name = readName(reader);
-  if (name === '') throw reader.fail(start, 'a variable in braces has no name');
+  if (name === '') throw reader.fail(start, `a variable in braces has no name: expected \${NAME}`);
   return { kind: 'variable', name, isQuoted, change: readChange(reader, start, depth) };
 }
 

@@ -11,12 +11,12 @@ export async function makeSource(path: string): Promise<void> {
   });
 }
 
-/** Throws FAILED_PRECONDITION unless every bind source answers, and exists or can be created. */
+/** Throws FAILED_PRECONDITION unless every bind source exists or can be created, and its file system responds. */
 export async function checkBinds(request: Pick<ContainerRequest, 'binds'>): Promise<void> {
   for (const bind of request.binds) {
     await requireAnswer(bind.source);
     try {
-      if (bind.isMade === true) await makeSource(bind.source);
+      if (bind.createMountpoint === true) await makeSource(bind.source);
       await stat(bind.source);
     } catch (cause) {
       throw new SkepError('FAILED_PRECONDITION', `bind source path does not exist: ${bind.source}`, {

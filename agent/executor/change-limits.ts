@@ -4,7 +4,7 @@ import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { pathExists } from '../../platform/files.ts';
 import { groupIn, groupPathOf, type JoinedGroup, type LimitWrite, planLimitChange } from './change-plan.ts';
 import type { CgroupLayout } from './core/cgroup-plan.ts';
-import type { CgroupLimits } from './executor.ts';
+import type { LimitsChange } from './executor.ts';
 import { findDevices } from './node-devices.ts';
 
 /** Processes that are forked during a round stay behind; the next round moves them. */
@@ -16,39 +16,34 @@ const REASONS: Readonly<Record<string, string>> = {
   ENOENT: 'the kernel has no such limit',
 };
 
-export interface ChangedLimits {
-  readonly before: CgroupLimits;
-  readonly after: CgroupLimits;
-}
-
 async function writeValue(path: string, value: string): Promise<void> {
   await writeFile(path, value, { flag: 'r+' });
 }
 
-async function writeOne({ path, value, otherwise }: LimitWrite): Promise<void> {
+async function writeLimit({ path, value, fallback }: LimitWrite): Promise<void> {
   try {
     await writeValue(path, value);
   } catch (thrown) {
-    if (otherwise === undefined || systemCodeOf(thrown) !== 'ENOENT') throw thrown;
-    await writeValue(otherwise.path, otherwise.value);
+    if (fallback === undefined || systemCodeOf(thrown) !== 'ENOENT') throw thrown;
+    await writeValue(fallback.path, fallback.value);
   }
 }
 
-interface Refused {
+interface RefusedWrite {
   readonly write: LimitWrite;
   readonly thrown: unknown;
 }
 
-/** Writes all values and returns the refused ones. Retries, because limits can bound each other (memory, swap). */
-async function writeAll(writes: readonly LimitWrite[]): Promise<readonly Refused[]> {
-  let left = writes;
+/** Writes all values, and returns the refused writes. Retries, because some limits restrict others (memory, swap). */
+async function writeLimits(writes: readonly LimitWrite[]): Promise<readonly RefusedWrite[]> {
+  let remaining = writes;
   for (;;) {
-    const refused: Refused[] = [];
-    for (const write of left)
-      await writeOne(write).catch((thrown: unknown) => refused.push({ write, thrown }));
-    if (refused.length === 0 || refused.length === left.length)
+    const refused: RefusedWrite[] = [];
+    for (const write of remaining)
+      await writeLimit(write).catch((thrown: unknown) => refused.push({ write, thrown }));
+    if (refused.length === 0 || refused.length === remaining.length)
       return refused.filter(({ write }) => !write.isOptional);
-    left = refused.map(({ write }) => write);
+    remaining = refused.map(({ write }) => write);
   }
 }
 
@@ -56,23 +51,23 @@ async function writeAll(writes: readonly LimitWrite[]): Promise<readonly Refused
 async function inheritProcessors({ mountPoint, folder }: JoinedGroup): Promise<void> {
   const names = folder.slice(mountPoint.length + 1).split('/');
   for (let depth = 1; depth <= names.length; depth++) {
-    const above = [mountPoint, ...names.slice(0, depth - 1)].join('/');
+    const parent = [mountPoint, ...names.slice(0, depth - 1)].join('/');
+    const group = `${parent}/${names[depth - 1]}`;
     for (const file of ['cpuset.cpus', 'cpuset.mems']) {
-      const own = `${above}/${names[depth - 1]}/${file}`;
-      if ((await readFile(own, 'utf8')).trim() !== '') continue;
-      await writeValue(own, (await readFile(`${above}/${file}`, 'utf8')).trim());
+      if ((await readFile(`${group}/${file}`, 'utf8')).trim() !== '') continue;
+      await writeValue(`${group}/${file}`, (await readFile(`${parent}/${file}`, 'utf8')).trim());
     }
   }
 }
 
-/** Moves every process of a container into a group of a hierarchy that it had no group in. */
+/** Moves all processes of a container into its new group in another hierarchy. */
 async function moveProcesses(from: string, to: string): Promise<void> {
   const moved = new Set<string>();
   for (let round = 0; round < MOVE_ROUNDS; round++) {
     const listed = (await readFile(`${from}/cgroup.procs`, 'utf8')).split('\n');
-    const left = listed.filter((pid) => pid !== '' && !moved.has(pid));
-    if (left.length === 0) return;
-    for (const pid of left) {
+    const remaining = listed.filter((pid) => pid !== '' && !moved.has(pid));
+    if (remaining.length === 0) return;
+    for (const pid of remaining) {
       moved.add(pid);
       await writeValue(`${to}/cgroup.procs`, pid).catch((thrown: unknown) => {
         // The process has ended.
@@ -90,23 +85,19 @@ export async function changeLimits(
   layout: CgroupLayout,
   id: string,
   joinPaths: readonly string[],
-  limits: ChangedLimits,
+  change: LimitsChange,
 ): Promise<readonly string[]> {
-  const { blockNumbers } = await findDevices({ id, ...limits.after });
-  const { joins, writes } = planLimitChange(layout, joinPaths, limits, blockNumbers);
+  const { before, after } = change;
+  const { blockNumbers } = await findDevices({ id, ...after });
+  const { joins, writes } = planLimitChange(layout, joinPaths, change, blockNumbers);
   for (const group of joins) {
     await mkdir(group.folder, { recursive: true });
     if (group.isCpuset) await inheritProcessors(group);
   }
-  const [refused] = await writeAll(writes);
+  const [refused] = await writeLimits(writes);
   if (refused !== undefined) {
-    const back = planLimitChange(
-      layout,
-      joinPaths,
-      { before: limits.after, after: limits.before },
-      blockNumbers,
-    );
-    await writeAll(back.writes);
+    const undo = planLimitChange(layout, joinPaths, { before: after, after: before }, blockNumbers);
+    await writeLimits(undo.writes);
     for (const { folder } of joins) await rmdir(folder).catch(() => undefined);
     const reason = REASONS[systemCodeOf(refused.thrown) ?? ''] ?? String(systemCodeOf(refused.thrown));
     throw new SkepError('FAILED_PRECONDITION', `cannot ${refused.write.name} on this node: ${reason}`, {
@@ -114,20 +105,20 @@ export async function changeLimits(
     });
   }
   const [first = ''] = joinPaths;
-  for (const { folder } of joins) await moveProcesses(first.slice(0, first.lastIndexOf('/')), folder);
+  for (const { folder } of joins) await moveProcesses(dirname(first), folder);
   return [...joinPaths, ...joins.map(({ joinPath }) => joinPath)];
 }
 
-/** Returns the version 1 groups that a container may have entered after its start; its keeper does not know them. */
+/** Returns the version 1 groups that a container may have entered after its start; the keeper does not know them. */
 function additionalGroups(layout: CgroupLayout, path: string): readonly JoinedGroup[] {
   if (layout.version === 2) return [];
-  return (layout.further ?? []).map((hierarchy) => groupIn(hierarchy, path));
+  return (layout.additional ?? []).map((hierarchy) => groupIn(hierarchy, path));
 }
 
 /**
- * Returns the version 2 group that a program enters: that of the first process, from `processGroups`
- * (/proc/PID/cgroup). Once a systemd has delegated controllers in the container's own group, the kernel lets no process
- * into that one.
+ * Returns the file by which a program enters the version 2 group of the container's first process. `processGroups` is
+ * the text of /proc/PID/cgroup. If a systemd in the container has delegated controllers to groups below the container's
+ * group, the kernel accepts no more processes in the container's group.
  */
 export function groupOfFirstProcess(
   id: string,

@@ -8,7 +8,7 @@ import {
   hierarchiesFor,
   joinFile,
 } from './core/cgroup-plan.ts';
-import type { CgroupLimits } from './executor.ts';
+import type { CgroupLimits, LimitsChange } from './executor.ts';
 import type { Step } from './protocol.ts';
 
 export interface LimitWrite {
@@ -16,9 +16,9 @@ export interface LimitWrite {
   readonly name: string;
   readonly path: string;
   readonly value: string;
-  /** The file to write when the kernel does not have `file`. */
-  readonly otherwise?: { readonly path: string; readonly value: string };
-  /** True when a failure does not matter. */
+  /** Written instead when the kernel has no file `path`. */
+  readonly fallback?: { readonly path: string; readonly value: string };
+  /** True when a failure is ignored. */
   readonly isOptional: boolean;
 }
 
@@ -30,11 +30,12 @@ export interface JoinedGroup {
   readonly isCpuset: boolean;
 }
 
-export interface LimitChange {
+export interface LimitChangePlan {
   readonly joins: readonly JoinedGroup[];
   readonly writes: readonly LimitWrite[];
 }
 
+/** The kernel's defaults, by file. */
 const DEFAULTS: Readonly<Record<string, string>> = {
   'cpu.shares': '1024',
   'cpu.cfs_quota_us': '-1',
@@ -60,7 +61,8 @@ function writeOf({ name, path = '', bytes, other, text, flags }: Step): LimitWri
     name,
     path,
     value,
-    ...(other === undefined ? {} : { otherwise: { path: other, value: text ?? value } }),
+    ...(other === undefined ? {} : { fallback: { path: other, value: text ?? value } }),
+    // WRITE_OPTIONAL is the only flag of these steps.
     isOptional: flags !== undefined,
   };
 }
@@ -105,28 +107,30 @@ export function groupIn(hierarchy: CgroupHierarchy, path: string): JoinedGroup {
 export function planLimitChange(
   layout: CgroupLayout,
   joinPaths: readonly string[],
-  change: { readonly before: CgroupLimits; readonly after: CgroupLimits },
+  change: LimitsChange,
   numbers: BlockNumbers,
-): LimitChange {
+): LimitChangePlan {
   const path = groupPathOf(layout, joinPaths);
   const before = writesOf(layout, path, change.before, numbers);
   const after = writesOf(layout, path, change.after, numbers);
-  const kept = new Set(before.map((write) => `${write.path} ${write.value}`));
-  const files = new Set(after.map((write) => write.path));
-  const gone = before.flatMap((write): LimitWrite[] => {
+  const currentValues = new Set(before.map((write) => `${write.path} ${write.value}`));
+  const newFiles = new Set(after.map((write) => write.path));
+  const resets = before.flatMap((write): LimitWrite[] => {
     const value = DEFAULTS[lastName(write.path)];
-    if (files.has(write.path) || value === undefined) return [];
-    return [{ name: `take ${lastName(write.path)} back`, path: write.path, value, isOptional: true }];
+    if (newFiles.has(write.path) || value === undefined) return [];
+    return [{ name: `reset ${lastName(write.path)}`, path: write.path, value, isOptional: true }];
   });
-  const writes = [...gone, ...after.filter((write) => !kept.has(`${write.path} ${write.value}`))];
+  const changes = after.filter((write) => !currentValues.has(`${write.path} ${write.value}`));
+  const writes = [...resets, ...changes];
   if (layout.version === 2) {
-    const controllers = writes.some((write) => lastName(write.path).startsWith('cpuset.')) ? ['cpuset'] : [];
-    if (writes.some((write) => lastName(write.path).startsWith('io.'))) controllers.push('io');
-    const handed =
+    const controllers = ['cpuset', 'io'].filter((controller) =>
+      writes.some((write) => lastName(write.path).startsWith(`${controller}.`)),
+    );
+    const delegation =
       controllers.length === 0 ? [] : delegateControllers(layout.mountPoint, dirname(path), controllers);
     return {
       joins: [],
-      writes: [...handed.filter(({ kind }) => kind === 'hostWrite').map(writeOf), ...writes],
+      writes: [...delegation.filter(({ kind }) => kind === 'hostWrite').map(writeOf), ...writes],
     };
   }
   const joins = hierarchiesFor(layout, change.after)

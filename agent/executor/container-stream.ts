@@ -22,14 +22,15 @@ interface OutputQueue {
   push(piece: OutputPiece): void;
   /** Ends the queue; `failure` is thrown after the remaining output was read. */
   end(failure: Error | null): void;
-  drop(): void;
+  /** Ends the queue without the remaining output. */
+  discard(): void;
 }
 
-/** Creates an output queue that tells `flow` whether there is room. */
-function createOutputQueue(flow: (open: boolean) => void): OutputQueue {
+/** Creates an output queue that calls `setFlowing` with false while it is full. */
+function createOutputQueue(setFlowing: (isFlowing: boolean) => void): OutputQueue {
   let queue: OutputPiece[] = [];
   let queuedBytes = 0;
-  let over = false;
+  let hasEnded = false;
   let failed: Error | null = null;
   let wake = (): void => {};
 
@@ -38,12 +39,12 @@ function createOutputQueue(flow: (open: boolean) => void): OutputQueue {
       const piece = queue.shift();
       if (piece !== undefined) {
         queuedBytes -= piece.data.length;
-        if (queuedBytes <= MAX_QUEUED_BYTES) flow(true);
+        if (queuedBytes <= MAX_QUEUED_BYTES) setFlowing(true);
         yield piece;
         continue;
       }
       if (failed !== null) throw failed;
-      if (over) return;
+      if (hasEnded) return;
       await new Promise<void>((resolve) => {
         wake = resolve;
       });
@@ -53,23 +54,23 @@ function createOutputQueue(flow: (open: boolean) => void): OutputQueue {
   return {
     pieces: { [Symbol.asyncIterator]: take },
     push: (piece) => {
-      if (over) return;
+      if (hasEnded) return;
       queue.push(piece);
       queuedBytes += piece.data.length;
-      if (queuedBytes > MAX_QUEUED_BYTES) flow(false);
+      if (queuedBytes > MAX_QUEUED_BYTES) setFlowing(false);
       wake();
     },
     end: (failure) => {
-      if (over) return;
-      over = true;
+      if (hasEnded) return;
+      hasEnded = true;
       failed = failure;
       wake();
     },
-    drop: () => {
-      over = true;
+    discard: () => {
+      hasEnded = true;
       queue = [];
       failed = null;
-      flow(true);
+      setFlowing(true);
       wake();
     },
   };
@@ -79,25 +80,25 @@ interface InputWriter {
   write(frames: readonly Uint8Array[]): Promise<void>;
   /** Resolves once all earlier writes were sent. */
   idle(): Promise<void>;
-  /** Called when the other side accepts no more input. */
-  lose(): void;
+  /** Rejects all pending and later writes, because the program accepts no more input. */
+  stop(): void;
 }
 
 /** Sends writes one after the other, each as fast as the socket accepts it. */
 function createInputWriter(socket: Socket): InputWriter {
   let last: Promise<void> = Promise.resolve();
-  let lost = false;
+  let isStopped = false;
   let wake = (): void => {};
   socket.on('drain', () => wake());
 
   const send = async (frames: readonly Uint8Array[]): Promise<void> => {
     for (const frame of frames) {
-      if (!lost && !socket.write(frame)) {
+      if (!isStopped && !socket.write(frame)) {
         await new Promise<void>((resolve) => {
           wake = resolve;
         });
       }
-      if (lost) throw new SkepError('CANCELLED', 'the program accepts no more input');
+      if (isStopped) throw new SkepError('CANCELLED', 'the program accepts no more input');
     }
   };
 
@@ -108,8 +109,8 @@ function createInputWriter(socket: Socket): InputWriter {
       return sent;
     },
     idle: () => last,
-    lose: () => {
-      lost = true;
+    stop: () => {
+      isStopped = true;
       wake();
     },
   };
@@ -143,12 +144,12 @@ interface Answer {
   refuse(failure: Error): void;
 }
 
-function expectAnswer(what: string, timeoutMs: number): Answer {
+function expectAnswer(operation: string, timeoutMs: number): Answer {
   let accept = (_fields: readonly Field[]): void => {};
   let refuse = (_failure: Error): void => {};
   const promise = new Promise<readonly Field[]>((resolve, reject) => {
     const timer = setTimeout(
-      () => reject(new SkepError('DEADLINE_EXCEEDED', `${what}: no answer within ${timeoutMs} ms`)),
+      () => reject(new SkepError('DEADLINE_EXCEEDED', `${operation}: no answer within ${timeoutMs} ms`)),
       timeoutMs,
     );
     accept = (fields) => {
@@ -163,10 +164,10 @@ function expectAnswer(what: string, timeoutMs: number): Answer {
   return { promise, accept, refuse };
 }
 
-/** Turns a connection into a stream once the keeper has accepted the request; `answer` settles with its answer. */
-function pumpStream(socket: Socket, what: string, answer: Answer): Omit<ContainerStream, 'pid'> {
-  const output = createOutputQueue((open) => {
-    if (open) socket.resume();
+/** Turns a connection into a stream. `answer` settles when the keeper has accepted or refused the request. */
+function pumpStream(socket: Socket, operation: string, answer: Answer): Omit<ContainerStream, 'pid'> {
+  const output = createOutputQueue((isFlowing) => {
+    if (isFlowing) socket.resume();
     else socket.pause();
   });
   const input = createInputWriter(socket);
@@ -179,26 +180,26 @@ function pumpStream(socket: Socket, what: string, answer: Answer): Omit<Containe
   const end = (exitCode: number | null, failure: Error | null): void => {
     closed = true;
     finish(exitCode);
-    input.lose();
+    input.stop();
     output.end(failure);
     socket.destroy();
   };
   const receive = (message: StreamMessage): void => {
     if (message.kind === 'output') output.push(message);
-    else if (message.kind === 'input-lost') input.lose();
+    else if (message.kind === 'input-closed') input.stop();
     else if (message.kind === 'ended') end(message.exitCode, null);
     else if (message.kind === 'detached') {
       const code = message.isTemporary === true ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED';
-      end(null, new SkepError(code, `${what}: the stream ended: ${message.reason}`));
+      end(null, new SkepError(code, `${operation}: the stream ended: ${message.reason}`));
     } else if (message.message.kind === 'error')
-      answer.refuse(keeperError(what, message.message.failure, true));
+      answer.refuse(keeperError(operation, message.message.failure, true));
     else if (message.message.kind === 'ok') answer.accept(message.message.fields);
   };
   listen(socket, {
     onMessage: receive,
     onLost: (reason) => {
       answer.refuse(
-        new SkepError('UNAVAILABLE', `${what}: the keeper ended the connection`, { cause: reason }),
+        new SkepError('UNAVAILABLE', `${operation}: the keeper ended the connection`, { cause: reason }),
       );
       end(null, null);
     },
@@ -208,7 +209,7 @@ function pumpStream(socket: Socket, what: string, answer: Answer): Omit<Containe
     output: output.pieces,
     write: (data) => {
       if (!closed) return input.write(encodeInput(data));
-      return Promise.reject(new SkepError('CANCELLED', `${what}: the stream is closed`));
+      return Promise.reject(new SkepError('CANCELLED', `${operation}: the stream is closed`));
     },
     endInput: () => {
       if (!closed) void input.write([encodeEndOfInput()]).catch(() => {});
@@ -221,7 +222,7 @@ function pumpStream(socket: Socket, what: string, answer: Answer): Omit<Containe
       if (closed) return;
       closed = true;
       finish(null);
-      output.drop();
+      output.discard();
       setTimeout(() => socket.destroy(), CLOSE_TIMEOUT_MS).unref();
       void input.idle().then(() => socket.end());
     },
@@ -230,19 +231,20 @@ function pumpStream(socket: Socket, what: string, answer: Answer): Omit<Containe
 
 /**
  * Opens a separate connection to the keeper and turns it into a stream. Rejects with the keeper's error, prefixed with
- * `what`; UNAVAILABLE when the keeper is not running or closes the connection; DEADLINE_EXCEEDED after `timeoutMs`.
+ * `operation`; UNAVAILABLE when the keeper is not running or closes the connection; DEADLINE_EXCEEDED after
+ * `timeoutMs`.
  */
 export async function openContainerStream(
   socketPath: string,
   kind: RequestKind,
   fields: readonly Uint8Array[],
-  what: string,
+  operation: string,
   timeoutMs: number,
 ): Promise<ContainerStream> {
   const frame = encodeRequest(kind, 1, fields);
   const socket = await openKeeperSocket(socketPath);
-  const answer = expectAnswer(what, timeoutMs);
-  const stream = pumpStream(socket, what, answer);
+  const answer = expectAnswer(operation, timeoutMs);
+  const stream = pumpStream(socket, operation, answer);
   socket.write(frame);
   try {
     const fields = await answer.promise;

@@ -4,7 +4,6 @@ import { dirname } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
-import { withNamedDevices } from '../device-interface/named-devices.ts';
 import type { NetlinkMessage } from '../network/netlink/netlink-message.ts';
 import { checkBinds } from './bind-sources.ts';
 import { changeLimits, currentJoinPaths, groupOfFirstProcess, removeLaterGroups } from './change-limits.ts';
@@ -22,10 +21,9 @@ import {
   planContainer,
   planExec,
   planReplacement,
-  planStreamedExec,
   type StartPlan,
 } from './core/container-plan.ts';
-import { joinedIds, type NamespaceNote, withJoined } from './core/namespace-plan.ts';
+import { joinedIds, type NamespaceNote, withJoinedNamespaces } from './core/namespace-plan.ts';
 import type { ContainerRequest, ContainerState, ExecResult, Executor, NetlinkAnswer } from './executor.ts';
 import { type ExitTracker, trackExits } from './exit-tracker.ts';
 import { exitCodeOfFailure, keeperError } from './keeper-errors.ts';
@@ -33,6 +31,7 @@ import { type KeeperLink, openKeeperLink } from './keeper-link.ts';
 import type { SecurityLabels } from './label-plan.ts';
 import { encodeLogSettings } from './log-fields.ts';
 import { chownToMappedIds } from './mapped-owners.ts';
+import { withNamedDevices } from './named-devices.ts';
 import { findDevices } from './node-devices.ts';
 import {
   bytesField,
@@ -62,20 +61,17 @@ export interface ExecutorOptions {
   readonly writableFolder?: string;
   /** The parent group of every container's group, in every hierarchy: `/skep`. Created when missing. */
   readonly cgroupParent: string;
-  /** Folders with device descriptions of vendors; absent = the standard ones. */
-  readonly deviceFolders?: readonly string[];
   readonly log: Log;
 }
 
 type ContainerActions = Omit<Executor, 'list' | 'netlink' | 'onExit'>;
 
-/** The executor of a node, with additional methods for its daemon. */
 export interface NodeExecutor extends Executor {
   /** Closes the connection to the keeper. The keeper and its containers keep running. */
   close(): void;
   /** A unique ID for each run of a keeper: containers of other runs no longer exist. */
   readonly keeperInstance: string;
-  /** Ends and removes containers that neither the keeper nor `known` has. */
+  /** Ends and removes containers that are neither in the keeper's list nor in `known`. */
   cleanLeftovers(known: readonly string[]): Promise<void>;
   /** Ends the keeper and with it all running containers. */
   shutdownKeeper(): Promise<void>;
@@ -112,7 +108,7 @@ export function encodeStart(request: ContainerRequest, plan: StartPlan): Uint8Ar
 
 function batchNetlink(messages: readonly NetlinkMessage[], isInside: boolean): Uint8Array[][] {
   const batches: Uint8Array[][] = [];
-  let bytes = Number.POSITIVE_INFINITY;
+  let bytes = Number.POSITIVE_INFINITY; // So that the first message starts a batch.
   for (const message of messages) {
     const field = encodeNetlink(message.protocol, message.bytes, isInside ? message.namespaceOffset : null);
     const full =
@@ -127,16 +123,16 @@ function batchNetlink(messages: readonly NetlinkMessage[], isInside: boolean): U
   return batches;
 }
 
-/** Sends a request and returns the fields of its answer; a refusal becomes a SkepError that begins with `what`. */
+/** Sends a request and returns the fields of its answer; a refusal becomes a SkepError that begins with `operation`. */
 async function ask(
   link: KeeperLink,
   kind: RequestKind,
-  what: string,
+  operation: string,
   fields: readonly Uint8Array[],
   timeoutMs?: number,
 ): Promise<readonly Field[]> {
   const reply = await link.request(kind, fields, timeoutMs);
-  if ('refused' in reply) throw keeperError(what, reply.refused);
+  if ('refused' in reply) throw keeperError(operation, reply.refused);
   return reply.fields;
 }
 
@@ -147,13 +143,13 @@ async function listKept(link: KeeperLink): Promise<KeptContainer[]> {
     .map((field) => decodeContainer(field.bytes));
 }
 
-/** Returns the labels with which each container was started; those in unreadable notes are left out. */
+/** Returns the labels with which each container was started; empty when its note is unreadable. */
 async function keptLabels(link: KeeperLink): Promise<ReadonlyMap<string, SecurityLabels>> {
   const kept = await listKept(link);
   return new Map(kept.map(({ state, note }) => [state.id, labelsOfNote(note)]));
 }
 
-/** Returns the keeper's notes of all containers, and remembers those of running ones. */
+/** Returns the encoded `ContainerNote` of each container in the keeper, and caches those of running containers. */
 async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<ReadonlyMap<string, Uint8Array>> {
   const notes = new Map<string, Uint8Array>();
   for (const { state, note } of await listKept(link)) {
@@ -162,7 +158,7 @@ async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<Readonly
     try {
       exits.notes.set(state.id, decodeNote(note));
     } catch {
-      // A request for this container fails; the others go on.
+      // Only requests for this container fail.
     }
   }
   return notes;
@@ -206,7 +202,7 @@ async function thermalPaths(): Promise<readonly string[]> {
     .filter((name) => /^cpu\d+$/.test(name))
     .map((name) => `${PROCESSORS}/${name}/thermal_throttle`);
   const states = await Promise.all(paths.map((path) => stat(path).catch(() => null)));
-  return paths.filter((_, place) => states[place] !== null);
+  return paths.filter((_, index) => states[index] !== null);
 }
 
 async function hostFacts(options: ExecutorOptions): Promise<HostFacts> {
@@ -224,7 +220,7 @@ async function hostFacts(options: ExecutorOptions): Promise<HostFacts> {
   };
 }
 
-/** Returns the note with the current control groups of the first process, which may have created its own. */
+/** Returns the note with the current control groups of the first process, which may have moved to a new group. */
 async function withCurrentGroups(
   id: string,
   note: ContainerNote,
@@ -244,12 +240,15 @@ async function joinOthers(link: KeeperLink, request: ContainerRequest): Promise<
   for (const id of ids) {
     const other = kept.find((container) => container.state.id === id);
     if (other === undefined || other.state.exit !== null) {
-      const what = `container ${request.id}: cannot join container ${id}, which is not running`;
-      throw new SkepError('FAILED_PRECONDITION', what, { help: 'start that container first' });
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `container ${request.id}: cannot join container ${id}, which is not running`,
+        { help: 'start that container first' },
+      );
     }
     notes.set(id, decodeNote(other.note));
   }
-  return withJoined(request, notes);
+  return withJoinedNamespaces(request, notes);
 }
 
 function containerActions(
@@ -257,7 +256,7 @@ function containerActions(
   exits: ExitTracker,
   host: HostFacts,
   modules: SecurityModules,
-  { keeperSocketPath: socketPath, deviceFolders }: ExecutorOptions,
+  { keeperSocketPath: socketPath }: ExecutorOptions,
 ): ContainerActions {
   const filterFor = createFilterSource({
     version: parseKernelRelease(release()),
@@ -270,52 +269,58 @@ function containerActions(
   };
   /** Group paths of containers whose limits were changed; the keeper may not know all of them. */
   const laterGroups = new Map<string, string>();
-  let learning: Promise<ReadonlyMap<string, Uint8Array>> | null = null;
+  let pendingList: Promise<ReadonlyMap<string, Uint8Array>> | null = null;
   // One list answers all concurrent requests: after a restart, every container has its first health check at once.
-  const learnNotes = (): Promise<ReadonlyMap<string, Uint8Array>> => {
-    learning ??= listNotes(link, exits).finally(() => {
-      learning = null;
+  const listNotesOnce = (): Promise<ReadonlyMap<string, Uint8Array>> => {
+    pendingList ??= listNotes(link, exits).finally(() => {
+      pendingList = null;
     });
-    return learning;
+    return pendingList;
   };
   const noteOf = async (id: string): Promise<ContainerNote> => {
-    const known = exits.notes.get(id);
-    if (known !== undefined) return known;
+    const cached = exits.notes.get(id);
+    if (cached !== undefined) return cached;
+    const mayBeOutdated = pendingList !== null;
+    let bytes = (await listNotesOnce()).get(id);
     // A list that was already requested may be older than the container.
-    const isOwn = learning === null;
-    const note = (await learnNotes()).get(id) ?? (isOwn ? undefined : (await learnNotes()).get(id));
-    if (note === undefined) {
+    if (bytes === undefined && mayBeOutdated) bytes = (await listNotesOnce()).get(id);
+    if (bytes === undefined) {
       throw new SkepError('NOT_FOUND', `exec in container ${id}: no such container`);
     }
-    const learned = exits.notes.get(id) ?? decodeNote(note);
-    const whole = { ...learned, joinPaths: await currentJoinPaths(host.cgroups, learned.joinPaths) };
-    if (exits.notes.has(id)) exits.notes.set(id, whole);
-    return whole;
+    const note = exits.notes.get(id) ?? decodeNote(bytes);
+    const current = { ...note, joinPaths: await currentJoinPaths(host.cgroups, note.joinPaths) };
+    if (exits.notes.has(id)) exits.notes.set(id, current);
+    return current;
   };
 
-  /** Returns the note for a program that enters the container, with the current labels of the security modules. */
+  /** Returns the note for a program that enters the container. Loads the AppArmor profile again if it is missing. */
   const noteToEnter = async (id: string): Promise<ContainerNote> => {
-    const note = await modules.renewed(await noteOf(id));
+    const note = await noteOf(id);
+    await modules.restoreProfile(note);
     return host.cgroups.version === 1 ? note : withCurrentGroups(id, note, exits.running.get(id)?.pid);
   };
 
+  const act = async (kind: 'kill' | 'pause' | 'unpause' | 'remove', id: string): Promise<void> => {
+    await ask(link, kind, `${kind} container ${id}`, [stringField(FIELDS.id, id)]);
+  };
+
   return {
-    start: async (wanted) => {
-      const request = await withNamedDevices(await joinOthers(link, wanted), deviceFolders);
+    start: async (original) => {
+      const request = await withNamedDevices(await joinOthers(link, original));
       // As in Docker, a privileged container has a filter only when it names one.
       const unfiltered = request.privileged === true && request.seccompProfile === undefined;
       const filter = unfiltered ? null : filterFor(request.seccompProfile, capabilitiesOf(request));
       const found = await findDevices(request);
-      const what = `container ${request.id}`;
-      const { fields, note } = await modules.startUnder(request, async (labels) => {
+      const { fields, note } = await modules.startWithLabels(request, async (labels) => {
         const plan = planContainer(request, host, filter, found, labels);
         await checkBinds(request);
         await mkdir(dirname(request.logPath), { recursive: true });
         const reply = await link.request('start', encodeStart(request, plan), START_TIMEOUT_MS);
         if (!('refused' in reply)) return { fields: reply.fields, note: plan.note };
-        if (reply.refused.kind !== 'exists') exits.refused(request.id);
+        if (reply.refused.kind !== 'exists') exits.forget(request.id);
+        // An earlier version of the keeper does not know the steps that label files.
         if (reply.refused.kind === 'malformed' && labels.file !== undefined) return null;
-        throw keeperError(what, reply.refused);
+        throw keeperError(`container ${request.id}`, reply.refused);
       });
       const { state } = decodeContainer(fieldBytes(fields, FIELDS.container));
       exits.notes.set(request.id, note);
@@ -326,11 +331,11 @@ function containerActions(
       const fields = [stringField(FIELDS.id, id), numberField(FIELDS.signal, signal)];
       await ask(link, 'signal', `signal container ${id}`, fields);
     },
-    kill: async (id) => {
-      await ask(link, 'kill', `kill container ${id}`, [stringField(FIELDS.id, id)]);
-    },
+    kill: (id) => act('kill', id),
+    pause: (id) => act('pause', id),
+    unpause: (id) => act('unpause', id),
     remove: async (id) => {
-      await ask(link, 'remove', `remove container ${id}`, [stringField(FIELDS.id, id)]);
+      await act('remove', id);
       await removeLaterGroups(host.cgroups, laterGroups.get(id) ?? `${host.cgroupParent}/${id}`);
       laterGroups.delete(id);
     },
@@ -364,13 +369,15 @@ function containerActions(
       const fields = [
         stringField(FIELDS.id, id),
         numberField(FIELDS.input, execOptions.stdin ? 1 : 0),
-        encodeSteps(planStreamedExec(note, argv, execOptions, filter)),
+        encodeSteps(planExec(note, argv, execOptions, filter)),
       ];
-      const what = `exec in container ${id}`;
-      return openContainerStream(socketPath, 'execStream', fields, what, START_TIMEOUT_MS);
-    },
-    pause: async (id) => {
-      await ask(link, 'pause', `pause container ${id}`, [stringField(FIELDS.id, id)]);
+      return openContainerStream(
+        socketPath,
+        'execStream',
+        fields,
+        `exec in container ${id}`,
+        START_TIMEOUT_MS,
+      );
     },
     replaceFiles: async (id, files) => {
       const note = await noteOf(id);
@@ -380,18 +387,15 @@ function containerActions(
         numberField(FIELDS.timeoutMs, REPLACE_TIMEOUT_MS),
         encodeSteps(planReplacement(note, id, files)),
       ];
-      const what = `replace files of container ${id}`;
-      const reply = await ask(link, 'exec', what, fields, REPLACE_TIMEOUT_MS + EXEC_SLACK_MS);
+      const operation = `replace files of container ${id}`;
+      const reply = await ask(link, 'exec', operation, fields, REPLACE_TIMEOUT_MS + EXEC_SLACK_MS);
       const exitCode = fieldNumber(reply, FIELDS.exitCode);
-      if (exitCode !== 0) throw new SkepError('INTERNAL', `${what}: failed with exit code ${exitCode}`);
-    },
-    unpause: async (id) => {
-      await ask(link, 'unpause', `unpause container ${id}`, [stringField(FIELDS.id, id)]);
+      if (exitCode !== 0) throw new SkepError('INTERNAL', `${operation}: failed with exit code ${exitCode}`);
     },
   };
 }
 
-/** Without an answer, or after a concurrent start of the same container, it may exist and use its layer. */
+/** Errors of a start after which the container may still be running and use its layer. */
 const MAY_BE_RUNNING: ReadonlySet<string> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'ALREADY_EXISTS']);
 
 /** Gives each container without a writable folder one of `layers`, and removes it with the container. */
@@ -405,13 +409,13 @@ function withWritableLayers(actions: ContainerActions, layers: WritableLayers): 
       try {
         return await actions.start(onLayer);
       } catch (thrown) {
-        if (!(thrown instanceof SkepError && MAY_BE_RUNNING.has(thrown.code))) await layers.takeAway(id);
+        if (!(thrown instanceof SkepError && MAY_BE_RUNNING.has(thrown.code))) await layers.discard(id);
         throw thrown;
       }
     },
     remove: async (id) => {
       await actions.remove(id);
-      await layers.takeAway(id);
+      await layers.discard(id);
     },
   };
 }
@@ -422,16 +426,16 @@ function withWritableLayers(actions: ContainerActions, layers: WritableLayers): 
  */
 export async function createExecutor(options: ExecutorOptions): Promise<NodeExecutor> {
   const host = await hostFacts(options);
-  const place = {
+  const paths = {
     binaryPath: options.keeperBinaryPath,
     socketPath: options.keeperSocketPath,
     stateFolder: options.stateFolder,
   };
   const exits = trackExits(options.log);
   const link: KeeperLink = await openKeeperLink(
-    place,
+    paths,
     {
-      onExit: (container) => exits.exited(container.state),
+      onExit: (container) => exits.reportExit(container.state),
       onConnected: async (connected) => {
         const known = [...exits.running.keys()];
         exits.reconcile(await listKept(connected), known, Date.now());
@@ -455,9 +459,9 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
     list,
     netlink: async (messages, containerId) => {
       const answers: NetlinkAnswer[] = [];
-      const place = containerId === undefined ? [] : [stringField(FIELDS.id, containerId)];
+      const target = containerId === undefined ? [] : [stringField(FIELDS.id, containerId)];
       for (const batch of batchNetlink(messages, containerId !== undefined)) {
-        answers.push(...decodeNetlinkAnswers(await ask(link, 'netlink', 'netlink', [...place, ...batch])));
+        answers.push(...decodeNetlinkAnswers(await ask(link, 'netlink', 'netlink', [...target, ...batch])));
       }
       return answers;
     },
@@ -472,7 +476,7 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
     cleanLeftovers: async (known) => {
       const owned = new Set([...known, ...(await list()).map((state) => state.id)]);
       const found = await removeLeftovers(host.cgroups, host.cgroupParent, host.stateFolder, owned);
-      const count = Math.max(found.length, (await layers?.takeOrphans(owned)) ?? 0);
+      const count = Math.max(found.length, (await layers?.removeOrphans(owned)) ?? 0);
       if (count > 0) log('info', 'Removed the remains of lost containers.', { count });
     },
     shutdownKeeper: async () => {

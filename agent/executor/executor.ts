@@ -9,8 +9,8 @@ import type { NetlinkMessage } from '../network/netlink/netlink-message.ts';
 export type ContainerNetwork =
   | { readonly kind: 'host' }
   | { readonly kind: 'none' }
-  /** The network of a running container. */
-  | { readonly kind: 'container'; readonly id: string }
+  /** The network of a running container, and its files for host names and DNS unless `hasOwnFiles` is set. */
+  | { readonly kind: 'container'; readonly id: string; readonly hasOwnFiles?: boolean }
   | {
       readonly kind: 'link';
       /** Sent in the node's namespace once the container's namespace exists. */
@@ -27,16 +27,16 @@ export interface ContainerBind {
   /** Absent = `enabled`. */
   readonly recursive?: BindRecursion;
   /**
-   * True for volumes and files that the node creates: with mapped users, their owners on disk are the container's
-   * numbers. Other folders keep the node's owners, to which the container's mapped users do not belong.
+   * True for volumes and files that Skep creates: with mapped users, their owners on disk are the container's IDs.
+   * Other folders keep the node's owners, to which the container's mapped users do not belong.
    */
-  readonly ofNode?: boolean;
+  readonly isManaged?: boolean;
   /** A path below `source` to bind instead; its links cannot lead out of `source`. */
   readonly below?: string;
   /** The SELinux label: this container's own, or one for all containers. Absent = unchanged. */
   readonly relabel?: 'private' | 'shared';
   /** True when a missing source is created as a folder. */
-  readonly isMade?: boolean;
+  readonly createMountpoint?: boolean;
 }
 
 export interface ContainerTmpfs {
@@ -44,7 +44,7 @@ export interface ContainerTmpfs {
   readonly readOnly: boolean;
   readonly sizeBytes: number | null;
   readonly mode: number;
-  /** More options, as in lib/containers/tmpfs-options.ts: `exec,uid=1000`. */
+  /** More options, as in lib/validation/mount.ts: `exec,uid=1000`. */
   readonly options?: string;
 }
 
@@ -64,7 +64,7 @@ export type ContainerLog =
       readonly maxFiles: number;
     };
 
-/** A new namespace, the node's, or that of a running container. */
+/** A new namespace, the node's namespace, or the namespace of a running container. */
 export type NamespaceChoice =
   | { readonly kind: 'own' }
   | { readonly kind: 'host' }
@@ -77,7 +77,6 @@ export interface IdRange {
   readonly count: number;
 }
 
-/** The node's IDs for the users and groups of a container. */
 export interface IdMap {
   readonly users: readonly IdRange[];
   readonly groups: readonly IdRange[];
@@ -135,7 +134,7 @@ export interface ContainerRequest
   /** True when `writableFolder` need not survive a crash, nor be mounted again with its `work` folder. */
   readonly writableIsVolatile?: boolean;
   readonly terminalSize?: TerminalSize;
-  /** True when input ends with the first attached stream that ends it; absent = it stays open. */
+  /** True when the program's input ends as soon as one attached stream ends it; absent = it stays open. */
   readonly stdinOnce?: boolean;
   /** True when the program's output is not read until a stream is attached or ten seconds have passed. */
   readonly holdOutput?: boolean;
@@ -168,6 +167,11 @@ export type CgroupLimits = Pick<
   'nanoCpus' | 'memoryBytes' | 'pids' | 'memoryReservationBytes' | 'controlGroup'
 >;
 
+export interface LimitsChange {
+  readonly before: CgroupLimits;
+  readonly after: CgroupLimits;
+}
+
 export interface ContainerExit {
   /** 128 + signal when a signal ended it. */
   readonly exitCode: number;
@@ -184,7 +188,6 @@ export interface ContainerState {
   readonly startedAtMs: number;
   /** Null while it runs. */
   readonly exit: ContainerExit | null;
-  /** Absent = false. */
   readonly paused?: boolean;
 }
 
@@ -204,7 +207,7 @@ export interface OutputPiece {
 /** A connection to the standard streams of a container or an entered program. */
 export interface ContainerStream {
   /**
-   * Ends with the program's output, with `close`, or with the keeper; for one reader. A slow reader slows the program
+   * The program's output, for one reader. Also ends after `close`, or with the keeper. A slow reader slows the program
    * down. A reader that takes nothing for a minute while others wait is disconnected with DEADLINE_EXCEEDED.
    */
   readonly output: AsyncIterable<OutputPiece>;
@@ -217,7 +220,7 @@ export interface ContainerStream {
   readonly ended: Promise<number | null>;
   /** The entered program's process ID as seen by the keeper; 0 for the streams of a container. */
   readonly pid: number;
-  /** Disconnects. An entered program loses its terminal or input; a container goes on. */
+  /** Disconnects. An entered program loses its terminal or input; a container keeps running. */
   close(): void;
 }
 
@@ -255,16 +258,16 @@ export interface Executor {
     options: { readonly stdin: boolean; readonly output: boolean },
   ): Promise<ContainerStream>;
   /**
-   * Runs a program inside a running container with its own stream. NOT_FOUND when the container is not running;
+   * Runs a program inside a running container, and returns its stream. NOT_FOUND when the container is not running;
    * FAILED_PRECONDITION when it is paused, or when the program cannot run: then `exitCodeOfError` of the error is 127
    * or 126.
    */
   execStream(id: string, argv: readonly string[], options: StreamedExec): Promise<ContainerStream>;
   /** Pauses or resumes every process of the container. NOT_FOUND when it is not running. */
   pause(id: string): Promise<void>;
-  /** Changes the limits of a running container. Throws NOT_FOUND, or FAILED_PRECONDITION with nothing changed. */
-  limit(id: string, change: { readonly before: CgroupLimits; readonly after: CgroupLimits }): Promise<void>;
   unpause(id: string): Promise<void>;
+  /** Throws NOT_FOUND, or FAILED_PRECONDITION with nothing changed. */
+  limit(id: string, change: LimitsChange): Promise<void>;
   /** Replaces mounted files atomically; programs keep files that they have open. Throws NOT_FOUND. */
   replaceFiles(id: string, files: readonly ContainerBind[]): Promise<void>;
   /**
@@ -273,7 +276,6 @@ export interface Executor {
    * container is not running, FAILED_PRECONDITION or INTERNAL when it has no network of its own.
    */
   netlink(messages: readonly NetlinkMessage[], containerId?: string): Promise<readonly NetlinkAnswer[]>;
-  /** Calls `listener` for each container that ends. Returns the unsubscriber. */
   onExit(listener: (state: ContainerState) => void): () => void;
 }
 

@@ -8,12 +8,11 @@ import type { KeptContainer } from './protocol.ts';
 export interface ExitTracker {
   readonly listeners: Set<(state: ContainerState) => void>;
   readonly running: Map<string, ContainerState>;
-  /** Notes of running containers that were needed so far. */
   readonly notes: Map<string, ContainerNote>;
-  /** Tells the listeners, once for each container that was running. */
-  exited(state: ContainerState): void;
+  /** Calls the listeners, once for each container that was running. */
+  reportExit(state: ContainerState): void;
   /** Forgets a container whose start was refused; the caller of the start has the error already. */
-  refused(id: string): void;
+  forget(id: string): void;
   /** Compares with the keeper's list. Containers only in `known` were lost, and count as killed at `nowMs`. */
   reconcile(kept: readonly KeptContainer[], known: readonly string[], nowMs: number): void;
 }
@@ -25,7 +24,7 @@ export function trackExits(log: Log): ExitTracker {
   const running = new Map<string, ContainerState>();
   const notes = new Map<string, ContainerNote>();
 
-  const exited = (state: ContainerState): void => {
+  const reportExit = (state: ContainerState): void => {
     if (!running.delete(state.id)) return;
     notes.delete(state.id);
     for (const listener of listeners) {
@@ -44,22 +43,22 @@ export function trackExits(log: Log): ExitTracker {
     const listed = new Set(kept.map((container) => container.state.id));
     for (const { state } of kept) {
       if (state.exit === null) running.set(state.id, state);
-      else exited(state);
+      else reportExit(state);
     }
     for (const id of known) {
       const state = running.get(id);
       if (state === undefined || listed.has(id)) continue;
-      exited({
+      reportExit({
         ...state,
         exit: { exitCode: 128 + SIGKILL, signal: SIGKILL, oomKilled: false, finishedAtMs: nowMs },
       });
     }
   };
 
-  const refused = (id: string): void => {
+  const forget = (id: string): void => {
     running.delete(id);
     notes.delete(id);
   };
 
-  return { listeners, running, notes, exited, refused, reconcile };
+  return { listeners, running, notes, reportExit, forget, reconcile };
 }

@@ -36,7 +36,7 @@ export interface KeeperClientEvents {
 /** Maximum number of pending requests on a connection; the agent needs far fewer. */
 const MAX_PENDING = 16_384;
 const CONNECT_TIMEOUT_MS = 5_000;
-const CROWDED_PAUSE_MS = 5;
+const FULL_QUEUE_PAUSE_MS = 5;
 
 interface Pending {
   readonly resolve: (reply: KeeperReply) => void;
@@ -49,7 +49,7 @@ function trySocket(path: string): Promise<Socket> {
     const socket = connect(path);
     const fail = (cause: Error): void => {
       socket.destroy();
-      reject(new SkepError('UNAVAILABLE', `no keeper answers on ${path}`, { cause }));
+      reject(new SkepError('UNAVAILABLE', `the container keeper does not answer on ${path}`, { cause }));
     };
     socket.setTimeout(CONNECT_TIMEOUT_MS, () => fail(new Error('the connection took too long')));
     socket.once('error', fail);
@@ -61,22 +61,22 @@ function trySocket(path: string): Promise<Socket> {
   });
 }
 
-/** Reports whether the queue of new connections is full (net.core.somaxconn), which passes in a moment. */
-function isCrowded(error: unknown): boolean {
+/** Reports whether the queue of new connections is full (net.core.somaxconn), which lasts only for a moment. */
+function isQueueFull(error: unknown): boolean {
   const cause = error instanceof Error ? error.cause : undefined;
   return cause instanceof Error && 'code' in cause && cause.code === 'EAGAIN';
 }
 
-/** Connects to the keeper's socket. Rejects with UNAVAILABLE when nobody serves it. */
+/** Rejects with UNAVAILABLE when no keeper answers. */
 export async function openKeeperSocket(path: string): Promise<Socket> {
   const deadline = performance.now() + CONNECT_TIMEOUT_MS;
   for (;;) {
     try {
       return await trySocket(path);
     } catch (error) {
-      if (!isCrowded(error) || performance.now() > deadline) throw error;
+      if (!isQueueFull(error) || performance.now() > deadline) throw error;
     }
-    await sleep(CROWDED_PAUSE_MS);
+    await sleep(FULL_QUEUE_PAUSE_MS);
   }
 }
 
@@ -96,7 +96,7 @@ export function frameReader(receive: (message: Uint8Array) => void): (chunk: Uin
   };
 }
 
-/** Connects to the keeper's socket. Rejects with UNAVAILABLE when nobody serves it. */
+/** Rejects with UNAVAILABLE when no keeper answers. */
 export async function connectKeeper(path: string, events: KeeperClientEvents): Promise<KeeperClient> {
   const socket = await openKeeperSocket(path);
   const pending = new Map<number, Pending>();
@@ -111,13 +111,13 @@ export async function connectKeeper(path: string, events: KeeperClientEvents): P
     return found;
   };
 
-  const end = (reason: Error, wanted: boolean): void => {
+  const end = (reason: Error, isRequested: boolean): void => {
     if (ended) return;
     ended = true;
     socket.destroy();
     const error = new SkepError('UNAVAILABLE', 'the connection to the keeper ended', { cause: reason });
     for (const request of [...pending.keys()]) take(request)?.reject(error);
-    if (!wanted) events.onLost(error);
+    if (!isRequested) events.onLost(error);
   };
 
   const receive = (bytes: Uint8Array): void => {
@@ -127,10 +127,10 @@ export async function connectKeeper(path: string, events: KeeperClientEvents): P
       setImmediate(events.onExit, message.container);
       return;
     }
-    // The request timed out before this answer.
-    const waiting = take(message.request);
-    if (message.kind === 'ok') waiting?.resolve({ fields: message.fields });
-    else waiting?.resolve({ refused: message.failure });
+    // Undefined when the request timed out before this answer.
+    const caller = take(message.request);
+    if (message.kind === 'ok') caller?.resolve({ fields: message.fields });
+    else caller?.resolve({ refused: message.failure });
   };
 
   const readFrames = frameReader(receive);

@@ -25,8 +25,8 @@ function isExec({ stepName }: KeeperFailure): boolean {
 }
 
 /**
- * Returns the exit code of a program that never ran: 127 not found, 126 found but not executable, 125 the container
- * itself. When it `enters` a running container, 126 also covers its folder and its user, as in Docker.
+ * Returns the exit code for a program that never ran: 127 = not found, 126 = not executable, 125 = the container failed.
+ * If the program `enters` a running container, 126 also means an invalid working directory or user, as in Docker.
  */
 export function exitCodeOfFailure(failure: KeeperFailure, enters = false): number {
   if (isExec(failure)) return failure.errno === ENOENT ? 127 : 126;
@@ -39,15 +39,17 @@ function errnoName(errno: number): string {
 }
 
 /** Returns errors such as `container web.1: exec: "foo": executable file not found in $PATH`. */
-export function keeperError(what: string, failure: KeeperFailure, enters = false): SkepError {
+export function keeperError(operation: string, failure: KeeperFailure, enters = false): SkepError {
   const code = CODES[failure.kind];
   if (failure.kind !== 'step-failed') {
     const reason = failure.errno === 0 ? '' : ` (${errnoName(failure.errno)})`;
-    return new SkepError(code, `${what}: ${failure.text}${reason}`);
+    return new SkepError(code, `${operation}: ${failure.text}${reason}`);
   }
   const exitCode = exitCodeOfFailure(failure, enters);
-  if (isExec(failure)) return new SkepError(code, `${what}: ${failure.text}`, { exitCode });
+  if (isExec(failure)) return new SkepError(code, `${operation}: ${failure.text}`, { exitCode });
   const step =
-    failure.stepIndex === NO_STEP ? 'before its steps' : `step ${failure.stepIndex + 1}, ${failure.stepName}`;
-  return new SkepError(code, `${what}: ${failure.text} (${step}, ${errnoName(failure.errno)})`, { exitCode });
+    failure.stepIndex === NO_STEP ? 'before step 1' : `step ${failure.stepIndex + 1}, ${failure.stepName}`;
+  return new SkepError(code, `${operation}: ${failure.text} (${step}, ${errnoName(failure.errno)})`, {
+    exitCode,
+  });
 }

@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
 import type { KeeperClient, KeeperReply } from './keeper-client.ts';
-import { ensureKeeper, type KeeperPlace, type RunningKeeper } from './keeper-process.ts';
+import { ensureKeeper, type KeeperPaths, type RunningKeeper } from './keeper-process.ts';
 import {
   FIELDS,
   type KeeperFailure,
@@ -27,18 +27,18 @@ export interface KeeperLink {
 
 export interface KeeperLinkEvents {
   onExit(container: KeptContainer): void;
-  /** Called after every connect, including the first, once exits are reported: the time to compare containers. */
+  /** Called after every connect, including the first, to compare containers. Exits are already reported. */
   onConnected(link: KeeperLink): Promise<void>;
 }
 
-/** Keeps a connection to the node's keeper: reconnects, starts a missing one, and replaces other builds. */
+/** Keeps a connection to the node's keeper: reconnects, starts a missing keeper, and replaces one of another build. */
 export async function openKeeperLink(
-  place: KeeperPlace,
+  paths: KeeperPaths,
   events: KeeperLinkEvents,
   log: Log,
-  patience?: UpgradePatience,
+  timing?: UpgradeTiming,
 ): Promise<KeeperLink> {
-  const upgrade = createKeeperUpgrade(place.binaryPath, log, patience);
+  const upgrade = createKeeperUpgrade(paths.binaryPath, log, timing);
   let closed = false;
   let instance = '';
   let current: RunningKeeper | null = null;
@@ -49,7 +49,7 @@ export async function openKeeperLink(
     fields: readonly Uint8Array[],
     timeoutMs = REQUEST_TIMEOUT_MS,
   ) => {
-    await upgrade.untilOpen();
+    await upgrade.untilReady();
     const keeper = current ?? (await connectOnce());
     return keeper.client.request(kind, fields, timeoutMs);
   };
@@ -63,7 +63,7 @@ export async function openKeeperLink(
   };
 
   const connect = async (): Promise<RunningKeeper> => {
-    const keeper = await ensureKeeper(place, { onExit: events.onExit, onLost: lost }, () => !closed);
+    const keeper = await ensureKeeper(paths, { onExit: events.onExit, onLost: lost }, () => !closed);
     if (closed) {
       keeper.client.close();
       throw new SkepError('UNAVAILABLE', 'the executor is closed');
@@ -88,7 +88,7 @@ export async function openKeeperLink(
       keeper.client.close();
       throw error;
     }
-    upgrade.connected(keeper);
+    upgrade.check(keeper);
     return keeper;
   };
 
@@ -132,18 +132,18 @@ export async function openKeeperLink(
   return link;
 }
 
-/** The keeper waits at most 10 s for its successor, and 1 s for requests under way. */
+/** The keeper waits at most 10 s for its successor, and 1 s for pending requests. */
 const TAKEOVER_TIMEOUT_MS = 20_000;
 const BUILD_TIMEOUT_MS = 10_000;
 
-/** Replaces a running keeper with this agent's program while its containers go on. */
+/** Replaces a running keeper with this agent's program, without stopping its containers. */
 interface KeeperUpgrade {
-  /** Call this with every usable connection; the rest happens in the background. */
-  connected(keeper: RunningKeeper): void;
+  /** Compares a connected keeper with this agent's program, and replaces an outdated one in the background. */
+  check(keeper: RunningKeeper): void;
   /** True while a replacement is expected to end the connection. */
   isReplacing(): boolean;
-  /** Resolves when requests can be sent: a request close to a takeover would be lost with the connection. */
-  untilOpen(): Promise<void>;
+  /** Resolves when requests can be sent. A request during a takeover would be lost with the connection. */
+  untilReady(): Promise<void>;
   close(): void;
 }
 
@@ -181,48 +181,47 @@ async function askToTakeOver(
   throw new SkepError('DATA_LOSS', 'the keeper agreed to be replaced, but is still running');
 }
 
-/** Compares every connected keeper with the program at `binaryPath`, and replaces an outdated one. */
 function createKeeperUpgrade(
   binaryPath: string,
   log: Log,
-  patience: UpgradePatience = DEFAULT_UPGRADE_PATIENCE,
+  timing: UpgradeTiming = DEFAULT_UPGRADE_TIMING,
 ): KeeperUpgrade {
   const end = new AbortController();
-  let gate: Promise<void> | null = null;
+  /** Resolves at the end of the current attempt; null when there is none. */
+  let currentAttempt: Promise<void> | null = null;
   let replacing = false;
   let gaveUp = false;
 
   const attempt = async (client: KeeperClient, force: boolean): Promise<UpgradeAnswer> => {
-    const asking = askToTakeOver(client, binaryPath, force);
-    const passed: Promise<void> = asking.then(
+    const pendingAnswer = askToTakeOver(client, binaryPath, force);
+    currentAttempt = pendingAnswer.then(
       () => {},
       () => {},
     );
-    gate = passed;
     replacing = true;
     try {
-      const answer = await asking;
+      const answer = await pendingAnswer;
       replacing = answer.kind === 'connection-ended';
       return answer;
     } catch (error) {
       replacing = false;
       throw error;
     } finally {
-      gate = null;
+      currentAttempt = null;
     }
   };
 
   const replace = async (client: KeeperClient): Promise<void> => {
     const startedMs = performance.now();
-    for (let force = false, isReported = false; !end.signal.aborted; ) {
+    let force = false;
+    let isReported = false;
+    while (!end.signal.aborted) {
       const answer = await attempt(client, force);
-      const step = stepAfter(answer, performance.now() - startedMs, patience);
+      const step = nextUpgradeStep(answer, performance.now() - startedMs, timing);
       if (step.kind === 'done') return;
       if (step.kind === 'give-up') throw new SkepError('FAILED_PRECONDITION', step.reason);
       if (!isReported && answer.kind === 'refused') {
-        log('info', 'The keeper is busy; its new version takes over later.', {
-          reason: answer.failure.text,
-        });
+        log('info', 'The keeper is busy; its new version takes over later.', { reason: answer.failure.text });
       }
       isReported = true;
       force = step.force;
@@ -235,51 +234,45 @@ function createKeeperUpgrade(
     const build = await readBuild(binaryPath, log);
     if (build === null || gaveUp || end.signal.aborted) return;
     const plan = planUpgrade(greeting.build, build, replacing);
-    if (plan === 'same' && replacing) log('info', 'A new version of the keeper took over.', { build });
+    if (plan === 'current' && replacing) log('info', 'A new version of the keeper took over.', { build });
     replacing = false;
-    if (plan === 'same') return;
+    if (plan === 'current') return;
     if (plan === 'take-over') return replace(client);
     throw new SkepError('FAILED_PRECONDITION', 'the new version could not load its state');
   };
 
   return {
-    connected: (keeper) => {
+    check: (keeper) => {
       compare(keeper).catch((error: unknown) => {
         if (end.signal.aborted) return;
         gaveUp = true;
-        log('warn', 'The new version of the keeper could not take over; the old one goes on.', {
+        log('warn', 'The new version of the keeper could not take over; the old one continues to run.', {
           reason: describeError(error),
         });
       });
     },
     isReplacing: () => replacing,
-    untilOpen: async () => {
-      while (gate !== null) await gate;
+    untilReady: async () => {
+      while (currentAttempt !== null) await currentAttempt;
     },
     close: () => end.abort(),
   };
 }
 
-const TAKEOVER_RETRY_MS = 10_000;
-/** How long streams may delay a takeover before they are ended. */
-const TAKEOVER_PATIENCE_MS = 600_000;
-
-export interface UpgradePatience {
+export interface UpgradeTiming {
   readonly retryMs: number;
+  /** How long streams may delay a takeover before they are ended. */
   readonly forceAfterMs: number;
 }
 
-const DEFAULT_UPGRADE_PATIENCE: UpgradePatience = {
-  retryMs: TAKEOVER_RETRY_MS,
-  forceAfterMs: TAKEOVER_PATIENCE_MS,
-};
+const DEFAULT_UPGRADE_TIMING: UpgradeTiming = { retryMs: 10_000, forceAfterMs: 600_000 };
 
-type UpgradePlan = 'same' | 'came-back' | 'take-over';
+type UpgradePlan = 'current' | 'failed' | 'take-over';
 
-/** Decides about a keeper of build `running` for an agent of build `own`. `replacing`: a takeover just happened. */
+/** Compares the running keeper's build with the agent's `own`. `replacing` is true right after a takeover. */
 export function planUpgrade(running: string, own: string, replacing: boolean): UpgradePlan {
-  if (running === own) return 'same';
-  return replacing ? 'came-back' : 'take-over';
+  if (running === own) return 'current';
+  return replacing ? 'failed' : 'take-over';
 }
 
 /** The result of an attempt: the connection ended, as expected, or the keeper refused. */
@@ -290,12 +283,12 @@ type UpgradeAnswer =
 type UpgradeStep =
   | { readonly kind: 'done' }
   | { readonly kind: 'give-up'; readonly reason: string }
-  | { readonly kind: 'again'; readonly afterMs: number; readonly force: boolean };
+  | { readonly kind: 'retry'; readonly afterMs: number; readonly force: boolean };
 
 /** Returns the next step after an answer, when the first attempt was made `waitedMs` ago. */
-export function stepAfter(answer: UpgradeAnswer, waitedMs: number, patience: UpgradePatience): UpgradeStep {
+export function nextUpgradeStep(answer: UpgradeAnswer, waitedMs: number, timing: UpgradeTiming): UpgradeStep {
   if (answer.kind === 'connection-ended') return { kind: 'done' };
   if (answer.failure.kind !== 'busy') return { kind: 'give-up', reason: answer.failure.text };
-  const force = waitedMs + patience.retryMs >= patience.forceAfterMs;
-  return { kind: 'again', afterMs: patience.retryMs, force };
+  const force = waitedMs + timing.retryMs >= timing.forceAfterMs;
+  return { kind: 'retry', afterMs: timing.retryMs, force };
 }

@@ -6,7 +6,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { connectKeeper, type KeeperClient, type KeeperClientEvents } from './keeper-client.ts';
 import { FIELDS, fieldNumber, fieldText, KEEPER_VERSION } from './protocol.ts';
 
-export interface KeeperPlace {
+export interface KeeperPaths {
   readonly binaryPath: string;
   readonly socketPath: string;
   /** The parent of the containers' folders; created when missing. */
@@ -18,7 +18,6 @@ export interface KeeperGreeting {
   /** Unique for each run of a keeper. */
   readonly instance: string;
   readonly stateFolder: string;
-  /** The running program's build. */
   readonly build: string;
 }
 
@@ -27,12 +26,12 @@ export interface RunningKeeper {
   readonly greeting: KeeperGreeting;
 }
 
-/** A keeper normally answers within milliseconds; this is for a machine under load. */
+/** The time limit for a keeper's start, which takes milliseconds unless the machine is under load. */
 const START_TIMEOUT_MS = 10_000;
 const POLL_MS = 5;
 const HELLO_TIMEOUT_MS = 10_000;
 
-/** Greets the keeper. Throws FAILED_PRECONDITION when it has an incompatible version. */
+/** Throws FAILED_PRECONDITION when the keeper has an incompatible version. */
 export async function greet(client: KeeperClient): Promise<KeeperGreeting> {
   const reply = await client.request('hello', [], HELLO_TIMEOUT_MS);
   if ('refused' in reply)
@@ -42,9 +41,7 @@ export async function greet(client: KeeperClient): Promise<KeeperGreeting> {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `the keeper has protocol version ${version}, this agent ${KEEPER_VERSION}`,
-      {
-        help: 'stop the containers of this node and its keeper, then start the agent again',
-      },
+      { help: 'stop the containers of this node and its keeper, then start the agent again' },
     );
   }
   return {
@@ -55,14 +52,14 @@ export async function greet(client: KeeperClient): Promise<KeeperGreeting> {
   };
 }
 
-async function connectAndGreet(place: KeeperPlace, events: KeeperClientEvents): Promise<RunningKeeper> {
-  const client = await connectKeeper(place.socketPath, events);
+async function connectAndGreet(paths: KeeperPaths, events: KeeperClientEvents): Promise<RunningKeeper> {
+  const client = await connectKeeper(paths.socketPath, events);
   try {
     const greeting = await greet(client);
-    if (greeting.stateFolder !== place.stateFolder) {
+    if (greeting.stateFolder !== paths.stateFolder) {
       throw new SkepError(
         'FAILED_PRECONDITION',
-        `the keeper on ${place.socketPath} uses the folder ${greeting.stateFolder}, not ${place.stateFolder}`,
+        `the keeper on ${paths.socketPath} uses the folder ${greeting.stateFolder}, not ${paths.stateFolder}`,
       );
     }
     return { client, greeting };
@@ -72,17 +69,17 @@ async function connectAndGreet(place: KeeperPlace, events: KeeperClientEvents): 
   }
 }
 
-function keeperLogPath(place: KeeperPlace): string {
-  return `${place.socketPath}.log`;
+function keeperLogPath(paths: KeeperPaths): string {
+  return `${paths.socketPath}.log`;
 }
 
 /** Starts the keeper in a new session and without inherited descriptors, so that it outlives the daemon. */
-async function spawnKeeper(place: KeeperPlace): Promise<ChildProcess> {
-  await mkdir(place.stateFolder, { recursive: true, mode: 0o711 });
-  await mkdir(dirname(place.socketPath), { recursive: true });
-  const log = await open(keeperLogPath(place), 'w', 0o600);
+async function spawnKeeper(paths: KeeperPaths): Promise<ChildProcess> {
+  await mkdir(paths.stateFolder, { recursive: true, mode: 0o711 });
+  await mkdir(dirname(paths.socketPath), { recursive: true });
+  const log = await open(keeperLogPath(paths), 'w', 0o600);
   try {
-    const child = spawn(place.binaryPath, ['--socket', place.socketPath, '--state', place.stateFolder], {
+    const child = spawn(paths.binaryPath, ['--socket', paths.socketPath, '--state', paths.stateFolder], {
       detached: true,
       stdio: ['ignore', 'ignore', log.fd],
       cwd: '/',
@@ -92,7 +89,7 @@ async function spawnKeeper(place: KeeperPlace): Promise<ChildProcess> {
       child.once('spawn', resolve);
       child.once('error', (cause) => {
         reject(
-          new SkepError('FAILED_PRECONDITION', `cannot start the keeper ${place.binaryPath}`, {
+          new SkepError('FAILED_PRECONDITION', `cannot start the keeper ${paths.binaryPath}`, {
             cause,
             help: 'build it with: make -C agent/keeper',
           }),
@@ -106,19 +103,16 @@ async function spawnKeeper(place: KeeperPlace): Promise<ChildProcess> {
   }
 }
 
-async function describeEnd(place: KeeperPlace, child: ChildProcess): Promise<string> {
-  const text = await readFile(keeperLogPath(place), 'utf8').catch(() => '');
+async function describeEnd(paths: KeeperPaths, child: ChildProcess): Promise<string> {
+  const text = await readFile(keeperLogPath(paths), 'utf8').catch(() => '');
   const last = text.trim().split('\n').at(-1) ?? '';
   const how = child.signalCode ?? `exit code ${child.exitCode}`;
   return last === '' ? how : `${how}: ${last}`;
 }
 
-/**
- * Connects to the node's keeper, or starts one while `isWanted`. Rejects with UNAVAILABLE when it does not start or is
- * no longer wanted.
- */
+/** Rejects with UNAVAILABLE when the keeper does not start or is no longer wanted. */
 export async function ensureKeeper(
-  place: KeeperPlace,
+  paths: KeeperPaths,
   events: KeeperClientEvents,
   isWanted: () => boolean,
 ): Promise<RunningKeeper> {
@@ -126,16 +120,16 @@ export async function ensureKeeper(
   let child: ChildProcess | null = null;
   for (;;) {
     try {
-      return await connectAndGreet(place, events);
+      return await connectAndGreet(paths, events);
     } catch (error) {
       if (!(error instanceof SkepError) || error.code !== 'UNAVAILABLE') throw error;
       if (child !== null && (child.exitCode !== null || child.signalCode !== null)) {
-        const how = await describeEnd(place, child);
+        const how = await describeEnd(paths, child);
         throw new SkepError('UNAVAILABLE', `the keeper ended after its start (${how})`, { cause: error });
       }
       if (performance.now() > deadline || !isWanted()) throw error;
     }
-    child ??= await spawnKeeper(place);
+    child ??= await spawnKeeper(paths);
     await sleep(POLL_MS);
   }
 }

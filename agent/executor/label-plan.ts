@@ -1,29 +1,29 @@
 import { sharedLabel } from '../../lib/containers/security-modules.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { MAX_OPTION_BYTES } from './core/mount-plan.ts';
 import { LABEL_IN_ROOT, LABEL_ONCE, LABEL_REAPER } from './core/step-flags.ts';
 import type { ContainerBind, ContainerRequest } from './executor.ts';
 import type { Step } from './protocol.ts';
 
 /** The labels of a container for the kernel's security modules; each is absent where the node has no such module. */
 export interface SecurityLabels {
+  /** The AppArmor profile. */
   readonly profile?: string;
-  /** The SELinux label of its programs; absent also where they use that of the keeper. */
+  /** The SELinux label of the container's programs; absent also when they have the label of the keeper. */
   readonly program?: string;
+  /** The SELinux label of the files that only this container uses. */
   readonly file?: string;
-  /** The SELinux label of its image layers, which it shares with others. */
+  /** The SELinux label of the image layers, which containers share. */
   readonly layer?: string;
 }
 
 export const NO_LABELS: SecurityLabels = {};
 
-/** mount(2) accepts one page of options, including the final NUL. */
-const MAX_OPTION_BYTES = 4095;
-
 function encode(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** Sets the labels for the next exec, which alone applies them. Runs while /proc is still the node's. */
+/** Sets the labels that the next exec applies. Runs while /proc still belongs to the node. */
 export function planEntry({ profile, program }: SecurityLabels): Step[] {
   const write = (name: string, path: string, text: string): Step => ({
     kind: 'write',
@@ -46,16 +46,16 @@ function labelStep(path: string, text: string): Step {
 /** Labels bind sources while they can be reached by their path on the node. */
 export function planBindLabels(binds: readonly ContainerBind[], file: string | undefined): Step[] {
   if (file === undefined) return [];
-  return binds.flatMap(({ source, ofNode, relabel }) => {
+  return binds.flatMap(({ source, isManaged, relabel }) => {
     if (relabel === 'private') return [labelStep(source, file)];
     // Any container may get volumes, secrets and configs.
-    return relabel === 'shared' || ofNode === true ? [labelStep(source, sharedLabel(file))] : [];
+    return relabel === 'shared' || isManaged === true ? [labelStep(source, sharedLabel(file))] : [];
   });
 }
 
 /**
- * Labels everything that a container uses of the node; `filesFolder` contains its own files. The kernel checks the
- * label of the mount, except for programs and libraries in memory, where it checks the layer itself.
+ * Labels the node's files that a container uses. `filesFolder` contains the files that Skep writes for it. The kernel
+ * checks the label of the overlay mount, but for programs and libraries in memory the label of their layer.
  */
 export function planLabels(
   { layers, files, binds, init }: Pick<ContainerRequest, 'layers' | 'files' | 'binds' | 'init'>,
@@ -72,8 +72,10 @@ export function planLabels(
   ];
 }
 
-function withOption(step: Step, usual: string | undefined, file: string): Step {
-  const text = [step.text ?? usual, `context="${file}"`].filter((part) => part !== undefined).join(',');
+function withContext(step: Step, label: string, defaultOptions?: string): Step {
+  const options = step.text ?? defaultOptions;
+  const context = `context="${label}"`;
+  const text = options === undefined ? context : `${options},${context}`;
   if (encode(text).length > MAX_OPTION_BYTES) {
     throw new SkepError('FAILED_PRECONDITION', 'the image has too many layers for a mount with a label', {
       help: 'build the image with fewer layers, or run it with --security-opt label=disable',
@@ -82,14 +84,14 @@ function withOption(step: Step, usual: string | undefined, file: string): Step {
   return { ...step, text };
 }
 
-/** Mount options of the cover of a masked folder. */
+/** Mount options of the empty folder that covers a masked folder. */
 const MASK_OPTIONS = 'size=0k,mode=755';
 
 function labelMount(step: Step, file: string): readonly Step[] {
   const { kind, other, path = '' } = step;
   if (kind === 'overlay' || (kind === 'mount' && (other === 'tmpfs' || other === 'devpts')))
-    return [withOption(step, undefined, file)];
-  if (kind === 'mask') return [withOption(step, MASK_OPTIONS, file)];
+    return [withContext(step, file)];
+  if (kind === 'mask') return [withContext(step, file, MASK_OPTIONS)];
   if (kind === 'deviceTree') return [{ ...step, text: file }];
   // The kernel already mounted mqueue with the namespace, and accepts no other context for it.
   if (kind === 'mount' && other === 'mqueue')

@@ -4,12 +4,12 @@ import { FIELDS, numberField } from './protocol.ts';
 
 /** As in the keeper's log_file.h. */
 const LOG_KINDS = { 'json-file': 0, none: 1 } as const;
-/** A smaller file would hold at most one record, and the keeper would do little but rename. */
+/** The keeper would have to rename smaller files after almost every record. */
 export const MIN_LOG_FILE_BYTES = 1_024;
 /** As in the keeper's log_file.h. */
 export const MAX_LOG_FILES = 1_000;
 
-/** Encodes log settings; none for one file of unlimited size. Throws INVALID_ARGUMENT for invalid ones. */
+/** Undefined means one file of unlimited size. Throws INVALID_ARGUMENT for invalid settings. */
 export function encodeLogSettings(log: ContainerLog | undefined): Uint8Array[] {
   if (log === undefined) return [];
   const kind = numberField(FIELDS.logKind, LOG_KINDS[log.kind]);
@@ -22,6 +22,6 @@ export function encodeLogSettings(log: ContainerLog | undefined): Uint8Array[] {
   return [kind, numberField(FIELDS.logMaxBytes, maxBytes ?? 0), numberField(FIELDS.logMaxFiles, maxFiles)];
 }
 
-function invalid(what: string, help: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `the log cannot be kept in ${what}`, { help });
+function invalid(files: string, help: string): SkepError {
+  return new SkepError('INVALID_ARGUMENT', `invalid log settings: ${files}`, { help });
 }

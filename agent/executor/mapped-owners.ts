@@ -4,7 +4,6 @@ import type { ContainerBind, IdMap } from './executor.ts';
 
 const RIGHTS = 0o7777;
 
-/** Changes the owners of files from the container's IDs to the node's IDs for them. */
 export async function chownToMappedIds(
   files: readonly ContainerBind[],
   { users, groups }: IdMap,

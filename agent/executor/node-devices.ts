@@ -14,9 +14,9 @@ import {
 } from './core/device-plan.ts';
 import type { ContainerRequest } from './executor.ts';
 
-/** Folders of /dev that each container has its own of, or must not see (runc, devices.GetDevices). */
+/** Folders of /dev that are separate for each container, or hidden in it (runc, devices.GetDevices). */
 const SKIPPED_FOLDERS: readonly string[] = ['pts', 'shm', 'fd', 'mqueue', '.lxc', '.lxd-mounts', '.udev'];
-/** Names in /dev that each container has its own of. */
+/** Devices in /dev that are separate for each container. */
 const OWN_NAMES: readonly string[] = ['console', 'ptmx'];
 /** Maximum depth below a mapped folder. */
 const MAX_DEPTH = 16;
@@ -77,7 +77,7 @@ async function devicesBelow(
   return nodes;
 }
 
-/** Reports whether a container has its own copy of this entry of /dev. */
+/** Reports whether this entry of /dev is separate for each container, or hidden. */
 function isOwn(name: string, depth: number): boolean {
   return SKIPPED_FOLDERS.includes(name) || (depth === 0 && OWN_NAMES.includes(name));
 }
@@ -99,7 +99,7 @@ async function devicesOf(mapping: DeviceMapping): Promise<readonly DeviceNode[]>
   return nodes;
 }
 
-/** Returns all devices of the node's /dev except those that each container has its own of. */
+/** Returns all devices of the node's /dev except those that are separate for each container. */
 function allDevices(): Promise<readonly DeviceNode[]> {
   const mapping = { pathOnHost: '/dev', pathInContainer: '/dev', permissions: 'rwm' };
   return devicesBelow('/dev', mapping, isOwn);
@@ -115,8 +115,8 @@ async function blockNumber(path: string): Promise<readonly [path: string, number
 }
 
 /**
- * Finds the node's devices for a request; all of them for a privileged container. Devices requested by name come last
- * and take precedence. Throws FAILED_PRECONDITION for a path that does not exist or is not a device.
+ * Finds the node's devices for a request; all of them for a privileged container. Requested devices replace others with
+ * the same path in the container. Throws FAILED_PRECONDITION for a path that does not exist or is not a device.
  */
 export async function findDevices(
   request: Pick<ContainerRequest, 'id' | 'devices' | 'controlGroup' | 'privileged'>,
@@ -124,12 +124,12 @@ export async function findDevices(
   const mappings = request.devices ?? [];
   const limited = limitedDevices(request.controlGroup);
   if (mappings.length === 0 && limited.length === 0 && request.privileged !== true) return NO_DEVICES;
-  const [all, asked, numbers] = await Promise.all([
+  const [all, requested, numbers] = await Promise.all([
     request.privileged === true ? allDevices() : [],
     Promise.all(mappings.map(devicesOf)),
     Promise.all(limited.map(blockNumber)),
   ]);
-  const nodes = new Map([...all, ...asked.flat()].map((node) => [node.pathInContainer, node]));
+  const nodes = new Map([...all, ...requested.flat()].map((node) => [node.pathInContainer, node]));
   if (nodes.size > MAX_DEVICES) {
     throw new SkepError(
       'INVALID_ARGUMENT',

@@ -116,7 +116,7 @@ const ERROR_STILL_RUNNING = 5;
 const ERROR_LIMIT = 6;
 const ERROR_SYSTEM = 7;
 const ERROR_PAUSED = 11;
-export const ERROR_BUSY = 12;
+const ERROR_BUSY = 12;
 
 export type KeeperErrorKind =
   | 'malformed'
@@ -164,7 +164,7 @@ export const FIELDS = {
   signal: 7,
   timeoutMs: 8,
   netlink: 9,
-  netlinkHome: 64,
+  netlinkToNode: 64,
   cgroup: 10,
   input: 11,
   inputOnce: 12,
@@ -236,24 +236,25 @@ const textDecoder = new TextDecoder();
 /** One writer is enough, because every request is written synchronously. */
 const writer = createFieldWriter();
 
-/** Discards the partial output of a failed write. */
-function written(write: () => void): Uint8Array {
+/** Returns the bytes that `write` adds to the shared writer. */
+function encoded(write: () => void): Uint8Array {
+  // Discard the partial output of a failed call.
   writer.take();
   write();
   return writer.take();
 }
 
 export function bytesField(tag: number, bytes: Uint8Array): Uint8Array {
-  return written(() => writer.bytesField(tag, bytes));
+  return encoded(() => writer.bytesField(tag, bytes));
 }
 
 /** Encodes NUL-terminated text. Throws INVALID_ARGUMENT when the text contains a NUL. */
 export function stringField(tag: number, text: string): Uint8Array {
-  return written(() => writer.stringField(tag, text));
+  return encoded(() => writer.stringField(tag, text));
 }
 
 export function numberField(tag: number, value: number | bigint): Uint8Array {
-  return written(() => writer.numberField(tag, value));
+  return encoded(() => writer.numberField(tag, value));
 }
 
 function writeStrings(tag: number, texts: readonly string[]): void {
@@ -287,23 +288,23 @@ function writeStep(step: Step): void {
 
 /** Encodes the steps of a start or exec request. Throws INVALID_ARGUMENT for a text with a NUL. */
 export function encodeSteps(steps: readonly Step[]): Uint8Array {
-  return written(() => {
+  return encoded(() => {
     for (const step of steps) writeStep(step);
   });
 }
 
-/** Encodes a netlink request. `homeOffset`: where to insert the descriptor of the node's network; null = nowhere. */
+/** The keeper inserts a descriptor of the node's network namespace at `namespaceOffset`; null = none. */
 export function encodeNetlink(
   protocol: number,
   message: Uint8Array,
-  homeOffset: number | null = null,
+  namespaceOffset: number | null = null,
 ): Uint8Array {
-  const head = homeOffset === null ? [protocol] : [protocol, homeOffset];
+  const head = namespaceOffset === null ? [protocol] : [protocol, namespaceOffset];
   const bytes = new Uint8Array(4 * head.length + message.length);
   const view = new DataView(bytes.buffer);
-  for (const [place, value] of head.entries()) view.setUint32(4 * place, value, true);
+  for (const [index, value] of head.entries()) view.setUint32(4 * index, value, true);
   bytes.set(message, 4 * head.length);
-  return bytesField(homeOffset === null ? FIELDS.netlink : FIELDS.netlinkHome, bytes);
+  return bytesField(namespaceOffset === null ? FIELDS.netlink : FIELDS.netlinkToNode, bytes);
 }
 
 /** Encodes a whole frame. Throws RESOURCE_EXHAUSTED when it is too long for the keeper. */
@@ -329,8 +330,8 @@ function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function malformed(what: string): SkepError {
-  return new SkepError('DATA_LOSS', `the keeper sent ${what}`, {
+function malformed(data: string): SkepError {
+  return new SkepError('DATA_LOSS', `the keeper sent ${data}`, {
     help: 'the agent and the keeper may have different versions',
   });
 }
@@ -351,15 +352,14 @@ export function decodeFields(bytes: Uint8Array): Field[] {
   return fields;
 }
 
-/** Returns the number in the first field with this tag, or `fallback`. */
-export function fieldNumber(fields: readonly Field[], tag: number, fallback = 0): number {
+/** Returns the number in the first field with this tag, or 0. */
+export function fieldNumber(fields: readonly Field[], tag: number): number {
   const field = fields.find((candidate) => candidate.tag === tag);
-  if (field === undefined) return fallback;
+  if (field === undefined) return 0;
   if (field.bytes.length !== 8) throw malformed('a number that is not eight bytes long');
   return Number(viewOf(field.bytes).getBigUint64(0, true));
 }
 
-/** Returns the text in the first field with this tag, or an empty one. */
 export function fieldText(fields: readonly Field[], tag: number): string {
   const field = fields.find((candidate) => candidate.tag === tag);
   if (field === undefined) return '';
@@ -367,7 +367,6 @@ export function fieldText(fields: readonly Field[], tag: number): string {
   return textDecoder.decode(field.bytes.subarray(0, -1));
 }
 
-/** Returns the bytes of the first field with this tag, or none. */
 export function fieldBytes(fields: readonly Field[], tag: number): Uint8Array {
   return fields.find((candidate) => candidate.tag === tag)?.bytes ?? new Uint8Array();
 }
@@ -420,7 +419,7 @@ const ERROR_KINDS: Readonly<Record<number, KeeperErrorKind>> = {
   [ERROR_BUSY]: 'busy',
 };
 
-function decodeFailure(fields: readonly Field[]): KeeperFailure {
+export function decodeFailure(fields: readonly Field[]): KeeperFailure {
   return {
     kind: ERROR_KINDS[fieldNumber(fields, FIELDS.errorCode)] ?? 'system',
     errno: fieldNumber(fields, FIELDS.errno),

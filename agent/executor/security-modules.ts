@@ -2,7 +2,7 @@ import { realpath } from 'node:fs/promises';
 import {
   checkRelabel,
   freeLevel,
-  type LabelWish,
+  type LabelRequest,
   labelsOf,
   loadedProfiles,
   OWN_PROFILE,
@@ -24,26 +24,25 @@ import type { SecurityLabels } from './label-plan.ts';
 
 const LOAD_TIMEOUT_MS = 30_000;
 
-/** Returns the labels of the keeper's containers, by ID. */
 type KeptLabels = () => Promise<ReadonlyMap<string, SecurityLabels>>;
 
 /** Starts a container; returns null when the keeper's version cannot label files. */
-type StartWith<Result> = (labels: SecurityLabels) => Promise<Result | null>;
+type LabelledStart<Result> = (labels: SecurityLabels) => Promise<Result | null>;
 
 /**
- * Starts a container with labels, if the keeper supports them. After an upgrade the previous keeper runs until the new
- * one takes over; until then it starts containers without labels, and a container that asks for a label gets an error.
+ * Starts a container with labels, if the keeper supports them. After an upgrade, the previous keeper runs until the new
+ * one takes over. Until then, containers start without labels, and a container that requests a label gets an error.
  */
 export async function startLabelled<Result>(
   labels: SecurityLabels,
-  isAsked: boolean,
-  start: StartWith<Result>,
+  isRequested: boolean,
+  start: LabelledStart<Result>,
 ): Promise<Result> {
-  const started = await start(labels);
-  if (started !== null) return started;
+  const labelled = await start(labels);
+  if (labelled !== null) return labelled;
   const { profile } = labels;
-  const plain = isAsked ? null : await start(profile === undefined ? {} : { profile });
-  if (plain !== null) return plain;
+  const unlabelled = isRequested ? null : await start(profile === undefined ? {} : { profile });
+  if (unlabelled !== null) return unlabelled;
   throw new SkepError(
     'FAILED_PRECONDITION',
     'the running keeper is of an earlier version, which cannot label files',
@@ -53,27 +52,23 @@ export async function startLabelled<Result>(
   );
 }
 
-/** Reports whether the request asks for a label, for itself or for a bind. */
-const asksForLabel = ({ selinux, binds }: ContainerRequest): boolean =>
-  (selinux !== undefined && selinux.disabled !== true) || binds.some(({ relabel }) => relabel !== undefined);
+function requestsLabel({ selinux }: ContainerRequest): boolean {
+  return selinux !== undefined && selinux.disabled !== true;
+}
 
-/** The kernel's security modules and the labels of containers. */
 export interface SecurityModules {
-  /**
-   * Calls `start` with the container's labels. Throws FAILED_PRECONDITION when the node lacks the AppArmor profile, or
-   * a folder that must stay as it is would be relabelled.
-   */
-  startUnder<Result>(request: ContainerRequest, start: StartWith<Result>): Promise<Result>;
-  /** Returns the labels for another program; loads the AppArmor profile again if it is missing. */
-  renewed<Labels extends SecurityLabels>(labels: Labels): Promise<Labels>;
+  /** Throws FAILED_PRECONDITION when the node lacks the AppArmor profile, or when a folder must not be relabelled. */
+  startWithLabels<Result>(request: ContainerRequest, start: LabelledStart<Result>): Promise<Result>;
+  /** Loads the AppArmor profile again if it is missing, before another program enters the container. */
+  restoreProfile(labels: SecurityLabels): Promise<void>;
 }
 
 interface Profiles {
-  /** Returns the loaded profile; undefined when the node has no AppArmor or cannot load Skep's own. */
-  profileFor(wanted: string): Promise<string | undefined>;
+  /** Returns the name if the profile is loaded; undefined when the node has no AppArmor or cannot load Skep's own. */
+  ensureLoaded(profile: string): Promise<string | undefined>;
 }
 
-/** Loads this daemon's version of Skep's profile where AppArmor is on; a start that needs it waits. */
+/** Loads this daemon's version of Skep's profile if AppArmor is enabled. Starts that need the profile wait. */
 function openProfiles(log: Log): Profiles {
   let loading: Promise<boolean> | null = null;
   let isReported = false;
@@ -103,22 +98,25 @@ function openProfiles(log: Log): Profiles {
     return loading;
   };
 
-  const profileFor = async (wanted: string): Promise<string | undefined> => {
+  const ensureLoaded = async (profile: string): Promise<string | undefined> => {
     await loading;
-    for (let canLoad = true; ; canLoad = await loadOnce()) {
+    let canLoad = true;
+    for (;;) {
       const listing = await readLoadedProfiles();
       if (listing === null) return undefined;
-      const step = profileStep(wanted, loadedProfiles(listing), canLoad);
-      if (step !== 'load') return step === 'enter' ? wanted : undefined;
+      const step = profileStep(profile, loadedProfiles(listing), canLoad);
+      if (step === 'enter') return profile;
+      if (step === 'go-without') return undefined;
+      canLoad = await loadOnce();
     }
   };
 
-  // An earlier version of the profile may be loaded.
+  // Replaces the profile of an earlier version.
   void readLoadedProfiles().then((listing) => listing === null || loadOnce());
-  return { profileFor };
+  return { ensureLoaded };
 }
 
-function wishOf(request: ContainerRequest, kept: ReadonlyMap<string, SecurityLabels>): LabelWish {
+function labelRequestOf(request: ContainerRequest, kept: ReadonlyMap<string, SecurityLabels>): LabelRequest {
   const { selinux, privileged, pidNamespace, ipcNamespace } = request;
   const { pid, ipc } = joinsOf(request);
   const joined = kept.get(ipc ?? pid ?? '')?.program;
@@ -130,8 +128,8 @@ function wishOf(request: ContainerRequest, kept: ReadonlyMap<string, SecurityLab
   };
 }
 
-/** Reads the mode and the policy of the machine once; both are decided at boot. */
-async function factsOf(log: Log): Promise<SelinuxFacts | null> {
+/** Reads the SELinux mode and policy of the machine, which change only at boot. */
+async function readSelinuxFacts(log: Log): Promise<SelinuxFacts | null> {
   const facts = await readSelinux();
   if (facts?.canStart === false) {
     const type = facts.contexts?.program.type ?? '';
@@ -142,45 +140,45 @@ async function factsOf(log: Log): Promise<SelinuxFacts | null> {
 
 export function openSecurityModules(log: Log, keptLabels: KeptLabels): SecurityModules {
   const profiles = openProfiles(log);
-  const selinux = factsOf(log);
-  /** Levels of containers that are starting: the keeper does not list them yet. */
+  const selinux = readSelinuxFacts(log);
+  /** SELinux levels, by the ID of a container that is starting: the keeper does not list these containers yet. */
   const levels = new Map<string, string>();
 
   const contextsFor = async (request: ContainerRequest): Promise<Omit<SecurityLabels, 'profile'>> => {
     const facts = await selinux;
     const contexts = facts?.contexts ?? null;
-    // A container that asks for a label gets it, or an error.
-    const isAsked = request.selinux !== undefined && request.selinux.disabled !== true;
-    if (contexts === null || !(facts?.canStart === true || isAsked)) return {};
+    // A container that requests a label gets it, or an error.
+    if (contexts === null || !(facts?.canStart === true || requestsLabel(request))) return {};
     for (const { source, relabel } of request.binds) {
       // Missing sources are reported by the check of all binds.
       if (relabel !== undefined) checkRelabel(await realpath(source).catch(() => source));
     }
     const kept = await keptLabels();
-    const others = [...kept].filter(([id]) => id !== request.id).map(([, { program = '' }]) => program);
-    const taken = new Set(others.map((label) => parseContext(label)?.level ?? ''));
+    const taken = new Set<string>();
+    for (const [id, { program = '' }] of kept)
+      if (id !== request.id) taken.add(parseContext(program)?.level ?? '');
     for (const [id, level] of levels) if (id !== request.id) taken.add(level);
     const level = freeLevel(request.id, taken);
     levels.set(request.id, level);
-    return labelsOf(wishOf(request, kept), contexts, level);
+    return labelsOf(labelRequestOf(request, kept), contexts, level);
   };
 
   return {
-    startUnder: async (request, start) => {
-      const profile = await profiles.profileFor(wantedProfile(request));
+    startWithLabels: async (request, start) => {
+      const profile = await profiles.ensureLoaded(wantedProfile(request));
       try {
         const labels = {
           ...(profile === undefined ? {} : { profile }),
           ...(await contextsFor(request)),
         };
-        return await startLabelled(labels, asksForLabel(request), start);
+        const relabels = request.binds.some(({ relabel }) => relabel !== undefined);
+        return await startLabelled(labels, requestsLabel(request) || relabels, start);
       } finally {
         levels.delete(request.id);
       }
     },
-    renewed: async (labels) => {
-      if (labels.profile !== undefined) await profiles.profileFor(labels.profile);
-      return labels;
+    restoreProfile: async ({ profile }) => {
+      if (profile !== undefined) await profiles.ensureLoaded(profile);
     },
   };
 }

@@ -6,22 +6,22 @@ import type { Log } from '../../lib/seams.ts';
 import { nullIfMissing } from '../../platform/files.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import {
-  additionalParentFolders,
+  additionalCgroupFolders,
   CGROUP_PARENT_FILE,
   type CgroupLayout,
-  cgroupParentFolders,
+  cgroupFolders,
 } from './core/cgroup-plan.ts';
 
 /**
- * Writable layers that are removed with their containers. They are on a disk of any size, while the rest of a run is in
- * the state folder, which may be in memory, where creating a folder takes a hundredth of the time.
+ * The writable layers that are removed with their containers. They are on disk, because they can be large. All other
+ * data of a run is in the state folder, which may be in memory.
  */
 export interface WritableLayers {
   folderOf(id: string): string;
   /** Idempotent. */
-  takeAway(id: string): Promise<void>;
+  discard(id: string): Promise<void>;
   /** Removes the layers of unknown containers; returns their number. */
-  takeOrphans(owned: ReadonlySet<string>): Promise<number>;
+  removeOrphans(owned: ReadonlySet<string>): Promise<number>;
 }
 
 const GONE = '.gone';
@@ -33,10 +33,10 @@ export async function openWritableLayers(folder: string, log: Log): Promise<Writ
   const folderOf = (id: string): string => join(folder, id);
   return {
     folderOf,
-    takeAway: (id) => discarded.takeAway(folderOf(id)),
-    async takeOrphans(owned) {
+    discard: (id) => discarded.discard(folderOf(id)),
+    async removeOrphans(owned) {
       const orphans = (await readdir(folder)).filter((name) => name !== GONE && !owned.has(name));
-      for (const name of orphans) await discarded.takeAway(folderOf(name));
+      for (const name of orphans) await discarded.discard(folderOf(name));
       return orphans.length;
     },
   };
@@ -45,14 +45,14 @@ export async function openWritableLayers(folder: string, log: Log): Promise<Writ
 /** Discarded folders: removed at once by a rename, and emptied in the background. */
 interface DiscardedFolders {
   /** Removes `path`, on the same file system; does nothing when it does not exist. */
-  takeAway(path: string): Promise<void>;
+  discard(path: string): Promise<void>;
   /** Continues the removals of an earlier process. */
   resume(): Promise<void>;
 }
 
 const REMOVE_TIMEOUT_MS = 30 * 60_000;
 
-/** Removes a folder with `rm`, because a program can create a tree that is deeper than a path can be. */
+/** Removes a folder. Node cannot remove a tree that is deeper than a path can be, but the program `rm` can. */
 export async function removeTree(path: string): Promise<void> {
   try {
     await rm(path, { recursive: true, force: true });
@@ -61,40 +61,36 @@ export async function removeTree(path: string): Promise<void> {
   }
 }
 
-/** Moves discarded folders to `folder`, which is created, and empties them one after the other. */
+/** Moves discarded folders to `folder`, which is created, and removes them in the background. */
 export async function openDiscardedFolders(folder: string, log: Log): Promise<DiscardedFolders> {
-  let discards: Promise<unknown> = Promise.resolve();
-  let taken = 0;
+  let count = 0;
   await mkdir(folder, { recursive: true, mode: 0o700 });
-  const discard = (path: string): void => {
-    discards = Promise.allSettled([discards, removeTree(path)]).then(([, result]) => {
-      if (result.status === 'rejected') {
-        const error = describeError(result.reason);
-        log('warn', 'The remains of a container cannot be removed; the next start tries again.', {
-          path,
-          error,
-        });
-      }
+  const removeLater = (path: string): void => {
+    removeTree(path).catch((thrown: unknown) => {
+      log('warn', 'The remains of a container cannot be removed; the next start tries again.', {
+        path,
+        error: describeError(thrown),
+      });
     });
   };
   return {
-    async takeAway(path) {
-      const away = join(folder, `${basename(path)}-${process.pid}-${taken++}`);
+    async discard(path) {
+      const newPath = join(folder, `${basename(path)}-${process.pid}-${count++}`);
       try {
-        await rename(path, away);
+        await rename(path, newPath);
       } catch (thrown) {
         if (systemCodeOf(thrown) === 'ENOENT') return;
         throw thrown;
       }
-      discard(away);
+      removeLater(newPath);
     },
     async resume() {
-      for (const name of await readdir(folder)) discard(join(folder, name));
+      for (const name of await readdir(folder)) removeLater(join(folder, name));
     },
   };
 }
 
-/** A group stays busy until the kernel has released its last process: two seconds in all. */
+/** Removing a group fails until the kernel has released its last process, so it is tried for two seconds. */
 const REMOVE_ATTEMPTS = 100;
 const REMOVE_PAUSE_MS = 20;
 /** Maximum depth below a container's group; containers normally create no groups. */
@@ -105,7 +101,7 @@ async function foldersIn(path: string): Promise<string[]> {
   return (entries ?? []).filter((entry) => entry.isDirectory()).map((entry) => entry.name);
 }
 
-/** Resumes the processes, because in version 1 paused ones do not die. The file may not exist. */
+/** Resumes the processes, because in version 1 SIGKILL does not end paused processes. The files may not exist. */
 async function thaw(cgroup: string): Promise<void> {
   await writeFile(`${cgroup}/freezer.state`, 'THAWED', { flag: 'r+' }).catch(() => {});
   await writeFile(`${cgroup}/cgroup.freeze`, '0', { flag: 'r+' }).catch(() => {});
@@ -145,7 +141,7 @@ async function removeCgroup(path: string, depth: number): Promise<void> {
 /**
  * Ends the processes and removes the groups and folders of every container that is not in `owned`, after a keeper was
  * lost. Returns their IDs. Only containers with a folder in `stateFolder` count: the folder is created before the
- * groups and removed after them, so a group without one belongs to another daemon.
+ * groups and removed after them, so a group without a folder belongs to another daemon.
  */
 export async function removeLeftovers(
   layout: CgroupLayout,
@@ -153,14 +149,14 @@ export async function removeLeftovers(
   stateFolder: string,
   owned: ReadonlySet<string>,
 ): Promise<readonly string[]> {
-  const left = (await foldersIn(stateFolder)).filter((name) => !owned.has(name));
-  for (const name of left) {
-    const named = await nullIfMissing(readFile(`${stateFolder}/${name}/${CGROUP_PARENT_FILE}`, 'utf8'));
-    const above = named ?? cgroupParent;
-    const parents = [...cgroupParentFolders(layout, above), ...additionalParentFolders(layout, above)];
-    for (const parent of parents) await thaw(`${parent}/${name}`);
-    for (const parent of parents) await removeCgroup(`${parent}/${name}`, 0);
-    await rm(`${stateFolder}/${name}`, { recursive: true, force: true });
+  const ids = (await foldersIn(stateFolder)).filter((id) => !owned.has(id));
+  for (const id of ids) {
+    const savedParent = await nullIfMissing(readFile(`${stateFolder}/${id}/${CGROUP_PARENT_FILE}`, 'utf8'));
+    const parent = savedParent ?? cgroupParent;
+    const folders = [...cgroupFolders(layout, parent), ...additionalCgroupFolders(layout, parent)];
+    for (const folder of folders) await thaw(`${folder}/${id}`);
+    for (const folder of folders) await removeCgroup(`${folder}/${id}`, 0);
+    await rm(`${stateFolder}/${id}`, { recursive: true, force: true });
   }
-  return left;
+  return ids;
 }

@@ -13,7 +13,7 @@ import { planSave, type SavedImage, type SavedMember } from './core/save-plan.ts
 import { createExchange } from './exchange.ts';
 import type { ImageExchange } from './image-exchange.ts';
 import type { Image, ImageStore, ResolvedImage } from './image-store.ts';
-import { LATE_SYNC_MS, readMark } from './late-sync.ts';
+import { findUnsynced, LATE_SYNC_MS } from './late-sync.ts';
 import { assembleLayer, verifyLayer } from './layer-assemble.ts';
 import { createLayerStore } from './layer-store.ts';
 import { openIntake } from './open-intake.ts';
@@ -36,10 +36,8 @@ const MAX_RECEIVING = 8;
 /** Maximum number of open intakes: of uploads, pulls, transfers and builds. */
 const MAX_INTAKES = 256;
 
-function tooMany(what: string): SkepError {
-  return new SkepError('RESOURCE_EXHAUSTED', `${what} already`, {
-    help: 'try again when one of them is finished',
-  });
+function tooMany(message: string): SkepError {
+  return new SkepError('RESOURCE_EXHAUSTED', message, { help: 'try again when one of them is finished' });
 }
 
 function resolveImage(core: StoreCore, reference: string): ResolvedImage {
@@ -51,7 +49,6 @@ function resolveImage(core: StoreCore, reference: string): ResolvedImage {
   return { image, layerFolders: visible.map((layer) => core.disk.layerTree(layer)) };
 }
 
-/** Returns an ID that changes with every boot (proc_sys_kernel(5)). */
 async function readBootId(): Promise<string> {
   return (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim();
 }
@@ -65,7 +62,7 @@ async function openCore({
 }: ImageStoreOptions): Promise<StoreCore> {
   const disk = await openStoreFolder(folder);
   const boot = await readBootId();
-  const { suspect, pending } = await readMark(disk, boot);
+  const { suspect, pending } = await findUnsynced(disk, boot);
   const { catalog, facts } = await readState(disk, suspect, log);
   await cleanDownloads(disk.downloads, nowMs());
   const inTurn = createTurns();
@@ -82,14 +79,14 @@ async function openCore({
   return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, inTurn, catalog });
 }
 
-/** Opens the image store of a node. Rejects with DATA_LOSS when its list of images is damaged. */
+/** Rejects with DATA_LOSS when its list of images is damaged. */
 export async function createImageStore(options: ImageStoreOptions): Promise<ImageStore & ImageExchange> {
   const core = await openCore(options);
   let receiving = 0;
   let intakes = 0;
   const whileReceiving = async <Result>(work: () => Promise<Result>): Promise<Result> => {
     if (receiving >= MAX_RECEIVING)
-      throw tooMany(`too many uploads: ${MAX_RECEIVING} images are being received`);
+      throw tooMany(`too many uploads: ${MAX_RECEIVING} images are being received already`);
     receiving++;
     try {
       return await work();
@@ -99,7 +96,7 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
   };
   const open = () => {
     if (intakes >= MAX_INTAKES)
-      throw tooMany(`too many transfers: ${MAX_INTAKES} images are being added to this node`);
+      throw tooMany(`too many transfers: ${MAX_INTAKES} images are being added to this node already`);
     intakes++;
     return openIntake(core, () => intakes--);
   };
@@ -162,10 +159,10 @@ function readHistory(
     };
   });
   while (nextLayer < image.layers.length) {
-    const nothing = { imageId: '', createdAtMs: 0, createdBy: '', comment: '', isEmpty: false };
-    entries.push({ ...nothing, sizeBytes: takeLayer() });
+    const unknown = { imageId: '', createdAtMs: 0, createdBy: '', comment: '', isEmpty: false };
+    entries.push({ ...unknown, sizeBytes: takeLayer() });
   }
-  return entries.reverse().map((entry, place) => (place === 0 ? { ...entry, imageId: image.id } : entry));
+  return entries.reverse().map((entry, index) => (index === 0 ? { ...entry, imageId: image.id } : entry));
 }
 
 /** Older unfinished downloads are removed. */
@@ -209,13 +206,13 @@ async function cleanDownloads(folder: string, nowMs: number): Promise<void> {
 }
 
 /** A file or layer of the store with its digest. */
-interface Checked {
+interface StoredCheck {
   readonly digest: string;
   readonly references: readonly string[];
   readonly check: (signal: AbortSignal) => Promise<string>;
 }
 
-const PLACES_TOLD = 3;
+const MAX_SHOWN_DIFFERENCES = 3;
 
 async function checkFile(digest: string, what: string, read: () => Promise<Uint8Array>): Promise<string> {
   try {
@@ -231,7 +228,7 @@ async function checkLayer(core: StoreCore, diffId: string, signal: AbortSignal):
     const layer = core.layerStore.recorded(diffId);
     const { diffId: actual, differenceCount, differences } = await verifyLayer(layer, signal);
     if (actual === diffId && differenceCount === 0) return '';
-    const shown = differences.slice(0, PLACES_TOLD);
+    const shown = differences.slice(0, MAX_SHOWN_DIFFERENCES);
     const more = differenceCount > shown.length ? `, and ${differenceCount - shown.length} more` : '';
     const reason = shown.length > 0 ? `${shown.join('; ')}${more}` : 'the content of a file was changed';
     return `${layer.treeFolder} is damaged: ${reason}`;
@@ -241,39 +238,40 @@ async function checkLayer(core: StoreCore, diffId: string, signal: AbortSignal):
   }
 }
 
-/** Returns the user's name for an image, for messages. */
-function wordsFor({ id, references, digests }: Image): readonly string[] {
-  return references.length > 0 ? references : digests.length > 0 ? digests : [id];
+/** Returns the names of an image for messages: its references, or else its digests or ID. */
+function userNames({ id, references, digests }: Image): readonly string[] {
+  if (references.length > 0) return references;
+  return digests.length > 0 ? digests : [id];
 }
 
-function listChecks(core: StoreCore, images: readonly Image[]): readonly Checked[] {
-  const words = new Map<string, Set<string>>();
-  const note = (digest: string, image: Image): void => {
-    const known = words.get(digest) ?? new Set();
-    for (const word of wordsFor(image)) known.add(word);
-    words.set(digest, known);
+function listChecks(core: StoreCore, images: readonly Image[]): readonly StoredCheck[] {
+  const references = new Map<string, Set<string>>();
+  const addReferences = (digest: string, image: Image): void => {
+    const known = references.get(digest) ?? new Set();
+    for (const name of userNames(image)) known.add(name);
+    references.set(digest, known);
   };
-  const checks = new Map<string, Checked['check']>();
+  const checks = new Map<string, StoredCheck['check']>();
   const { records } = core.catalog();
   for (const image of images) {
     const { id } = image;
-    note(id, image);
+    addReferences(id, image);
     checks.set(id, () => checkFile(id, 'the configuration document', () => core.disk.readImage(id)));
     for (const digest of records.get(id)?.manifests ?? []) {
-      note(digest, image);
+      addReferences(digest, image);
       checks.set(digest, () => checkFile(digest, 'the manifest', () => core.disk.readManifest(digest)));
     }
   }
   for (const image of images) {
     for (const diffId of image.layers) {
-      note(diffId, image);
+      addReferences(diffId, image);
       checks.set(diffId, (signal) => checkLayer(core, diffId, signal));
     }
   }
   return [...checks].map(([digest, check]) => ({
     digest,
     check,
-    references: [...(words.get(digest) ?? [])].sort(),
+    references: [...(references.get(digest) ?? [])].sort(),
   }));
 }
 
@@ -286,10 +284,10 @@ function createVerifier(
     const { images } = core.catalog();
     const ids =
       references.length === 0 ? images.keys() : references.map((text) => findImage(core.catalog(), text));
-    const chosen = [...new Set(ids)].map((id) => core.show(id));
-    const releases = chosen.map(({ id }) => core.hold(id));
+    const selected = [...new Set(ids)].map((id) => core.show(id));
+    const releases = selected.map(({ id }) => core.hold(id));
     try {
-      const checks = listChecks(core, chosen);
+      const checks = listChecks(core, selected);
       let done = 0;
       for (const { digest, references: named, check } of checks) {
         const problem = await slots.run(() => check(signal), signal);
@@ -325,17 +323,21 @@ function chooseImages(core: StoreCore, texts: readonly string[]): ReadonlyMap<st
       `an archive can have 1 to ${MAX_SAVED} images, not ${texts.length}`,
     );
   }
-  const chosen = new Map<string, readonly string[]>();
+  const selected = new Map<string, readonly string[]>();
   for (const text of texts) {
     const image = core.show(findImage(core.catalog(), text));
     const name = savedName(image, text);
-    const before = chosen.get(image.id) ?? [];
-    chosen.set(image.id, name === null || before.includes(name) ? before : [...before, name]);
+    const before = selected.get(image.id) ?? [];
+    selected.set(image.id, name === null || before.includes(name) ? before : [...before, name]);
   }
-  return chosen;
+  return selected;
 }
 
-async function describe(core: StoreCore, id: string, references: readonly string[]): Promise<SavedImage> {
+async function readSavedImage(
+  core: StoreCore,
+  id: string,
+  references: readonly string[],
+): Promise<SavedImage> {
   const { layers, architecture, os, variant } = core.show(id);
   return {
     id,
@@ -354,8 +356,7 @@ async function* layerBytes(
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   let done = 0;
-  const whole = { fromByte: 0, toByte: null, compression: 'none' } as const;
-  for await (const chunk of assembleLayer(core.layerStore.recorded(diffId), whole, signal)) {
+  for await (const chunk of assembleLayer(core.layerStore.recorded(diffId), signal)) {
     done += chunk.length;
     yield chunk;
   }
@@ -392,12 +393,12 @@ async function* saveImages(
   references: readonly string[],
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  const chosen = chooseImages(core, references);
-  const releases = [...chosen.keys()].map((id) => core.hold(id));
+  const selected = chooseImages(core, references);
+  const releases = [...selected.keys()].map((id) => core.hold(id));
   try {
     const images: SavedImage[] = [];
-    for (const [id, names] of [...chosen].sort(([a], [b]) => (a < b ? -1 : 1))) {
-      images.push(await describe(core, id, names));
+    for (const [id, names] of [...selected].sort(([a], [b]) => (a < b ? -1 : 1))) {
+      images.push(await readSavedImage(core, id, names));
     }
     for (const member of planSave(images, digestOf)) {
       for await (const chunk of memberBytes(core, member, signal)) if (chunk.length > 0) yield chunk;

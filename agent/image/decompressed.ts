@@ -5,10 +5,10 @@ import { ensureError, SkepError } from '../../lib/errors.ts';
 import { startLayerProgram } from './layer-program.ts';
 
 const GUNZIP_CHUNK_BYTES = 256 * 1024;
-/** Enough bytes to detect the format. */
 const MAGIC_BYTES = 6;
 
-/** Magic bytes of zstd, bzip2 and xz in hexadecimal. */
+/** Magic bytes in hexadecimal: of gzip, and of zstd, bzip2 and xz. */
+const GZIP_MAGIC = '1f8b';
 const OTHER_MAGIC: readonly string[] = ['28b52ffd', '425a68', 'fd377a585a00'];
 
 async function* withStart(start: Buffer, rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -47,18 +47,18 @@ async function* decoded(source: AsyncIterable<Uint8Array>, helperPath: string): 
     stdin: 'pipe',
     input: 'archive',
   });
-  let broken: Error | null = null;
-  const fed = pipeline(source, program.stdin).catch((thrown: unknown) => {
+  let sourceError: Error | null = null;
+  const inputSent = pipeline(source, program.stdin).catch((thrown: unknown) => {
     // The program may end before its input does; any other error must not look like the end of the archive.
     if ((thrown as NodeJS.ErrnoException).code === 'EPIPE') return;
-    broken = ensureError(thrown);
+    sourceError = ensureError(thrown);
     program.stop();
   });
   try {
     yield* program.stdout;
     const failure = await program.ended;
-    await fed;
-    if (broken !== null) throw broken;
+    await inputSent;
+    if (sourceError !== null) throw sourceError;
     if (failure !== null) throw failure;
   } finally {
     stop.abort();
@@ -77,11 +77,12 @@ export async function* decompressed(
     if (next.done === true) break;
     start = Buffer.concat([start, next.value]);
   }
-  const whole = withStart(start, iterator);
-  const isGzip = start[0] === 0x1f && start[1] === 0x8b;
+  const archive = withStart(start, iterator);
+  const signature = start.toString('hex');
   try {
-    const isOther = OTHER_MAGIC.some((magic) => start.toString('hex').startsWith(magic));
-    yield* isGzip ? gunzipped(whole) : isOther ? decoded(whole, helperPath) : whole;
+    if (signature.startsWith(GZIP_MAGIC)) yield* gunzipped(archive);
+    else if (OTHER_MAGIC.some((magic) => signature.startsWith(magic))) yield* decoded(archive, helperPath);
+    else yield* archive;
   } finally {
     await iterator.return?.();
   }

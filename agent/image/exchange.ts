@@ -6,12 +6,11 @@ import { findImage } from './core/image-catalog.ts';
 import type {
   ImageDocuments,
   ImageExchange,
-  LayerPart,
   LayerParts,
   PartCompression,
   PartPlace,
 } from './image-exchange.ts';
-import { assembleLayer, assembleLayerToFile, type RecordedLayer } from './layer-assemble.ts';
+import { assembleLayerToFile, type RecordedLayer } from './layer-assemble.ts';
 import { abortReason, type LayerProgram, startLayerProgram } from './layer-program.ts';
 import type { OpenIntake } from './open-intake.ts';
 import type { StoreCore } from './store-core.ts';
@@ -48,50 +47,10 @@ function requireLayer(core: StoreCore, diffId: string): void {
   if (!core.isNeeded(diffId)) throw new SkepError('NOT_FOUND', `no layer ${diffId} on this node`);
 }
 
-/** Runs `work` with the layer protected from removal; afterwards removes it if nothing needs it. */
-async function whileClaimed<Result>(
-  core: StoreCore,
-  diffId: string,
-  work: () => Promise<Result>,
-): Promise<Result> {
-  const release = core.layerStore.claim(diffId);
-  try {
-    return await work();
-  } finally {
-    await releaseLayer(core, diffId, release);
-  }
-}
-
+/** Ends the protection of a layer, and removes it if no image needs it any more. */
 async function releaseLayer(core: StoreCore, diffId: string, release: () => void): Promise<void> {
   release();
-  if (core.isNeeded(diffId)) return;
-  await core.inTurn(async () => {
-    if (!core.isNeeded(diffId)) await core.layerStore.drop(diffId);
-  });
-}
-
-async function* readLayer(
-  core: StoreCore,
-  diffId: string,
-  part: LayerPart,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array> {
-  requireLayer(core, diffId);
-  const layer = core.layerStore.recorded(diffId);
-  const tarBytes = core.layerStore.facts(diffId)?.tarBytes ?? 0;
-  const { fromByte, toByte } = part;
-  if (!(Number.isSafeInteger(fromByte) && fromByte >= 0 && fromByte <= toByte && toByte <= tarBytes)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `layer ${diffId} has ${tarBytes} bytes, the range ${fromByte} to ${toByte} is invalid`,
-    );
-  }
-  const release = core.layerStore.claim(diffId);
-  try {
-    yield* assembleLayer(layer, part, signal);
-  } finally {
-    await releaseLayer(core, diffId, release);
-  }
+  if (!core.isNeeded(diffId)) await core.dropUnneeded([diffId]);
 }
 
 async function openParts(
@@ -125,7 +84,6 @@ async function openParts(
   }
 }
 
-/** Creates the part of the store that transfers use. */
 export function createExchange(core: StoreCore, openIntake: () => OpenIntake): ImageExchange {
   const { layerStore } = core;
   return {
@@ -136,50 +94,51 @@ export function createExchange(core: StoreCore, openIntake: () => OpenIntake): I
       const facts = core.isNeeded(diffId) ? layerStore.facts(diffId) : undefined;
       return facts === undefined ? null : { diffId, tarBytes: facts.tarBytes, blobs: facts.blobs };
     },
-    readLayer: (diffId, part, signal) => readLayer(core, diffId, part, signal),
     openParts: (diffId, compression, signal) => openParts(core, diffId, compression, signal),
-    writeLayer: async (diffId, path, compression, signal) => {
+    writeLayer: async (diffId, path, signal) => {
       requireLayer(core, diffId);
       const layer = layerStore.recorded(diffId);
-      return whileClaimed(core, diffId, () => assembleLayerToFile(layer, path, compression, signal));
+      const release = layerStore.claim(diffId);
+      try {
+        return await assembleLayerToFile(layer, path, signal);
+      } finally {
+        await releaseLayer(core, diffId, release);
+      }
     },
     rememberBlob: (diffId, blob) => layerStore.remember(diffId, blob),
     hold: core.hold,
   };
 }
 
-/** An answer is one line with a number. */
+/** The program answers each request with a line that contains a number. */
 const MAX_ANSWER_CHARACTERS = 32;
 
-/** Returns a function that asks the program one question at a time; null when the program has ended. */
-function createQuestions(program: LayerProgram): (question: string) => Promise<string | null> {
+/** Returns a function that sends one request at a time and returns the answer; null when the program has ended. */
+function createRequester(program: LayerProgram): (request: string) => Promise<string | null> {
   let rest = '';
   let hasEnded = false;
-  let answered: ((answer: string | null) => void) | undefined;
+  let onAnswer: ((answer: string | null) => void) | undefined;
   const end = (): void => {
     hasEnded = true;
-    answered?.(null);
+    onAnswer?.(null);
   };
   program.stdout.setEncoding('utf8').on('data', (text: string) => {
     rest += text;
     const length = rest.indexOf('\n');
     if (length < 0 && rest.length <= MAX_ANSWER_CHARACTERS) return;
-    answered?.(rest.slice(0, length));
+    onAnswer?.(rest.slice(0, length));
     rest = rest.slice(length + 1);
   });
   program.ended.then(end, end);
-  return (question) =>
+  return (request) =>
     new Promise((resolve) => {
       if (hasEnded) return resolve(null);
-      answered = resolve;
-      program.stdin.write(question);
+      onAnswer = resolve;
+      program.stdin.write(request);
     });
 }
 
-/**
- * Opens a layer to read parts of it. They are stored in a new file at `path` (absolute), which is unlinked at once so
- * that nothing remains of it. An abort of the signal ends the program, as closing does.
- */
+/** The parts are in a new file at the absolute `path`, which is unlinked at once. An abort ends the program. */
 export async function openLayerParts(
   layer: RecordedLayer,
   path: string,
@@ -193,23 +152,23 @@ export async function openLayerParts(
   const args = ['--parts', layer.treeFolder, layer.recordFolder];
   if (compression !== 'none') args.push(`--${compression}`);
   const program = startLayerProgram(layer.binaryPath, args, { task, signal, stdin: 'pipe', file: file.fd });
-  const ask = createQuestions(program);
+  const sendRequest = createRequester(program);
   const inTurn = createTurns();
-  let madeBytes = 0;
+  let fileBytes = 0;
 
-  async function makeNext(fromByte: number, toByte: number): Promise<PartPlace> {
-    const answer = await ask(`${fromByte} ${toByte}\n`);
+  async function makePart(fromByte: number, toByte: number): Promise<PartPlace> {
+    const answer = await sendRequest(`${fromByte} ${toByte}\n`);
     const byteLength = Number(answer ?? Number.NaN);
     if (!Number.isSafeInteger(byteLength)) {
       program.stop();
       throw (await program.ended) ?? new SkepError('INTERNAL', `cannot ${task}: skep-unpack ended early`);
     }
-    const position = madeBytes;
-    madeBytes += byteLength;
+    const position = fileBytes;
+    fileBytes += byteLength;
     return { position, byteLength };
   }
   return {
-    make: (fromByte, toByte) => inTurn(() => makeNext(fromByte, toByte)),
+    make: (fromByte, toByte) => inTurn(() => makePart(fromByte, toByte)),
     async read(into, position) {
       const { bytesRead } = await file.read(into, 0, into.byteLength, position);
       if (bytesRead !== into.byteLength) throw new SkepError('INTERNAL', 'a part of a layer is incomplete');

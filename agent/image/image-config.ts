@@ -22,7 +22,6 @@ export const MAX_LAYERS = 127;
 /** The largest known documents have some hundred kilobytes. */
 export const MAX_DOCUMENT_BYTES = 4 << 20;
 
-/** The search path for programs when the image sets none. */
 export const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 export const EMPTY_IMAGE_CONFIG: ImageConfig = {
@@ -109,7 +108,7 @@ function readConfig(record: JsonRecord): ImageConfig {
   };
 }
 
-/** Parses a configuration document. Throws INVALID_ARGUMENT with the name of the invalid field. */
+/** Throws INVALID_ARGUMENT with the name of the invalid field. */
 export function parseImageDocument(bytes: Uint8Array): ImageDocument {
   const document = asRecord(parseJson(bytes, 'the image configuration'), 'the image configuration');
   const rootfs = asRecord(document.rootfs, 'rootfs of the image configuration');
@@ -122,7 +121,10 @@ export function parseImageDocument(bytes: Uint8Array): ImageDocument {
     );
   }
   if (layers.length === 0 || layers.length > MAX_LAYERS) {
-    throw new SkepError('INVALID_ARGUMENT', `the image has ${layers.length} layers, not 1 to ${MAX_LAYERS}`);
+    throw new SkepError(
+      'INVALID_ARGUMENT',
+      `the image has ${layers.length} layers: expected 1 to ${MAX_LAYERS}`,
+    );
   }
   const createdAtMs = Date.parse(textOrEmpty(document.created, 'created'));
   return {

@@ -6,22 +6,18 @@ export interface ImageExchange {
   openIntake(): ImageIntake;
   /** Absolute folder of unfinished downloads, `<sha256 hex>.part`, kept for a day after the last write. */
   readonly downloadFolder: string;
-  /** Returns all documents of an image byte for byte, by reference, digest or ID. NOT_FOUND when it is not here. */
+  /** Returns the unchanged documents of an image, by reference, digest or ID. Throws NOT_FOUND for a missing one. */
   documents(reference: string): Promise<ImageDocuments>;
-  /** Returns null when the layer is not here. */
   layer(diffId: string): StoredLayer | null;
   /**
-   * Reads the layer's original tar, byte for byte. `fromByte` and `toByte` (exclusive) select a part of the
-   * uncompressed tar. Fails with DATA_LOSS when a file of the layer was changed on disk.
+   * Opens a layer to read parts of its original tar, byte for byte. The layer stays on disk until it is closed. Reading
+   * fails with DATA_LOSS when a file of the layer was changed on disk.
    */
-  readLayer(diffId: string, part: LayerPart, signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Opens a layer to read several parts. It stays on disk until it is closed. Throws like `readLayer`. */
   openParts(diffId: string, compression: PartCompression, signal: AbortSignal): Promise<LayerParts>;
-  /** Writes the layer's tar to a file, compressed so that the same layer always gives the same bytes. */
+  /** Writes the layer's tar to a file with gzip. The same layer always gives the same bytes. */
   writeLayer(
     diffId: string,
     path: string,
-    compression: 'gzip' | 'zstd',
     signal: AbortSignal,
   ): Promise<{ readonly digest: string; readonly sizeBytes: number }>;
   /** Records that a registry has the layer as this blob. */
@@ -50,10 +46,10 @@ export interface StoredLayer {
   readonly blobs: readonly KnownBlob[];
 }
 
-/** Compression of the parts of a layer, each on its own. */
+/** Each part is compressed separately. */
 export type PartCompression = 'none' | 'zstd';
 
-/** An open layer with the parts that were made so far, one after the other. */
+/** An open layer. Its finished parts follow each other in one file. */
 export interface LayerParts {
   /** Makes a part; calls run in order. After a failure, all further calls fail. */
   make(fromByte: number, toByte: number): Promise<PartPlace>;
@@ -71,5 +67,5 @@ export interface PartPlace {
 export interface LayerPart {
   readonly fromByte: number;
   readonly toByte: number;
-  readonly compression: 'none' | 'gzip' | 'zstd';
+  readonly compression: PartCompression;
 }

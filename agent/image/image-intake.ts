@@ -48,7 +48,7 @@ export interface ReceivedImage {
 export interface ImageIntake {
   /** Returns the layers that are missing, in the given order; the others cannot be removed until the end. */
   missing(diffIds: readonly string[]): readonly string[];
-  /** Unpacks a layer. Throws INVALID_ARGUMENT or DATA_LOSS. `onBytes` gets the compressed bytes read so far. */
+  /** Throws INVALID_ARGUMENT or DATA_LOSS. `onBytes` gets the compressed bytes read so far. */
   add(blob: LayerBlob, onBytes: (bytes: number) => void, signal: AbortSignal): Promise<void>;
   finish(image: ReceivedImage): Promise<Image>;
   abandon(): Promise<void>;

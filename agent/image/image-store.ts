@@ -26,7 +26,6 @@ export interface ImageConfig {
 
 /** The content of a configuration document (OCI image specification, config.md). */
 export interface ImageDocument extends Platform {
-  /** Null when the document has no time. */
   readonly createdAtMs: number | null;
   readonly author: string;
   readonly comment: string;
@@ -57,7 +56,6 @@ export interface ResolvedImage {
   readonly layerFolders: readonly string[];
 }
 
-/** The properties of an image that a container needs. */
 export interface ContainerImage extends Pick<ResolvedImage, 'layerFolders'> {
   readonly image: Pick<Image, 'config'>;
 }
@@ -67,7 +65,6 @@ export interface RemovedImage {
   readonly deleted: readonly string[];
 }
 
-/** Filters for the unused images that a prune removes. */
 export interface PruneRequest {
   /** Includes images with a name. */
   readonly all: boolean;
@@ -139,6 +136,5 @@ export interface ImageStore {
   used(imageId: string): void;
   /** Throws NOT_FOUND when the image is not on this node. Counts as use. */
   resolve(referenceOrId: string): ResolvedImage;
-  /** Calls `listener` after the set of images changed. Returns the unsubscriber. */
   onChange(listener: () => void): () => void;
 }

@@ -10,18 +10,17 @@ import type { StoreFolder } from './store-state.ts';
  */
 export interface LateSync {
   /** Resolves once a crash of the machine would be detected; the layers are synced a moment later. */
-  later(diffIds: readonly string[]): Promise<void>;
+  syncLater(diffIds: readonly string[]): Promise<void>;
   /** Forgets layers that were synced or removed. */
-  settle(diffIds: readonly string[]): Promise<void>;
+  forget(diffIds: readonly string[]): Promise<void>;
 }
 
-interface Mark {
+interface UnsyncedLayers {
   readonly boot: string;
   readonly layers: readonly string[];
 }
 
-/** Parses `unsynced.json`; null when it is damaged. */
-export function parseMark(bytes: Uint8Array): Mark | null {
+export function parseUnsynced(bytes: Uint8Array): UnsyncedLayers | null {
   try {
     const record = asRecord(parseJson(bytes, 'unsynced.json'), 'unsynced.json');
     const layers = asList(record.layers, 'layers').map((layer) => asText(layer, 'a layer'));
@@ -32,12 +31,12 @@ export function parseMark(bytes: Uint8Array): Mark | null {
 }
 
 /** Returns the layers that a crash of the machine may have damaged, and those that this boot must still sync. */
-export async function readMark(
+export async function findUnsynced(
   disk: Pick<StoreFolder, 'readUnsynced'>,
   boot: string,
 ): Promise<{ readonly suspect: ReadonlySet<string>; readonly pending: readonly string[] }> {
   const bytes = await disk.readUnsynced();
-  const mark = bytes === null ? null : parseMark(bytes);
+  const mark = bytes === null ? null : parseUnsynced(bytes);
   if (mark === null) return { suspect: new Set(), pending: [] };
   return mark.boot === boot
     ? { suspect: new Set(), pending: mark.layers }
@@ -65,7 +64,7 @@ export function createLateSync(options: {
     disk.writeUnsynced(
       new TextEncoder().encode(`${JSON.stringify({ boot, layers: [...unsynced].sort() })}\n`),
     );
-  const settle = async (diffIds: readonly string[]): Promise<void> => {
+  const forget = async (diffIds: readonly string[]): Promise<void> => {
     const known = diffIds.filter((diffId) => unsynced.delete(diffId));
     if (known.length > 0) await inTurn(write);
   };
@@ -73,14 +72,14 @@ export function createLateSync(options: {
     running = true;
     try {
       while (unsynced.size > 0) {
-        // The process may end earlier without a loss, because the mark exists.
+        // The process may end earlier without a loss, because `unsynced.json` is written.
         await new Promise((resolve) => setTimeout(resolve, delayMs).unref());
         const layers = [...unsynced];
         await sync();
-        await settle(layers);
+        await forget(layers);
       }
     } catch (error) {
-      // The mark stays, so the next start checks the layers.
+      // `unsynced.json` keeps the layers, so the next start handles them.
       log('warn', 'Cannot sync layers to disk.', { error: ensureError(error).message });
     } finally {
       running = false;
@@ -88,11 +87,11 @@ export function createLateSync(options: {
   };
   if (unsynced.size > 0) void syncAll();
   return {
-    later: async (diffIds) => {
+    syncLater: async (diffIds) => {
       for (const diffId of diffIds) unsynced.add(diffId);
       await inTurn(write);
       if (!running) void syncAll();
     },
-    settle,
+    forget,
   };
 }

@@ -8,6 +8,7 @@ import {
   type JsonRecord,
   parseJson,
 } from '../../lib/text/json-fields.ts';
+import type { LayerBlob } from './image-intake.ts';
 import { abortReason, resultOf, runLayerProgram, startLayerProgram } from './layer-program.ts';
 
 /** An unpacked layer with the record of its tar: see LayerUnpackRequest. */
@@ -16,14 +17,6 @@ export interface RecordedLayer {
   readonly recordFolder: string;
   /** Absolute path of skep-unpack. */
   readonly binaryPath: string;
-}
-
-export interface LayerCut {
-  /** The first byte of the uncompressed tar to return. */
-  readonly fromByte: number;
-  /** The end (exclusive); null = the end of the tar. */
-  readonly toByte: number | null;
-  readonly compression: 'none' | 'gzip' | 'zstd';
 }
 
 /** The result of comparing a layer on disk with its tar. */
@@ -42,19 +35,13 @@ function parseResult(line: string): JsonRecord {
 }
 
 /**
- * Returns the layer's original tar or a part of it, byte for byte; compression is deterministic. Fails with DATA_LOSS
- * and the file's name when a file is missing or has another size. Other changes are found only by checking the digest.
+ * Returns the layer's original tar, byte for byte. Fails with DATA_LOSS and the file's name when a file is missing or
+ * has another size. Other changes are found only by checking the digest.
  */
-export async function* assembleLayer(
-  layer: RecordedLayer,
-  cut: LayerCut,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array> {
+export async function* assembleLayer(layer: RecordedLayer, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const task = 'read the layer';
   if (signal.aborted) throw abortReason(signal, task);
-  const args = ['--assemble', layer.treeFolder, layer.recordFolder, '--from', String(cut.fromByte)];
-  if (cut.toByte !== null) args.push('--to', String(cut.toByte));
-  if (cut.compression !== 'none') args.push(`--${cut.compression}`);
+  const args = ['--assemble', layer.treeFolder, layer.recordFolder];
   const program = startLayerProgram(layer.binaryPath, args, { task, signal, stdin: 'ignore' });
   try {
     for await (const chunk of program.stdout) yield chunk as Uint8Array;
@@ -69,17 +56,15 @@ export async function* assembleLayer(
 }
 
 /**
- * Writes the layer's compressed tar to a new file (absolute path). Throws DATA_LOSS when it differs from the unpacked
- * tar. The same layer always gives the same bytes. After a failure the file is useless.
+ * Writes the layer's tar to a new file (absolute path) with gzip. Throws DATA_LOSS when it differs from the unpacked
+ * tar. The same layer always gives the same bytes. After a failure the file is incomplete.
  */
 export async function assembleLayerToFile(
   layer: RecordedLayer,
   path: string,
-  compression: 'none' | 'gzip' | 'zstd',
   signal: AbortSignal,
 ): Promise<{ readonly digest: string; readonly sizeBytes: number }> {
-  const args = ['--assemble', layer.treeFolder, layer.recordFolder, '--output', path];
-  if (compression !== 'none') args.push(`--${compression}`);
+  const args = ['--assemble', layer.treeFolder, layer.recordFolder, '--output', path, '--gzip'];
   const record = parseResult(
     await runLayerProgram(layer.binaryPath, args, 'write the layer to a file', signal),
   );
@@ -132,13 +117,8 @@ export function parseLayerFacts(bytes: Uint8Array): LayerFacts {
   };
 }
 
-/** The bytes of a layer: a plain tar, or one compressed with gzip or zstd, detected by the first bytes. */
-export type LayerSource =
-  | { readonly kind: 'file'; readonly path: string }
-  | { readonly kind: 'stream'; readonly bytes: AsyncIterable<Uint8Array> };
-
 interface LayerUnpackRequest {
-  readonly source: LayerSource;
+  readonly source: LayerBlob['content'];
   /** An empty folder for the files of the layer. */
   readonly treeFolder: string;
   /**
@@ -152,9 +132,6 @@ interface LayerUnpackRequest {
   readonly isKnown?: boolean;
   /** Also computes the digest of the input as it is. */
   readonly hashesInput: boolean;
-  /** Syncs everything to disk. Otherwise call `syncFolder` before relying on the layer. */
-  readonly syncs: boolean;
-  /** Absolute path of skep-unpack. */
   readonly binaryPath: string;
 }
 
@@ -168,10 +145,9 @@ export interface UnpackedBlob extends UnpackedLayer {
 const UNPACK_TASK = 'unpack the layer';
 
 function parseUnpacked(line: string): UnpackedBlob {
-  const bytes = Buffer.from(line);
-  const record = asRecord(parseJson(bytes, 'the result of skep-unpack'), 'the result of skep-unpack');
+  const record = parseResult(line);
   return {
-    ...parseLayerFacts(bytes),
+    ...parseLayerFacts(Buffer.from(line)),
     diffId: asText(record.diffId, 'diffId'),
     tarBytes: countOrZero(record.tarBytes, 'tarBytes'),
     inputBytes: countOrZero(record.inputBytes, 'inputBytes'),
@@ -180,9 +156,9 @@ function parseUnpacked(line: string): UnpackedBlob {
 }
 
 /**
- * Unpacks a layer with skep-unpack, which reads files directly. `onBytes` regularly gets the number of input bytes
- * read. Throws INVALID_ARGUMENT with the name of the invalid entry; errors of the stream are passed on. After a failure
- * the folders contain part of the layer. The caller compares the digests.
+ * Unpacks a layer with skep-unpack, which reads files directly. The layer is on disk only after `syncFolder`. `onBytes`
+ * regularly gets the number of input bytes read. Throws INVALID_ARGUMENT with the name of the invalid entry, and the
+ * errors of the stream. After a failure the folders contain part of the layer. The caller compares the digests.
  */
 export async function unpackBlob(
   request: LayerUnpackRequest,
@@ -195,7 +171,6 @@ export async function unpackBlob(
   if (request.recordFolder !== null) args.push('--record', request.recordFolder);
   if (request.isKnown === true) args.push('--open-end');
   if (request.hashesInput) args.push('--input-digest');
-  if (!request.syncs) args.push('--no-sync');
   if (signal.aborted) throw abortReason(signal, UNPACK_TASK);
   const program = startLayerProgram(request.binaryPath, args, {
     task: UNPACK_TASK,
@@ -223,7 +198,7 @@ export async function unpackBlob(
 
 /**
  * Writes a stream to the program, each piece completely before requesting the next, so that buffers can be reused. A
- * failure of the stream is kept and stops the program, so that it does not take a part for the whole.
+ * failure of the stream is kept in `failure`, and stops the program, which would see the end of the archive instead.
  */
 async function feed(
   bytes: AsyncIterable<Uint8Array>,
@@ -232,10 +207,10 @@ async function feed(
   stop: () => void,
 ): Promise<void> {
   const iterator = bytes[Symbol.asyncIterator]();
-  const leave = (): void => {
+  const endSource = (): void => {
     Promise.resolve(iterator.return?.()).catch(() => undefined);
   };
-  stdin.once('close', leave);
+  stdin.once('close', endSource);
   for (;;) {
     const next = await iterator.next().catch((error: unknown) => {
       failure.error = ensureError(error);

@@ -18,7 +18,7 @@ export interface LayerProgram {
 
 function failure(code: number | null, stderr: string, task: string, input: string): SkepError {
   const reason = stderr.trim().split('\n')[0] ?? '';
-  if (code === EXIT_BAD_ARCHIVE) return new SkepError('INVALID_ARGUMENT', `bad ${input}: ${reason}`);
+  if (code === EXIT_BAD_ARCHIVE) return new SkepError('INVALID_ARGUMENT', `invalid ${input}: ${reason}`);
   if (code === EXIT_DAMAGED) {
     return new SkepError('DATA_LOSS', `a layer in the image store is damaged: ${reason}`, {
       help: 'find the affected images with skep image verify, then remove and pull them again',
@@ -57,7 +57,7 @@ export function startLayerProgram(
   const extra = file === undefined ? [] : [file];
   // The types support only three descriptors.
   const stdio = ['pipe', 'pipe', 'pipe', ...extra] as unknown as ['pipe', 'pipe', 'pipe'];
-  // Always a pipe: different types with and without stdin would split all the code below.
+  // stdin is always a pipe, because a process without it has another type.
   const child: ChildProcessByStdio<Writable, Readable, Readable> = spawn(binaryPath, [...args], {
     stdio,
     env: {},

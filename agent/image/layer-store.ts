@@ -1,23 +1,17 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError, toCancellation } from '../../lib/errors.ts';
+import { SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
-import { createHolds } from './holds.ts';
+import { unlessCancelled } from '../../registry/cancellation.ts';
 import type { KnownBlob } from './image-exchange.ts';
+import type { LayerBlob } from './image-intake.ts';
 import { createLateSync } from './late-sync.ts';
-import {
-  type LayerSource,
-  type RecordedLayer,
-  syncFolder,
-  type UnpackedBlob,
-  unpackBlob,
-} from './layer-assemble.ts';
-import { encodeStoredFacts, type StoredFacts, withBlob } from './layer-facts.ts';
-import type { StoreFolder } from './store-state.ts';
+import { type RecordedLayer, syncFolder, type UnpackedBlob, unpackBlob } from './layer-assemble.ts';
+import { encodeStoredFacts, type StoredFacts, type StoreFolder, withBlob } from './store-state.ts';
 
 export interface ArrivingLayer {
-  readonly source: LayerSource;
+  readonly source: LayerBlob['content'];
   /** Digest of the uncompressed tar; null = unknown. */
   readonly diffId: string | null;
   /** Expected digest of the input; null = not checked. */
@@ -29,11 +23,11 @@ export interface ArrivingLayer {
 export interface ReceivedLayer {
   readonly diffId: string;
   readonly release: () => void;
-  /** True when these bytes were read and checked; false when the layer came from elsewhere. */
+  /** True when the content was read and checked; false when the layer already existed. */
   readonly wasRead: boolean;
 }
 
-/** The unpacked layers, which appear only when complete, and go when no image needs and nobody claims them. */
+/** The unpacked layers. A layer appears when it is complete, and is removed when it is neither needed nor claimed. */
 export interface LayerStore {
   /** Properties of every layer on disk, including those of images that are being added. */
   facts(diffId: string): StoredFacts | undefined;
@@ -51,10 +45,10 @@ export interface LayerStore {
   recorded(diffId: string): RecordedLayer;
 }
 
-/** More would only compete for the processors. */
+/** Concurrent unpacking; more would only compete for the processors. */
 const MAX_UNPACKING = 3;
 
-interface Options {
+interface LayerStoreOptions {
   readonly disk: StoreFolder;
   readonly unpackBinaryPath: string;
   /** Of layers on disk at the start. */
@@ -67,7 +61,7 @@ interface Options {
   readonly log: Log;
 }
 
-interface UnpackedAside {
+interface UnpackedLayer {
   readonly temporary: string;
   readonly diffId: string;
   readonly facts: StoredFacts;
@@ -86,10 +80,10 @@ function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
   }
 }
 
-async function unpackAside(
-  { disk, unpackBinaryPath }: Options,
+async function unpackToTemporary(
+  { disk, unpackBinaryPath }: LayerStoreOptions,
   arriving: ArrivingLayer,
-): Promise<UnpackedAside> {
+): Promise<UnpackedLayer> {
   const temporary = await disk.newTemporary();
   try {
     const treeFolder = join(temporary, 'tree');
@@ -101,7 +95,6 @@ async function unpackAside(
         recordFolder: temporary,
         isKnown: arriving.diffId !== null,
         hashesInput: arriving.inputDigest !== null,
-        syncs: false,
         binaryPath: unpackBinaryPath,
       },
       arriving.onBytes,
@@ -118,26 +111,12 @@ async function unpackAside(
   }
 }
 
-/** Waits until other work has ended, in any way, or the signal aborts. */
-function waitForOther(work: Promise<unknown>, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const leave = (): void => reject(toCancellation(signal));
-    if (signal.aborted) return leave();
-    signal.addEventListener('abort', leave, { once: true });
-    const end = (): void => {
-      signal.removeEventListener('abort', leave);
-      resolve();
-    };
-    work.then(end, end);
-  });
-}
-
-/** Creates the layer store from the state that the caller has read. */
-export function createLayerStore(options: Options): LayerStore {
+export function createLayerStore(options: LayerStoreOptions): LayerStore {
   const { disk, unpackBinaryPath, inTurn } = options;
   const facts = new Map(options.facts);
   const claims = createHolds();
-  const flights = new Map<string, Promise<unknown>>();
+  /** Layers that are being unpacked, by digest. */
+  const unpackings = new Map<string, Promise<unknown>>();
   /** Complete layers that may not be on disk yet. */
   const unsynced = new Set<string>();
   const slots = createSlots(MAX_UNPACKING);
@@ -159,7 +138,7 @@ export function createLayerStore(options: Options): LayerStore {
   });
 
   const unpackAndAdopt = async (arriving: ArrivingLayer) => {
-    const unpacked = await slots.run(() => unpackAside(options, arriving), arriving.signal);
+    const unpacked = await slots.run(() => unpackToTemporary(options, arriving), arriving.signal);
     const { diffId, temporary } = unpacked;
     try {
       return await inTurn(async () => {
@@ -179,17 +158,20 @@ export function createLayerStore(options: Options): LayerStore {
     if (diffId === null) return unpackAndAdopt(arriving);
     for (;;) {
       if (facts.has(diffId)) return { diffId, release: claims.take(diffId), wasRead: false };
-      const flight = flights.get(diffId);
-      if (flight === undefined) break;
-      // If that fails, try this source.
-      await waitForOther(flight, arriving.signal);
+      const other = unpackings.get(diffId);
+      if (other === undefined) break;
+      // If the other source fails, the layer is unpacked from this one.
+      await unlessCancelled(
+        other.catch(() => undefined),
+        arriving.signal,
+      );
     }
-    const own = unpackAndAdopt(arriving);
-    flights.set(diffId, own);
+    const unpacking = unpackAndAdopt(arriving);
+    unpackings.set(diffId, unpacking);
     try {
-      return await own;
+      return await unpacking;
     } finally {
-      flights.delete(diffId);
+      unpackings.delete(diffId);
     }
   };
   return {
@@ -200,10 +182,10 @@ export function createLayerStore(options: Options): LayerStore {
     sync: async (diffIds, canWait) => {
       const waiting = diffIds.filter((diffId) => unsynced.has(diffId));
       if (waiting.length === 0) return;
-      if (canWait) return lateSync.later(waiting);
+      if (canWait) return lateSync.syncLater(waiting);
       const synced = [...unsynced];
       await syncNow();
-      await lateSync.settle(synced);
+      await lateSync.forget(synced);
     },
     drop: async (diffId) => {
       if (claims.has(diffId) || !facts.has(diffId)) return;
@@ -225,5 +207,30 @@ export function createLayerStore(options: Options): LayerStore {
       const folder = disk.layerFolder(diffId);
       return { treeFolder: disk.layerTree(diffId), recordFolder: folder, binaryPath: unpackBinaryPath };
     },
+  };
+}
+
+/** Counts the users of each key. */
+interface Holds {
+  /** Adds a user until the returned function is called. */
+  take(key: string): () => void;
+  has(key: string): boolean;
+}
+
+export function createHolds(): Holds {
+  const counts = new Map<string, number>();
+  return {
+    take: (key) => {
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+      let isReleased = false;
+      return () => {
+        if (isReleased) return;
+        isReleased = true;
+        const remaining = (counts.get(key) ?? 1) - 1;
+        if (remaining === 0) counts.delete(key);
+        else counts.set(key, remaining);
+      };
+    },
+    has: (key) => counts.has(key),
   };
 }

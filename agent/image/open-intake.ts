@@ -2,10 +2,10 @@ import { rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
+import { addImages } from './add-images.ts';
 import type { ImageIntake, LayerBlob, ReceivedImage } from './image-intake.ts';
 import type { Image } from './image-store.ts';
 import type { StoreCore } from './store-core.ts';
-import { takeImages } from './take-images.ts';
 
 /** An intake that can add several images at once, or an image based on the current ones. */
 export interface OpenIntake extends ImageIntake {
@@ -15,15 +15,15 @@ export interface OpenIntake extends ImageIntake {
   finishAll(make: () => Promise<readonly ReceivedImage[]>): Promise<readonly Image[]>;
 }
 
-async function discardSource(core: StoreCore, { content }: LayerBlob, error: unknown): Promise<void> {
+async function discardContent(core: StoreCore, { content }: LayerBlob, error: unknown): Promise<void> {
   if (content.kind === 'stream') {
-    // Do not wait: the other side may be silent.
+    // Do not wait, because the source may not respond.
     content.bytes[Symbol.asyncIterator]()
       .return?.()
       .catch(() => undefined);
     return;
   }
-  // The bytes are valid and should not be downloaded again.
+  // After these errors the file is still valid, and should not be downloaded again.
   const isKept =
     error instanceof SkepError &&
     ['CANCELLED', 'RESOURCE_EXHAUSTED'].includes(error.code) &&
@@ -32,7 +32,7 @@ async function discardSource(core: StoreCore, { content }: LayerBlob, error: unk
 }
 
 /** Returns the repository of each `nginx@sha256:…` in the form `docker.io/library/nginx`, as stored for blobs. */
-function repositories(digests: readonly string[]): ReadonlySet<string> {
+function repositoriesOf(digests: readonly string[]): ReadonlySet<string> {
   return new Set(
     digests.map((digest) => {
       const { domain, path } = parseReference(digest);
@@ -46,7 +46,7 @@ async function rememberBlobs(
   blobs: readonly LayerBlob[],
   image: ReceivedImage,
 ): Promise<void> {
-  for (const repository of repositories(image.digests)) {
+  for (const repository of repositoriesOf(image.digests)) {
     for (const { diffId, descriptor } of blobs) {
       if (descriptor !== undefined) await core.layerStore.remember(diffId, { ...descriptor, repository });
     }
@@ -58,28 +58,22 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
   const { layerStore } = core;
   const releases = new Map<string, () => void>();
   const blobs: LayerBlob[] = [];
-  let isOver = false;
+  let hasEnded = false;
   const requireOpen = (): void => {
-    if (isOver) throw new SkepError('FAILED_PRECONDITION', 'this image intake has ended');
+    if (hasEnded) throw new SkepError('FAILED_PRECONDITION', 'this image intake has ended');
   };
   const keep = (diffId: string, release: () => void): void => {
-    if (isOver || releases.has(diffId)) release();
+    if (hasEnded || releases.has(diffId)) release();
     else releases.set(diffId, release);
   };
   const end = async (): Promise<void> => {
-    if (isOver) return;
-    isOver = true;
+    if (hasEnded) return;
+    hasEnded = true;
     const claimed = [...releases.keys()];
     for (const release of releases.values()) release();
     onEnd();
-    await core.inTurn(async () => {
-      for (const diffId of claimed) if (!core.isNeeded(diffId)) await layerStore.drop(diffId);
-    });
+    await core.dropUnneeded(claimed);
   };
-  const dropStray = (diffId: string): Promise<void> =>
-    core.inTurn(async () => {
-      if (!core.isNeeded(diffId)) await layerStore.drop(diffId);
-    });
   const finishAll = async (
     make: () => Promise<readonly ReceivedImage[]>,
     canWait: boolean,
@@ -87,7 +81,7 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
     requireOpen();
     try {
       await layerStore.sync([...releases.keys()], canWait);
-      return await core.inTurn(async () => takeImages(core, await make()));
+      return await core.inTurn(async () => addImages(core, await make()));
     } finally {
       await end();
     }
@@ -111,14 +105,14 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
         const arriving = { source, diffId, inputDigest, onBytes, signal };
         const { release, wasRead } = await layerStore.receive(arriving);
         keep(diffId, release);
-        if (isOver) await dropStray(diffId);
+        if (hasEnded) await core.dropUnneeded([diffId]);
         // Only checked bytes prove that the blob is the layer.
         else if (wasRead) blobs.push(blob);
       } catch (error) {
         failure = error;
         throw error;
       } finally {
-        await discardSource(core, blob, failure);
+        await discardContent(core, blob, failure);
       }
     },
     addUnknown: async (bytes, signal) => {
@@ -134,10 +128,10 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
       return diffId;
     },
     finish: async (image) => {
-      const [taken] = await finishAll(async () => [image], image.canBeFetchedAgain === true);
-      if (taken === undefined) throw new SkepError('INTERNAL', 'an image is missing from the store');
+      const [added] = await finishAll(async () => [image], image.canBeFetchedAgain === true);
+      if (added === undefined) throw new SkepError('INTERNAL', 'an image is missing from the store');
       await rememberBlobs(core, blobs, image);
-      return taken;
+      return added;
     },
     finishAll: (make) => finishAll(make, false),
     abandon: end,

@@ -11,7 +11,8 @@ import {
   recordOrEmpty,
   textsOrEmpty,
 } from '../../lib/text/json-fields.ts';
-import { applyChanges } from './core/config-change.ts';
+import { applyChanges } from '../dockerfile/config-change.ts';
+import { completeName } from './add-images.ts';
 import {
   blobMember,
   digestOfMemberName,
@@ -40,29 +41,31 @@ import type { DeriveRequest, Image, ImageConfig, ImageDocument, ImageStore } fro
 import type { OpenIntake } from './open-intake.ts';
 import { type SpooledArchive, spoolArchive } from './spooled-archive.ts';
 import type { StoreCore } from './store-core.ts';
-import { completeName } from './take-images.ts';
 
 type Opener = () => OpenIntake;
 
-/** Only the sender can stop an upload; then its stream fails. */
+/** An upload has no signal: when the sender stops, its stream fails. */
 const NEVER = new AbortController().signal;
 
 /** Returns this machine's architecture as image documents name it (Go's GOARCH). */
-export function hostArchitecture(): string {
+function hostArchitecture(): string {
   return normalArchitecture(process.arch);
 }
 
-function receivedOf(documentBytes: Uint8Array, references: readonly string[]): ReceivedImage {
+function localImage(documentBytes: Uint8Array, references: readonly string[]): ReceivedImage {
   return { documentBytes, references, digests: [], manifests: [], origin: 'local' };
 }
 
-function only(images: readonly Image[]): Image {
+function firstImage(images: readonly Image[]): Image {
   const [image] = images;
   if (image === undefined) throw new SkepError('INTERNAL', 'a new image is missing from the store');
   return image;
 }
 
-async function within<Result>(open: Opener, work: (intake: OpenIntake) => Promise<Result>): Promise<Result> {
+async function withIntake<Result>(
+  open: Opener,
+  work: (intake: OpenIntake) => Promise<Result>,
+): Promise<Result> {
   const intake = open();
   try {
     return await work(intake);
@@ -71,8 +74,7 @@ async function within<Result>(open: Opener, work: (intake: OpenIntake) => Promis
   }
 }
 
-/** Returns the names of an imported image; none without a reference. */
-function namesGiven({ reference }: { readonly reference: string }): readonly string[] {
+function requestedNames({ reference }: { readonly reference: string }): readonly string[] {
   return reference === '' ? [] : [completeName(reference)];
 }
 
@@ -83,41 +85,40 @@ export function importRootfs(
   tar: AsyncIterable<Uint8Array>,
   request: Parameters<ImageStore['importRootfs']>[1],
 ): Promise<Image> {
-  const references = namesGiven(request);
+  const references = requestedNames(request);
   const config = applyChanges(EMPTY_IMAGE_CONFIG, request.changes);
-  return within(open, async (intake) => {
+  return withIntake(open, async (intake) => {
     const layer = await intake.addUnknown(tar, NEVER);
     if (core.layerStore.facts(layer)?.entries === 0) {
-      throw new SkepError('INVALID_ARGUMENT', 'the archive is empty and has no root file system');
+      throw new SkepError('INVALID_ARGUMENT', 'the archive contains no files: expected a root file system');
     }
     const document = { architecture: hostArchitecture(), os: 'linux', config, layers: [layer] };
     const bytes = encodeImageDocument(document, request.message);
-    return only(await intake.finishAll(async () => [receivedOf(bytes, references)]));
+    return firstImage(await intake.finishAll(async () => [localImage(bytes, references)]));
   });
 }
 
-/** Creates an image from a base and a new layer. Throws NOT_FOUND when the base was removed meanwhile. */
+/** Throws NOT_FOUND when the base was removed meanwhile. */
 export function deriveImage(
   core: StoreCore,
   open: Opener,
   tar: AsyncIterable<Uint8Array>,
   request: DeriveRequest,
 ): Promise<Image> {
-  const references = namesGiven(request);
+  const references = requestedNames(request);
   const config = applyChanges(request.config, request.changes);
-  return within(open, async (intake) => {
+  return withIntake(open, async (intake) => {
     const layer = await intake.addUnknown(tar, NEVER);
-    return only(
+    return firstImage(
       await intake.finishAll(async () => {
         const base = await core.disk.readImage(core.show(request.baseId).id);
         const derivation = { ...request, config, layer, createdAtMs: core.nowMs() };
-        return [receivedOf(deriveDocument(base, derivation), references)];
+        return [localImage(deriveDocument(base, derivation), references)];
       }),
     );
   });
 }
 
-/** Returns the archive members of missing layers, each layer once. */
 function missingMembers(
   intake: OpenIntake,
   planned: readonly PlannedImage[],
@@ -171,18 +172,18 @@ export async function loadArchive(
     const archive = await spoolArchive(tar, join(temporary, 'archive.tar'), core.unpackBinaryPath);
     try {
       const planned = await planLoad(archive, hostArchitecture());
-      return await within(open, async (intake) => {
+      return await withIntake(open, async (intake) => {
         await addLayers(intake, archive, planned);
-        const taken = await intake.finishAll(async () =>
+        const added = await intake.finishAll(async () =>
           planned.map(({ documentBytes, references, manifests }) => ({
-            ...receivedOf(documentBytes, references),
+            ...localImage(documentBytes, references),
             manifests,
           })),
         );
-        const given = new Set(planned.flatMap(({ references }) => references.map(completeName)));
-        return taken.map((image) => ({
+        const plannedNames = new Set(planned.flatMap(({ references }) => references.map(completeName)));
+        return added.map((image) => ({
           ...image,
-          references: image.references.filter((name) => given.has(name)),
+          references: image.references.filter((name) => plannedNames.has(name)),
         }));
       });
     } finally {
@@ -217,8 +218,8 @@ const WRITTEN_KEYS: readonly string[] = [
 ];
 
 function withConfig(before: JsonRecord, config: ImageConfig): JsonRecord {
-  const kept = Object.entries(before).filter(([key]) => !WRITTEN_KEYS.includes(key));
-  return { ...Object.fromEntries(kept), ...configRecord(config) };
+  const otherFields = Object.entries(before).filter(([key]) => !WRITTEN_KEYS.includes(key));
+  return { ...Object.fromEntries(otherFields), ...configRecord(config) };
 }
 
 /**
@@ -258,7 +259,8 @@ export function deriveDocument(base: Uint8Array, derivation: Derivation): Uint8A
   if (bytes.length > MAX_DOCUMENT_BYTES) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
-      `the image's configuration is larger than ${MAX_DOCUMENT_BYTES} bytes`,
+      `the configuration of the image has ${bytes.length} bytes, more than the ${MAX_DOCUMENT_BYTES} allowed`,
+      { help: 'use fewer or shorter labels, variables and instructions' },
     );
   }
   return bytes;
@@ -276,7 +278,6 @@ interface PlannedImage {
   readonly manifests: readonly Uint8Array[];
 }
 
-/** A manifest with the indexes that led to it. */
 interface FoundManifest {
   readonly descriptor: OciDescriptor;
   readonly indexes: readonly Uint8Array[];
@@ -284,10 +285,6 @@ interface FoundManifest {
 
 const MAX_IMAGES = 1_000;
 const MAX_INDEX_DEPTH = 3;
-
-function completeReference(text: string): string {
-  return formatReference({ ...parseReference(text), digest: null });
-}
 
 function checkedImage(
   documentBytes: Uint8Array,
@@ -307,7 +304,7 @@ function checkedImage(
     documentBytes,
     document,
     layerMembers,
-    references: references.map(completeReference),
+    references: references.map((text) => formatReference({ ...parseReference(text), digest: null })),
     manifests: [],
   };
 }
@@ -376,7 +373,7 @@ async function findManifest(
 ): Promise<FoundManifest | null> {
   if (!isOciIndex(descriptor)) return { descriptor, indexes: [] };
   if (depth >= MAX_INDEX_DEPTH)
-    throw new SkepError('INVALID_ARGUMENT', 'the image indexes are nested too deep');
+    throw new SkepError('INVALID_ARGUMENT', `image indexes are nested more than ${MAX_INDEX_DEPTH} deep`);
   const member = blobMember(descriptor.digest);
   const bytes = await archive.read(member, MAX_DOCUMENT_BYTES, descriptor.digest);
   const nested = parseOciIndex(bytes, member);

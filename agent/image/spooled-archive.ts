@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
 import { SkepError } from '../../lib/errors.ts';
+import { formatMemory } from '../../lib/text/units.ts';
 import { parsePaxRecords, parseTarHeader, TAR_BLOCK_BYTES, type TarHeader } from './core/tar-header.ts';
 import { decompressed } from './decompressed.ts';
 
@@ -57,7 +58,10 @@ async function spool(
   for await (const chunk of decompressed(tar, helperPath)) {
     sizeBytes += chunk.length;
     if (sizeBytes > MAX_ARCHIVE_BYTES) {
-      throw new SkepError('INVALID_ARGUMENT', `the archive is larger than ${MAX_ARCHIVE_BYTES} bytes`);
+      throw new SkepError(
+        'INVALID_ARGUMENT',
+        `the archive is larger than ${formatMemory(MAX_ARCHIVE_BYTES)}`,
+      );
     }
     scanner.push(chunk);
     await file.writeFile(chunk);
@@ -82,7 +86,10 @@ export async function spoolArchive(
   const find = (name: string): Extract<ArchiveMember, { kind: 'file' }> => {
     const member = findMember(members, name);
     if (member === null) {
-      throw new SkepError('INVALID_ARGUMENT', `the archive has no ${JSON.stringify(name.slice(0, 200))}`);
+      throw new SkepError(
+        'INVALID_ARGUMENT',
+        `the archive has no file ${JSON.stringify(name.slice(0, 200))}`,
+      );
     }
     return member;
   };
@@ -175,7 +182,7 @@ function readExtension(type: string, bytes: Uint8Array, overrides: Extension): E
 }
 
 /** Returns the member of a header, with its cleaned name; null for types that image archives do not need. */
-function describeMember(
+function memberOf(
   header: TarHeader,
   overrides: Extension,
   offset: number,
@@ -224,7 +231,7 @@ function endExtension(state: ScanState, type: string, bytes: Uint8Array): void {
   state.extension = null;
 }
 
-function takeHeader(state: ScanState): void {
+function readHeader(state: ScanState): void {
   const header = parseTarHeader(state.block);
   if (header === null) {
     state.ended = true;
@@ -236,7 +243,7 @@ function takeHeader(state: ScanState): void {
     state.extension = { type: header.type, bytes: new Uint8Array(header.sizeBytes), fill: 0 };
     return;
   }
-  const described = describeMember(header, state.overrides, state.offset);
+  const described = memberOf(header, state.overrides, state.offset);
   state.overrides = NO_EXTENSION;
   if (described === null) return;
   const [name, member] = described;
@@ -245,8 +252,8 @@ function takeHeader(state: ScanState): void {
   if (member.kind === 'file') state.skip = Math.ceil(member.sizeBytes / TAR_BLOCK_BYTES) * TAR_BLOCK_BYTES;
 }
 
-/** Consumes bytes for the current state from `rest`; returns their number. */
-function takeSome(state: ScanState, rest: Uint8Array): number {
+/** Processes the first bytes of `rest`, and returns their number. */
+function consume(state: ScanState, rest: Uint8Array): number {
   if (state.ended) return rest.length;
   const { extension } = state;
   let count: number;
@@ -265,7 +272,7 @@ function takeSome(state: ScanState, rest: Uint8Array): number {
     state.block.set(rest.subarray(0, count), state.blockFill);
     state.blockFill = (state.blockFill + count) % TAR_BLOCK_BYTES;
     state.offset += count;
-    if (state.blockFill === 0) takeHeader(state);
+    if (state.blockFill === 0) readHeader(state);
   }
   return count;
 }
@@ -284,7 +291,7 @@ export function createArchiveScanner(): ArchiveScanner {
   };
   return {
     push: (chunk) => {
-      for (let at = 0; at < chunk.length; ) at += takeSome(state, chunk.subarray(at));
+      for (let at = 0; at < chunk.length; ) at += consume(state, chunk.subarray(at));
     },
     finish: () => {
       if (state.offset === 0) refuse('the archive is empty');

@@ -7,9 +7,8 @@ import {
   showImage,
 } from './core/image-catalog.ts';
 import { encodeReferenceFile } from './core/reference-file.ts';
-import { createHolds } from './holds.ts';
 import type { Image } from './image-store.ts';
-import type { LayerStore } from './layer-store.ts';
+import { createHolds, type LayerStore } from './layer-store.ts';
 import type { StoreFolder } from './store-state.ts';
 
 /** The shared state of the image store, and the only way to change it. */
@@ -28,8 +27,10 @@ export interface StoreCore {
   inTurn<Result>(work: () => Promise<Result>): Promise<Result>;
   /** Writes a catalog to disk, which makes it valid, and then publishes it. Call only inside `inTurn`. */
   commit(after: ImageCatalog): Promise<void>;
-  /** Removes files that no image has needed since `before`. Call only inside `inTurn`. */
+  /** Removes files that images of `before` needed and no image needs now. Call only inside `inTurn`. */
   sweep(before: ImageCatalog): Promise<void>;
+  /** Removes those of the layers that no image needs and nobody claims. */
+  dropUnneeded(diffIds: readonly string[]): Promise<void>;
   /** Records a use of an image; written within a minute of the next use or change. */
   use(imageId: string): void;
   flushUses(): Promise<void>;
@@ -38,7 +39,6 @@ export interface StoreCore {
   onChange(listener: () => void): () => void;
 }
 
-/** The minimum time between writes of uses. */
 const USE_WRITE_INTERVAL_MS = 60_000;
 
 function withUses(catalog: ImageCatalog, usedAtMs: ReadonlyMap<string, number>): ImageCatalog {
@@ -101,6 +101,10 @@ export function createStoreCore(options: Options): StoreCore {
         if (!needed.has(layer)) await layerStore.drop(layer);
       }
     },
+    dropUnneeded: (diffIds) =>
+      inTurn(async () => {
+        for (const diffId of diffIds) if (!needed.has(diffId)) await layerStore.drop(diffId);
+      }),
     use: (imageId) => {
       if (!catalog.images.has(imageId)) return;
       usedAtMs.set(imageId, nowMs());

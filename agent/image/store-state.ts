@@ -4,12 +4,14 @@ import { join } from 'node:path';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import type { Log } from '../../lib/seams.ts';
+import { asList, asRecord, asText, countOrZero, parseJson } from '../../lib/text/json-fields.ts';
 import { nullIfMissing, pathExists, replaceFile, syncFolder } from '../../platform/files.ts';
 import { type ImageCatalog, neededLayers, neededManifests } from './core/image-catalog.ts';
 import { parseReferenceFile, type ReferenceFile } from './core/reference-file.ts';
 import { parseImageDocument } from './image-config.ts';
+import type { KnownBlob } from './image-exchange.ts';
 import type { Image, ImageDocument } from './image-store.ts';
-import { parseStoredFacts, type StoredFacts } from './layer-facts.ts';
+import { type LayerFacts, parseLayerFacts } from './layer-assemble.ts';
 
 export interface StoreState {
   readonly catalog: ImageCatalog;
@@ -219,10 +221,10 @@ export async function openStoreFolder(folder: string): Promise<StoreFolder> {
   const discard = (path: string): Promise<void> => rm(path, REMOVE_OPTIONS);
   const dropLayer = async (digest: string): Promise<void> => {
     // Move it first, so that a crash cannot leave a partial layer in its place.
-    const doomed = await newTemporary();
-    await rename(join(layers, hexOf(digest)), join(doomed, 'layer'));
+    const removed = await newTemporary();
+    await rename(join(layers, hexOf(digest)), join(removed, 'layer'));
     await syncFolder(layers);
-    await discard(doomed);
+    await discard(removed);
   };
   const manifestPath = (digest: string): string => join(manifests, `${hexOf(digest)}.json`);
   return {
@@ -254,4 +256,46 @@ export async function openStoreFolder(folder: string): Promise<StoreFolder> {
     writeUnsynced: (bytes) => replace(join(folder, 'unsynced.json'), bytes),
     readUnsynced: () => nullIfMissing(readFile(join(folder, 'unsynced.json'))),
   };
+}
+
+/** The content of a layer's `layer.json`. */
+export interface StoredFacts extends LayerFacts {
+  readonly tarBytes: number;
+  readonly blobs: readonly KnownBlob[];
+}
+
+/** Maximum number of registry blobs per layer; a new one replaces the oldest. */
+const MAX_BLOBS = 16;
+
+function readBlob(value: unknown): KnownBlob {
+  const record = asRecord(value, 'a blob');
+  return {
+    mediaType: asText(record.mediaType, 'mediaType'),
+    digest: asText(record.digest, 'digest'),
+    sizeBytes: countOrZero(record.sizeBytes, 'sizeBytes'),
+    repository: asText(record.repository, 'repository'),
+  };
+}
+
+/** Parses `layer.json`. Throws INVALID_ARGUMENT when it is damaged. */
+function parseStoredFacts(bytes: Uint8Array): StoredFacts {
+  const record = asRecord(parseJson(bytes, 'layer.json'), 'layer.json');
+  return {
+    ...parseLayerFacts(bytes),
+    tarBytes: countOrZero(record.tarBytes, 'tarBytes'),
+    blobs: record.blobs === undefined ? [] : asList(record.blobs, 'blobs').map(readBlob),
+  };
+}
+
+export function encodeStoredFacts(facts: StoredFacts): Uint8Array {
+  return new TextEncoder().encode(`${JSON.stringify(facts)}\n`);
+}
+
+/** Adds a blob from which the layer can be fetched; returns the same object when it is known. */
+export function withBlob(facts: StoredFacts, blob: KnownBlob): StoredFacts {
+  const isSame = (other: KnownBlob): boolean =>
+    other.digest === blob.digest && other.repository === blob.repository;
+  if (facts.blobs.some((known) => isSame(known) && known.mediaType === blob.mediaType)) return facts;
+  const others = facts.blobs.filter((known) => !isSame(known));
+  return { ...facts, blobs: [...others, blob].slice(-MAX_BLOBS) };
 }

@@ -1,7 +1,8 @@
 import { statfs } from 'node:fs/promises';
 import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import { completeName } from './add-images.ts';
 import {
   type CollectionCandidate,
   type CollectionPolicy,
@@ -19,7 +20,6 @@ import type {
   RemovedImage,
 } from './image-store.ts';
 import type { StoreCore } from './store-core.ts';
-import { completeName } from './take-images.ts';
 
 type InUse = (imageId: string) => boolean;
 
@@ -30,7 +30,7 @@ function contentBytes(core: StoreCore, diffIds: Iterable<string>): number {
 }
 
 /** Removes the planned images. Returns the size of the removed layers. */
-async function carryOut(core: StoreCore, before: ImageCatalog, { catalog }: Removal): Promise<number> {
+async function applyRemoval(core: StoreCore, before: ImageCatalog, { catalog }: Removal): Promise<number> {
   const bytes = contentBytes(core, unusedLayers(before, catalog));
   await core.commit(catalog);
   await core.sweep(before);
@@ -45,7 +45,7 @@ export function removeImage(
   return core.inTurn(async () => {
     const before = core.catalog();
     const removal = planRemoval(before, reference, { force, inUse, isHeld: core.isHeld });
-    await carryOut(core, before, removal);
+    await applyRemoval(core, before, removal);
     const { removed } = removal;
     core.log('info', 'Removed an image or one of its names.', {
       reference,
@@ -59,7 +59,7 @@ async function removeMany(core: StoreCore, ids: readonly string[]): Promise<Prun
   if (ids.length === 0) return { untagged: [], deleted: [], reclaimedBytes: 0 };
   const before = core.catalog();
   const removal = removeImages(before, ids);
-  const reclaimedBytes = await carryOut(core, before, removal);
+  const reclaimedBytes = await applyRemoval(core, before, removal);
   return { ...removal.removed, reclaimedBytes };
 }
 
@@ -132,7 +132,6 @@ export function imageDiskUsage(core: StoreCore, inUse: InUse): ReturnType<ImageS
   };
 }
 
-/** The time between checks of the disk. */
 const COLLECTION_INTERVAL_MS = 5 * 60_000;
 
 interface CollectorOptions {
@@ -151,14 +150,16 @@ export interface Collector {
   close(): void;
 }
 
-/** Returns the size and free space of the folder's disk. */
 export async function diskSpaceOf(folder: string): Promise<DiskSpace> {
   const { bsize, blocks, bfree, bavail } = await statfs(folder);
   // The blocks reserved for root are not available for images, and not part of the total.
   return { totalBytes: (blocks - bfree + bavail) * bsize, freeBytes: bavail * bsize };
 }
 
-function tell(log: Log, { deleted, remove, reclaimedBytes, wantedBytes, usedPercent }: Collection): void {
+function logCollection(
+  log: Log,
+  { deleted, remove, reclaimedBytes, wantedBytes, usedPercent }: Collection,
+): void {
   if (wantedBytes === 0) return;
   const level = reclaimedBytes < wantedBytes ? 'warn' : 'info';
   const message =
@@ -179,10 +180,10 @@ export function startCollector(options: CollectorOptions): Collector {
   const { images, folder, policy, clock, log } = options;
   const collect = async (): Promise<Collection> => {
     const collection = await images.collect(await diskSpaceOf(folder), policy, options.inUse());
-    tell(log, collection);
+    logCollection(log, collection);
     return collection;
   };
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     try {
       await collect();
       await images.cleanDownloads();
@@ -190,5 +191,5 @@ export function startCollector(options: CollectorOptions): Collector {
       log('warn', 'Cannot remove unused images.', { error: describeError(error) });
     }
   };
-  return { collect, close: lookRegularly(clock, COLLECTION_INTERVAL_MS, look) };
+  return { collect, close: runPeriodically(clock, COLLECTION_INTERVAL_MS, check) };
 }

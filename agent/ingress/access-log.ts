@@ -1,17 +1,27 @@
 import { type FileHandle, open, stat } from 'node:fs/promises';
 import type { Clock } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
-import { type AccessCounts, createAccessCounts, type ServiceRequests } from './core/access-counts.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import {
+  type AccessCounts,
+  createAccessCounts,
+  type RequestsByTask,
+  type ServiceRequests,
+} from './core/access-counts.ts';
 
-/** Much less than a busy node needs to fill a file of the log. */
-const LOOK_MS = 5_000;
-/** What is read in one turn of the event loop. */
+/** How often the log is read. A busy node needs much longer to fill a log file. */
+const CHECK_MS = 5_000;
+/** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
 
 /** Counts the requests in the access log of this node from now on. */
 export interface AccessLog {
-  /** Resolves with all requests that are in the file. */
+  /** Reads the new lines of the log, and resolves with all requests counted so far. */
   requests(): Promise<readonly ServiceRequests[]>;
+  /** Returns requests by service name. A service is counted from its first call to the first call without it. */
+  requestsByTask(
+    services: readonly string[],
+    isLive: (taskId: string) => boolean,
+  ): Promise<ReadonlyMap<string, RequestsByTask>>;
   close(): Promise<void>;
 }
 
@@ -31,14 +41,20 @@ export async function followAccessLog(path: string, clock: Clock): Promise<Acces
   reading.offset = (await reading.file?.stat())?.size ?? 0;
   let busy: Promise<void> = Promise.resolve();
   const catchUp = () => {
-    busy = busy.then(() => readOn(reading)).catch(() => undefined);
+    busy = busy.then(() => readNewRecords(reading)).catch(() => undefined);
     return busy;
   };
-  const stop = lookRegularly(clock, LOOK_MS, catchUp);
+  const stop = runPeriodically(clock, CHECK_MS, catchUp);
   return {
     async requests() {
       await catchUp();
       return reading.counts.read();
+    },
+    async requestsByTask(services, isLive) {
+      // Earlier requests do not belong to the services that are counted from now on.
+      await catchUp();
+      reading.counts.countTasks(services, clock.nowMs());
+      return reading.counts.readTasks(isLive);
     },
     async close() {
       stop();
@@ -49,7 +65,7 @@ export async function followAccessLog(path: string, clock: Clock): Promise<Acces
 }
 
 /** Reads the rest of the open file, and continues with the new one after a rotation. */
-async function readOn(reading: Reading): Promise<void> {
+async function readNewRecords(reading: Reading): Promise<void> {
   await readFile(reading);
   const [current, opened] = await Promise.all([
     stat(reading.path).catch(() => undefined),

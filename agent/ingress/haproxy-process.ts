@@ -6,9 +6,9 @@ import { readPids } from '../../platform/host-facts/port-holders.ts';
 import { runProgram, runToEnd } from '../../platform/run-program.ts';
 import { askHaproxy } from './runtime-socket.ts';
 
-/** Where HAProxy works on this node. */
+/** The folders of HAProxy on this node. */
 export interface HaproxyPlace {
-  /** The configuration, certificates and sockets, which HAProxy takes from there at each reload. */
+  /** The configuration, certificates and sockets, which HAProxy reads at each reload. */
   readonly folder: string;
   readonly accessLogPath: string;
   /** The keeper's program, which can write logs. */
@@ -19,11 +19,13 @@ export const CONFIGURATION_FILE = 'haproxy.cfg';
 const MASTER_SOCKET = 'master.sock';
 const ERROR_FILE = 'errors.txt';
 const LOG_PIPE = 'access.pipe';
-/** The limits for the logs of containers. */
+/** The same limits as for container logs. */
 const LOG_FILE_BYTES = 100 * 1024 * 1024;
 const LOG_FILES = 5;
 const PROGRAM_TIMEOUT_MS = 30_000;
 const POLL_MS = 10;
+/** A process of HAProxy that has not ended after this time is killed. */
+const END_TIMEOUT_MS = 1_000;
 
 export function masterSocketPath({ folder }: HaproxyPlace): string {
   return join(folder, MASTER_SOCKET);
@@ -46,13 +48,13 @@ async function wordsOf(pid: number): Promise<readonly string[]> {
 async function findProcesses(words: readonly string[]): Promise<readonly number[]> {
   const found: number[] = [];
   for (const pid of await readPids()) {
-    const given = await wordsOf(pid);
-    if (words.every((each) => given.includes(each))) found.push(pid);
+    const actualWords = await wordsOf(pid);
+    if (words.every((each) => actualWords.includes(each))) found.push(pid);
   }
   return found;
 }
 
-/** A process has no arguments at the moment when it executes a program, as the master does at each reload. */
+/** The master executes itself again at each reload. For a moment, its command line in /proc is empty. */
 const EXECUTION_MS = 50;
 
 /** Returns the processes of this node's HAProxy: its master and workers, which have the same arguments. */
@@ -164,12 +166,14 @@ export function signalProcess(pid: number, signal: NodeJS.Signals | 0): boolean 
 
 /** Ends HAProxy with all its connections, and removes its folder. */
 export async function endHaproxy(place: HaproxyPlace): Promise<void> {
-  for (let signal: NodeJS.Signals = 'SIGTERM', tries = 0; ; tries++) {
-    const pids = await findHaproxy(place);
-    if (pids.length === 0) break;
-    if (tries === 100) signal = 'SIGKILL';
-    if (tries % 100 === 0) for (const pid of pids) signalProcess(pid, signal);
-    await sleep(POLL_MS);
+  let pids = await findHaproxy(place);
+  for (let signal: NodeJS.Signals = 'SIGTERM'; pids.length > 0; signal = 'SIGKILL') {
+    for (const pid of pids) signalProcess(pid, signal);
+    const untilMs = performance.now() + END_TIMEOUT_MS;
+    while (pids.length > 0 && performance.now() < untilMs) {
+      await sleep(POLL_MS);
+      pids = await findHaproxy(place);
+    }
   }
   await rm(place.folder, { recursive: true, force: true });
 }

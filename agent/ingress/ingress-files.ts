@@ -5,11 +5,16 @@ import {
   CERTIFICATE_LIST_FILE,
   configurationText,
   EMPTY_FOLDER,
+  errorFile,
   mapFileName,
   NODE_CERTIFICATE_FILE,
+  PASSWORD_SCRIPT,
+  PASSWORD_SCRIPT_FILE,
+  WAITING_SCRIPT,
+  WAITING_SCRIPT_FILE,
 } from './core/configuration.ts';
 import { CERTIFICATE_FOLDER, type IngressPlan, MAP_FILES } from './core/ingress-plan.ts';
-import { PAGES } from './core/pages.ts';
+import { MAINTENANCE_FILE } from './core/service-sections.ts';
 import { CONFIGURATION_FILE } from './haproxy-process.ts';
 
 /** The sections that do not depend on services, and the mark by which a running configuration is recognized. */
@@ -25,20 +30,23 @@ export async function writeIngressFiles(
   { frame, mark }: MarkedFrame,
   createNodeCertificate: () => Promise<string>,
 ): Promise<void> {
-  for (const name of [EMPTY_FOLDER, CERTIFICATE_FOLDER]) {
-    await mkdir(join(folder, name), { recursive: true, mode: 0o700 });
-  }
+  // The workers run as another user, and need access to the socket in this folder.
+  await mkdir(join(folder, EMPTY_FOLDER), { recursive: true, mode: 0o711 });
+  await mkdir(join(folder, CERTIFICATE_FOLDER), { recursive: true, mode: 0o700 });
   const write = (name: string, text: string) => replaceFile(join(folder, name), text, { durably: false });
   const nodeCertificate = join(folder, NODE_CERTIFICATE_FILE);
   if (!(await pathExists(nodeCertificate))) await write(NODE_CERTIFICATE_FILE, await createNodeCertificate());
-  for (const [name, text] of PAGES) await write(name, text);
-  for (const file of MAP_FILES) {
+  const tables = MAP_FILES.map((file) => {
     const lines = [...plan.maps[file]].map(([key, value]) => `${key} ${value}\n`);
-    await write(mapFileName(file), lines.join(''));
-  }
-  await writeCertificates(folder, plan);
+    return [mapFileName(file), lines.join('')] as const;
+  });
   const list = plan.certificates.map(({ file }) => `${file}\n`);
-  await write(CERTIFICATE_LIST_FILE, list.join(''));
+  await Promise.all([
+    ...[...FIXED_FILES, ...tables, [CERTIFICATE_LIST_FILE, list.join('')] as const].map((each) =>
+      write(...each),
+    ),
+    writeCertificates(folder, plan),
+  ]);
   await write(CONFIGURATION_FILE, configurationText(frame, plan, mark));
 }
 
@@ -54,3 +62,60 @@ async function writeCertificates(folder: string, { certificates }: IngressPlan):
     if (!planned.has(file)) await rm(join(folder, file), { force: true });
   }
 }
+
+/** The time in `Retry-After`. */
+const RETRY_SECONDS = 5;
+
+function page(title: string, text: string): string {
+  return `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<title>${title}</title>
+<style>
+body { font: 18px/1.5 system-ui, sans-serif; max-width: 32em; margin: 20vh auto; padding: 0 1em; color: #333 }
+@media (prefers-color-scheme: dark) { body { background: #222; color: #ddd } }
+</style>
+<h1>${title}</h1>
+<p>${text}</p>
+</html>
+`;
+}
+
+/** An answer with its status line and headers. */
+function answer(status: string, title: string, text: string): string {
+  const headers = [
+    `HTTP/1.1 ${status}`,
+    'Content-Type: text/html; charset=utf-8',
+    'Cache-Control: no-store',
+    `Retry-After: ${RETRY_SECONDS}`,
+  ];
+  return [...headers, '', page(title, text)].join('\r\n');
+}
+
+/** The files that are the same on all nodes, by name: the pages that HAProxy answers itself, and its scripts. */
+export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
+  [PASSWORD_SCRIPT_FILE, PASSWORD_SCRIPT],
+  [WAITING_SCRIPT_FILE, WAITING_SCRIPT],
+  ['unknown-host.html', page('Not found', 'No service of this cluster has this domain and path.')],
+  [
+    MAINTENANCE_FILE,
+    page('Maintenance', 'This site is being maintained. Please try again in a few minutes.'),
+  ],
+  [
+    errorFile(502),
+    answer('502 Bad Gateway', 'Invalid answer', 'The service of this site gave no valid answer.'),
+  ],
+  [
+    errorFile(503),
+    answer(
+      '503 Service Unavailable',
+      'Not available',
+      'No task of this service is ready. Please try again in a moment.',
+    ),
+  ],
+  [
+    errorFile(504),
+    answer('504 Gateway Timeout', 'No answer', 'The service of this site took too long to answer.'),
+  ],
+]);

@@ -1,10 +1,12 @@
+import type { Server } from 'node:net';
+import { join } from 'node:path';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import { lookRegularly, nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
+import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { frameOf, type WebServerFacts } from './core/configuration.ts';
+import { EMPTY_FOLDER, frameOf, WAITING_SOCKET, type WebServerFacts } from './core/configuration.ts';
 import { type IngressPlan, planIngress } from './core/ingress-plan.ts';
 import type { WorkerProcesses } from './core/worker-state.ts';
 import {
@@ -18,12 +20,13 @@ import {
   startLogWriter,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
+import { listenToHaproxy } from './runtime-socket.ts';
 import { connectWorkers, type Workers } from './workers.ts';
 
-/** Changes within this time make one reload. */
-const GATHER_MS = 30;
+/** Changes within this time cause only one reload. */
+const GATHER_MS = 10;
 /** How often the process is checked. */
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 /** How often everything is compared, and ended servers are removed. */
 const COMPARE_MS = 300_000;
 /** Without routes, HAProxy continues for this time at most while requests are open. */
@@ -37,6 +40,8 @@ export interface IngressOptions {
   readonly facts: WebServerFacts;
   /** Returns a new key and self-signed certificate. */
   readonly createNodeCertificate: () => Promise<string>;
+  /** Called repeatedly with the ID of a service while web requests wait for its first task. */
+  readonly onNeeded: (serviceId: string) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -45,12 +50,13 @@ export interface IngressOptions {
 export interface Ingress {
   /** Sets the managers' latest state. Only the latest one is applied. */
   apply(state: IngressState): void;
-  /** Resolves when HAProxy works with the latest state, or is not running. */
+  /** Resolves when HAProxy has applied the latest state, or is not running. */
   applied(): Promise<void>;
   /** Must be called after another version of HAProxy was installed. */
   restart(): void;
-  /** Returns the number of open requests by service. */
   openRequests: Workers['openRequests'];
+  /** Returns the number of open requests by the name of their task, for some services. */
+  openRequestsByTask: Workers['openRequestsByTask'];
   /** Ends HAProxy, and removes everything that it needed. */
   end(): Promise<void>;
   /** Stops the updates. HAProxy continues. */
@@ -66,13 +72,15 @@ interface State {
   readonly options: IngressOptions;
   readonly workers: Workers;
   latest: IngressState | undefined;
-  /** Counts states and requested comparisons; `done` is the latest one that HAProxy works with. */
+  /** Counts states and requested comparisons; `done` is the latest one that HAProxy has applied. */
   generation: number;
   done: number;
   running: Promise<void> | undefined;
   waiters: readonly Waiter[];
   /** The sections of the current worker; undefined = unknown. */
   sections: IngressPlan['sections'] | undefined;
+  /** Receives the messages of HAProxy's scripts. */
+  listener: Server | undefined;
   /** The master process; undefined while HAProxy should not run. */
   master: number | undefined;
   unneededSinceMs: number | undefined;
@@ -87,16 +95,16 @@ function isNeeded({ sections, maps }: IngressPlan): boolean {
 }
 
 /** Returns the frame with a mark that changes with every line that needs a reload. */
-function markedFrame(facts: WebServerFacts, { sections }: IngressPlan): MarkedFrame {
-  const frame = frameOf(facts);
-  return { frame, mark: digestOf(new TextEncoder().encode([frame, ...sections.values()].join('\n'))) };
+function markedFrame(facts: WebServerFacts, plan: IngressPlan): MarkedFrame {
+  const frame = frameOf(facts, plan.hasSplits);
+  return { frame, mark: digestOf(new TextEncoder().encode([frame, ...plan.sections.values()].join('\n'))) };
 }
 
 function hasAllSections(loaded: IngressPlan['sections'] | undefined, { sections }: IngressPlan): boolean {
   return loaded !== undefined && [...sections].every(([head, text]) => loaded.get(head) === text);
 }
 
-/** Creates the node's ingress. Nothing happens before the first state. */
+/** Nothing happens before the first state. */
 export function createIngress(options: IngressOptions): Ingress {
   const { clock, place } = options;
   const state: State = {
@@ -108,6 +116,7 @@ export function createIngress(options: IngressOptions): Ingress {
     running: undefined,
     waiters: [],
     sections: undefined,
+    listener: undefined,
     master: undefined,
     unneededSinceMs: undefined,
     comparedAtMs: clock.nowMs(),
@@ -115,12 +124,13 @@ export function createIngress(options: IngressOptions): Ingress {
     cancelRetry: () => undefined,
     isClosed: false,
   };
-  const stopLooking = lookRegularly(clock, LOOK_MS, async () => look(state));
+  const stopChecking = runPeriodically(clock, CHECK_MS, async () => check(state));
   const close = async () => {
     state.isClosed = true;
     state.cancelRetry();
-    stopLooking();
+    stopChecking();
     await state.running;
+    state.listener?.close();
     state.done = state.generation;
     release(state);
   };
@@ -142,6 +152,8 @@ export function createIngress(options: IngressOptions): Ingress {
     },
     openRequests: () =>
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
+    openRequestsByTask: (services) =>
+      state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequestsByTask(services),
     async end() {
       await close();
       await endHaproxy(place);
@@ -158,7 +170,7 @@ function isSameState(before: IngressState, after: IngressState): boolean {
     lists.every(
       (name) =>
         before[name].length === after[name].length &&
-        before[name].every((item, place) => item === after[name][place]),
+        before[name].every((item, index) => item === after[name][index]),
     )
   );
 }
@@ -185,14 +197,14 @@ async function work(state: State): Promise<void> {
   while (!state.isClosed && state.latest !== undefined && state.done !== state.generation) {
     const { generation, latest } = state;
     try {
-      await bring(state, planIngress(latest));
+      await applyPlan(state, planIngress(latest));
       state.done = generation;
       state.retryMs = 0;
       release(state);
     } catch (thrown) {
       state.workers.forget();
       state.retryMs = nextPauseMs(RETRIES, state.retryMs);
-      log('error', 'HAProxy does not serve the latest web routes; it is tried again.', {
+      log('error', 'HAProxy does not serve the latest web routes; retrying.', {
         error: describeError(thrown),
         retryMs: state.retryMs,
       });
@@ -212,8 +224,8 @@ function release(state: State): void {
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
 
-/** Brings HAProxy to the plan. Requests stop going to ended tasks before a reload, which takes longer. */
-async function bring(state: State, plan: IngressPlan): Promise<void> {
+/** Updates HAProxy, then reloads it if necessary: ended tasks must not get requests during a reload. */
+async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   const { workers, options } = state;
   const found = await processesOf(state);
   if (!isNeeded(plan)) {
@@ -223,7 +235,7 @@ async function bring(state: State, plan: IngressPlan): Promise<void> {
     state.unneededSinceMs = undefined;
     if (found === undefined) return start(state, plan);
   }
-  if (state.master !== found.master) await startLogWriter(options.place);
+  if (state.master !== found.master) await Promise.all([startLogWriter(options.place), listen(state)]);
   state.master = found.master;
   if (state.sections === undefined && found.current !== undefined) {
     const isSame = (await workers.mark(found.current)) === markedFrame(options.facts, plan).mark;
@@ -251,7 +263,7 @@ async function processesOf(state: State): Promise<WorkerProcesses | undefined> {
 async function updateAll(state: State, plan: IngressPlan, { current, old }: WorkerProcesses): Promise<void> {
   const hasSections = hasAllSections(state.sections, plan);
   if (current !== undefined) await state.workers.update(current, plan, { isCurrent: true, hasSections });
-  // They still get requests from connections that were idle at the reload.
+  // Old workers still get requests from connections that were idle at the reload.
   for (const pid of old) {
     await state.workers.update(pid, plan, { isCurrent: false, hasSections: false }).catch(() => undefined);
   }
@@ -267,10 +279,18 @@ async function start(state: State, plan: IngressPlan): Promise<void> {
   // Workers may have survived their master.
   await endHaproxy(options.place);
   await writeFiles(state, plan);
+  await listen(state);
   await startHaproxy(options.place);
   state.master = (await workers.processes())?.master;
   state.sections = plan.sections;
   options.log('info', 'HAProxy serves web requests.', { pid: state.master });
+}
+
+/** Listens to the scripts of HAProxy, in the folder that a new HAProxy starts with. */
+async function listen(state: State): Promise<void> {
+  const { place, onNeeded } = state.options;
+  state.listener?.close();
+  state.listener = await listenToHaproxy(join(place.folder, EMPTY_FOLDER, WAITING_SOCKET), onNeeded);
 }
 
 /** Starts a worker with a new configuration, which takes over the sockets of the current one. */
@@ -294,12 +314,12 @@ async function reload(state: State, plan: IngressPlan, before: WorkerProcesses):
 }
 
 /** Notices when HAProxy has ended, or is no longer needed, and requests a complete comparison from time to time. */
-async function look(state: State): Promise<void> {
+async function check(state: State): Promise<void> {
   const { master, options, workers, running, unneededSinceMs } = state;
   if (master === undefined || running !== undefined || state.isClosed) return;
   const nowMs = options.clock.nowMs();
   if (!signalProcess(master, 0)) {
-    options.log('error', 'HAProxy has ended and is started again.', {});
+    options.log('error', 'HAProxy has ended; restarting it.', {});
     state.master = undefined;
     state.sections = undefined;
     return request(state);

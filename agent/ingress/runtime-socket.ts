@@ -1,10 +1,11 @@
-import { connect } from 'node:net';
+import { rm } from 'node:fs/promises';
+import { connect, createServer, type Server } from 'node:net';
 import { SkepError } from '../../lib/errors.ts';
 
 /** HAProxy answers within a millisecond, except while it loads a large configuration. */
 const TIMEOUT_MS = 10_000;
 
-/** Sends text to a socket of HAProxy, and returns all that it answers. Rejects with UNAVAILABLE when nobody does. */
+/** Sends text to a socket of HAProxy, and returns the whole response. Rejects with UNAVAILABLE without one. */
 export function askHaproxy(path: string, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = [];
@@ -22,4 +23,30 @@ export function askHaproxy(path: string, text: string): Promise<string> {
     });
     socket.on('connect', () => socket.write(text));
   });
+}
+
+/** The longest line that HAProxy sends. */
+const LINE_LENGTH = 200;
+
+/** Listens at a path for the lines that scripts of HAProxy send. Replaces the socket of an earlier daemon. */
+export async function listenToHaproxy(path: string, onLine: (line: string) => void): Promise<Server> {
+  await rm(path, { force: true });
+  const server = createServer((socket) => {
+    let text = '';
+    socket.setTimeout(TIMEOUT_MS, () => socket.destroy());
+    socket.on('error', () => socket.destroy());
+    socket.setEncoding('latin1').on('data', (piece: string) => {
+      text += piece;
+      if (text.length > LINE_LENGTH) socket.destroy();
+    });
+    socket.on('end', () => onLine(text.trim()));
+  });
+  server.on('error', () => undefined);
+  server.unref();
+  await new Promise<void>((resolve, reject) => {
+    server.once('listening', resolve);
+    server.once('error', reject);
+    server.listen({ path, writableAll: true });
+  });
+  return server;
 }

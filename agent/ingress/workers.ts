@@ -1,6 +1,12 @@
 import { SkepError } from '../../lib/errors.ts';
 import { CERTIFICATE_LIST_FILE, mapFileName } from './core/configuration.ts';
-import { type IngressPlan, MAP_FILES } from './core/ingress-plan.ts';
+import {
+  emptyMaps,
+  type IngressPlan,
+  MAP_FILES,
+  type MapContent,
+  type MapFile,
+} from './core/ingress-plan.ts';
 import {
   changedBackends,
   removalCommands,
@@ -9,7 +15,6 @@ import {
   workerCommands,
 } from './core/worker-commands.ts';
 import {
-  emptyMapContents,
   parseCertificateList,
   parseMap,
   parseProcesses,
@@ -23,21 +28,20 @@ import { askHaproxy } from './runtime-socket.ts';
 export interface Workers {
   /** Returns undefined when HAProxy does not run. */
   processes(): Promise<WorkerProcesses | undefined>;
-  /** Returns the mark of the configuration of a worker. */
   mark(pid: number): Promise<string>;
-  /** Brings a worker to the plan. Rejects with INTERNAL when it refuses. */
+  /** Updates a worker to match the plan. Rejects with INTERNAL if it refuses a command. */
   update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
   /** Removes the servers that have ended. */
   clean(pid: number): Promise<void>;
-  /** Forgets what the workers know, so that the next update reads it. */
+  /** Forgets the state of the workers, so that the next update reads it again. */
   forget(): void;
-  /** Returns the number of open requests by service. */
   openRequests(): Promise<ReadonlyMap<string, number>>;
+  openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
   reload(): Promise<void>;
 }
 
-/** For more backends, one answer about all of them is shorter. */
-const MOST_CHANGED = 20;
+/** After a change of more backends, the state of all servers is read at once. */
+const MAX_CHANGED = 20;
 
 export function connectWorkers(socketPath: string): Workers {
   const known = new Map<number, WorkerState>();
@@ -56,7 +60,7 @@ export function connectWorkers(socketPath: string): Workers {
   }
 
   async function read(pid: number): Promise<WorkerState> {
-    const maps = emptyMapContents();
+    const maps: Record<MapFile, MapContent> = emptyMaps();
     for (const file of MAP_FILES) maps[file] = parseMap(await ask(pid, `show map ${mapFileName(file)}`));
     return {
       servers: parseServers(await ask(pid, 'show backend'), await ask(pid, 'show servers state')),
@@ -72,7 +76,7 @@ export function connectWorkers(socketPath: string): Workers {
     commands: readonly string[],
   ): Promise<WorkerState> {
     const changed = changedBackends(commands);
-    if (changed === undefined || changed.size > MOST_CHANGED) return read(pid);
+    if (changed === undefined || changed.size > MAX_CHANGED) return read(pid);
     const answers = await ask(pid, ...[...changed].map((backend) => `show servers state ${backend}`));
     const servers = new Map([...state.servers, ...parseServers([...changed].join('\n'), answers)]);
     return { ...state, servers };
@@ -84,11 +88,33 @@ export function connectWorkers(socketPath: string): Workers {
     const commands = workerCommands(plan, state, role);
     const answers = await ask(pid, ...commands);
     const after = commands.length === 0 ? state : await readAfter(pid, state, commands);
+    // HAProxy has refused a command if it is still needed afterwards.
     const [refused] = workerCommands(plan, after, role);
     if (refused !== undefined) {
       throw new SkepError('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
     }
     known.set(pid, after);
+  }
+
+  /**
+   * Returns the open requests (the column `scur`) on all workers, grouped by `keyOf`. `partsOf` returns arguments of
+   * `show stat`: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
+   */
+  async function sumOpen(
+    partsOf: (pid: number) => readonly string[],
+    keyOf: (row: StatisticsRow) => string,
+  ): Promise<ReadonlyMap<string, number>> {
+    const open = new Map<string, number>();
+    const found = await processes();
+    const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
+    for (const pid of pids) {
+      const answers = await ask(pid, ...partsOf(pid).map((part) => `show stat ${part}`));
+      for (const row of parseStatistics(answers)) {
+        const key = keyOf(row);
+        if (key !== '') open.set(key, (open.get(key) ?? 0) + Number(row.scur));
+      }
+    }
+    return open;
   }
 
   return {
@@ -102,29 +128,34 @@ export function connectWorkers(socketPath: string): Workers {
       await ask(pid, ...commands);
     },
     forget: () => known.clear(),
-    async openRequests() {
-      const open = new Map<string, number>();
-      const found = await processes();
-      const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
-      for (const pid of pids) {
-        for (const [service, count] of parseOpenRequests(await ask(pid, 'show stat -1 2 -1'))) {
-          open.set(service, (open.get(service) ?? 0) + count);
-        }
-      }
-      return open;
+    openRequests: () =>
+      sumOpen(
+        () => ['-1 2 -1'],
+        ({ pxname = '' }) => pxname.split(':')[0] ?? '',
+      ),
+    openRequestsByTask: (services) => {
+      const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
+      return sumOpen(
+        (pid) => {
+          const backends = [...(known.get(pid)?.servers.keys() ?? [])].filter(isWanted);
+          return backends.map((backend) => `${backend} 4 -1`);
+        },
+        ({ svname = '' }) => svname,
+      );
     },
     reload: async () => void (await askHaproxy(socketPath, 'reload\n')),
   };
 }
 
-/** Reads the open sessions of the backends from the answer to `show stat`, whose first line names the columns. */
-function parseOpenRequests(text: string): readonly (readonly [string, number])[] {
-  const [first = '', ...lines] = text.split('\n');
-  const columns = first.replace(/^# /, '').split(',');
-  const [name, count] = [columns.indexOf('pxname'), columns.indexOf('scur')];
-  return lines.flatMap((line) => {
+type StatisticsRow = Readonly<Record<string, string | undefined>>;
+
+/** Reads answers to `show stat`, whose first line names the columns. */
+function parseStatistics(text: string): readonly StatisticsRow[] {
+  let columns: readonly string[] = [];
+  return text.split('\n').flatMap((line) => {
+    if (line.startsWith('# ')) columns = line.slice(2).split(',');
+    if (line === '' || line.startsWith('#')) return [];
     const values = line.split(',');
-    const service = values[name]?.split(':')[0] ?? '';
-    return service === '' ? [] : [[service, Number(values[count])] as const];
+    return [Object.fromEntries(columns.map((column, index) => [column, values[index]]))];
   });
 }

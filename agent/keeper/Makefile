@@ -1,5 +1,5 @@
-# Builds the keeper as one static program: build/skep-keeper under the project root. Several runs may do so at the same
-# time: whatever is made appears whole, by its renaming.
+# Builds the keeper as one static program: build/skep-keeper under the project root. Several builds can run at the same
+# time, because each file is created under a temporary name and then renamed.
 CC ?= gcc
 CFLAGS ?= -O2
 FOLDER := $(dir $(abspath $(lastword $(MAKEFILE_LIST))))
@@ -9,12 +9,12 @@ KEEPER_FLAGS := -std=c11 -D_GNU_SOURCE -Wall -Wextra -Werror -Wmissing-prototype
 SOURCES := $(filter-out $(FOLDER)sanitizer/%,$(wildcard $(FOLDER)*.c $(FOLDER)*/*.c))
 OBJECTS := $(patsubst $(FOLDER)%.c,$(BUILD)/keeper/%.o,$(SOURCES))
 
-# The same keeper with the compiler's watchers of memory and undefined behaviour, for tests: not static, as those cannot be.
+# The keeper with AddressSanitizer and UndefinedBehaviorSanitizer, for tests. These do not support static programs.
 SANITIZED_FLAGS := -O1 -g -fno-omit-frame-pointer -fsanitize=address,undefined -fno-sanitize-recover=all
 SANITIZED_SOURCES := $(SOURCES) $(wildcard $(FOLDER)sanitizer/*.c)
 SANITIZED_OBJECTS := $(patsubst $(FOLDER)%.c,$(BUILD)/keeper-sanitized/%.o,$(SANITIZED_SOURCES))
 
-# $$$$ is the number of the shell that runs the line: a name of its own for each run.
+# $$$$ is the PID of the shell, which makes the temporary names unique.
 compile = mkdir -p $(@D) && \
 	$(CC) $(KEEPER_FLAGS) $(1) -MMD -MP -MT $@ -MF $@.$$$$.d -c -o $@.$$$$ $< && \
 	mv -f $@.$$$$.d $(@:.o=.d) && mv -f $@.$$$$ $@

@@ -1,9 +1,8 @@
-/* Descriptors and memory that are released automatically at the end of a scope. */
+/* Descriptors that are closed automatically at the end of a scope. */
 #ifndef SKEP_SCOPE_H
 #define SKEP_SCOPE_H
 
 #include <errno.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 static inline void scope_close(const int *descriptor) {
@@ -12,13 +11,7 @@ static inline void scope_close(const int *descriptor) {
   errno = saved;
 }
 
-static inline void scope_free(void *pointer) {
-  void **owner = pointer;
-  free(*owner);
-}
-
 #define SCOPED_FD __attribute__((cleanup(scope_close))) int
-#define SCOPED_MEMORY __attribute__((cleanup(scope_free)))
 
 /* Returns the descriptor, which is no longer closed automatically. */
 static inline int take_descriptor(int *descriptor) {

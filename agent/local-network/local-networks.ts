@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import type { NetworkItem } from '../../lib/domain/assignment.ts';
 import type { Network, NetworkSpec } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import { fewOf } from '../../lib/lists.ts';
+import { shortList } from '../../lib/lists.ts';
 import type { Log, Seams } from '../../lib/seams.ts';
 import { hexOf } from '../../lib/text/units.ts';
 import { readRecordFolder, recordPath, replaceFile, syncFolder } from '../../platform/files.ts';
@@ -14,9 +14,9 @@ export interface LocalNetworks {
   /** Sorted by age, without the built-in ones. */
   list(): readonly Network[];
   get(id: string): Network | undefined;
-  /** Throws the errors of planLocalNetwork. On disk once it resolves. */
+  /** Resolves when the network is on disk. Throws the errors of `planLocalNetwork`. */
   create(spec: NetworkSpec): Promise<Network>;
-  /** Throws FAILED_PRECONDITION with the containers that use the network. */
+  /** Throws FAILED_PRECONDITION when containers use the network. */
   remove(network: Network): Promise<void>;
   /** Removes matching unused networks and returns their names. */
   prune(matches: (network: Network) => boolean): Promise<readonly string[]>;
@@ -29,7 +29,7 @@ export interface LocalNetworksOptions extends Seams {
   readonly hostRoutes: () => Promise<readonly HostRoute[]>;
   readonly usersOf: (networkId: string) => readonly string[];
   /** Called after a network was created or removed, before the request ends. */
-  readonly changed: (network: Network, isThere: boolean) => void;
+  readonly changed: (network: Network, exists: boolean) => void;
   /** Called after a removal, to clean up the kernel. */
   readonly removed: (network: Network, others: readonly Network[]) => Promise<void>;
 }
@@ -38,14 +38,11 @@ function requireUnused(network: Network, users: readonly string[]): void {
   if (users.length === 0) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `network ${network.spec.name} is in use by container ${fewOf(users)}`,
-    {
-      help: 'stop the containers, or disconnect them: skep network disconnect NETWORK CONTAINER',
-    },
+    `network ${network.spec.name} is in use by container ${shortList(users)}`,
+    { help: 'stop the containers, or disconnect them: skep network disconnect NETWORK CONTAINER' },
   );
 }
 
-/** Loads the local networks from disk and manages them. */
 export async function openLocalNetworks(options: LocalNetworksOptions): Promise<LocalNetworks> {
   const { cluster, hostRoutes, usersOf, changed, removed, clock, random, log } = options;
   const files = openNetworkFiles(options.folder, log);
@@ -72,7 +69,7 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
       const made = { id: hexOf(random.bytes(ID_BYTES)), nowMs: clock.nowMs() };
       const inputs = { own: list(), cluster: cluster(), hostRoutes: routes };
       const network = planLocalNetwork(spec, inputs, made);
-      // Synchronously with the plan, so that the next one sees its name and subnet.
+      // Stored before the next `await`, so that a simultaneous request sees the name and subnet.
       networks.set(network.id, network);
       try {
         await files.save(network);
@@ -97,14 +94,14 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
 }
 
 interface NetworkFiles {
-  /** On disk once it resolves. */
+  /** Resolves when the network is on disk. */
   save(network: Network): Promise<void>;
   remove(id: string): Promise<void>;
   /** Ignores unreadable files with a warning. */
   load(): Promise<readonly Network[]>;
 }
 
-/** Uses the files in `folder`, which loading creates. */
+/** Uses the files in `folder`, which `load` creates if it is missing. */
 function openNetworkFiles(folder: string, log: Log): NetworkFiles {
   return {
     save: (network) => replaceFile(recordPath(folder, network.id), `${JSON.stringify(network)}\n`),

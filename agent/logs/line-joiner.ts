@@ -1,4 +1,4 @@
-import type { LogRecord } from './log-row.ts';
+import type { LogRecord } from './log-files.ts';
 
 /** The keeper splits a line after this many bytes, or up to three earlier to keep characters whole. */
 const MAX_PIECE_BYTES = 16_384;
@@ -7,7 +7,7 @@ const MIN_PIECE_BYTES = MAX_PIECE_BYTES - 3;
 export const MAX_LINE_BYTES = 1024 * 1024;
 /** The largest number of UTF-8 bytes for one UTF-16 unit. */
 const MAX_BYTES_PER_UNIT = 3;
-/** The keeper writes this where a full disk lost records. Lines do not continue across it. */
+/** The record that the keeper writes after it lost others because of a full disk. No line continues across it. */
 const LOSS = /^skep: \d+ records \(\d+ bytes\) of this log were lost here/;
 
 /** Joins the pieces of long lines. */
@@ -18,7 +18,7 @@ export interface LineJoiner {
   end(): readonly LogRecord[];
 }
 
-interface Begun {
+interface OpenLine {
   readonly texts: string[];
   bytes: number;
   last: LogRecord;
@@ -41,35 +41,35 @@ export function isBreak({ stream, text }: LogRecord): boolean {
   return stream === 'stderr' && LOSS.test(text);
 }
 
-function lineOf({ texts, last }: Begun): LogRecord {
+function lineOf({ texts, last }: OpenLine): LogRecord {
   return { ...last, text: texts.join('') };
 }
 
 /** Lines are returned in the order of their ends, because two streams may be interleaved. */
 export function createLineJoiner(): LineJoiner {
-  const begun = new Map<LogRecord['stream'], Begun>();
+  const openLines = new Map<LogRecord['stream'], OpenLine>();
 
   function end(): readonly LogRecord[] {
-    const lines = [...begun.values()].map(lineOf);
-    begun.clear();
+    const lines = [...openLines.values()].map(lineOf);
+    openLines.clear();
     return lines;
   }
 
   function add(record: LogRecord): readonly LogRecord[] {
     const before = isBreak(record) ? end() : [];
     const isOpen = lineContinues(record);
-    const line = begun.get(record.stream);
+    const line = openLines.get(record.stream);
     if (line === undefined && !isOpen) return [...before, record];
     const bytes = Buffer.byteLength(record.text);
     const isFull = line !== undefined && line.bytes + bytes > MAX_LINE_BYTES;
     const full = isFull ? [lineOf(line)] : [];
-    const now: Begun = line === undefined || isFull ? { texts: [], bytes: 0, last: record } : line;
-    now.texts.push(record.text);
-    now.bytes += bytes;
-    now.last = record;
-    if (isOpen) begun.set(record.stream, now);
-    else begun.delete(record.stream);
-    return [...before, ...full, ...(isOpen ? [] : [lineOf(now)])];
+    const current: OpenLine = line === undefined || isFull ? { texts: [], bytes: 0, last: record } : line;
+    current.texts.push(record.text);
+    current.bytes += bytes;
+    current.last = record;
+    if (isOpen) openLines.set(record.stream, current);
+    else openLines.delete(record.stream);
+    return [...before, ...full, ...(isOpen ? [] : [lineOf(current)])];
   }
 
   return { join: (records) => records.flatMap(add), end };

@@ -7,10 +7,10 @@ import type { LogLine, LogSubscription, PublishLogsRequest } from '../../proto/m
 import type { Connection } from '../../proto/rpc.ts';
 import type { logBrokerMethods } from '../../proto/services.ts';
 import { effectiveLogDriver } from './core/log-settings.ts';
-import { readContainerLogs } from './log-file.ts';
-import type { LogRecord } from './log-row.ts';
+import type { LogRecord } from './log-files.ts';
+import { readLog } from './read-log.ts';
 
-/** The number of subscriptions at once. Others end with a log message. */
+/** The limit for concurrent subscriptions. Others are ignored. */
 const MAX_SUBSCRIPTIONS = 64;
 
 export interface LogPublisherDependencies {
@@ -47,18 +47,15 @@ async function* publishRequests(
   const { clock, nodeId } = dependencies;
   const subscriptionId = subscription.id;
   const tasks = dependencies.tasks().filter((task) => subscription.taskIds.includes(task.id));
-  const isKept = (task: Task) =>
+  const hasLog = (task: Task) =>
     effectiveLogDriver(task.spec.container.logDriver, dependencies.logDriver).name !== 'none';
-  const unkeptTaskIds = tasks.filter((task) => !isKept(task)).map((task) => task.id);
-  if (unkeptTaskIds.length > 0) yield { subscriptionId, lines: [], done: false, unkeptTaskIds };
-  const sources = tasks.filter(isKept).map(async function* (task) {
+  const taskIdsWithoutLog = tasks.filter((task) => !hasLog(task)).map((task) => task.id);
+  if (taskIdsWithoutLog.length > 0)
+    yield { subscriptionId, lines: [], done: false, unkeptTaskIds: taskIdsWithoutLog };
+  const sources = tasks.filter(hasLog).map(async function* (task) {
     const isLive = () => dependencies.isLive(task.id);
     const follow = { clock, signal, isLive };
-    for await (const records of readContainerLogs(
-      dependencies.logPath(task.id),
-      subscription.options,
-      follow,
-    )) {
+    for await (const records of readLog(dependencies.logPath(task.id), subscription.options, follow)) {
       yield toLines(nodeId, task, records);
     }
   });
@@ -69,7 +66,6 @@ async function* publishRequests(
   yield { subscriptionId, lines: [], done: true };
 }
 
-/** Serves log subscriptions of a manager until the signal aborts. */
 export async function publishLogs(
   client: Client,
   sessionId: string,
@@ -96,7 +92,7 @@ export async function publishLogs(
       })
       .catch((thrown: unknown) => {
         if (!abort.signal.aborted)
-          dependencies.log('warn', 'Logs could not be delivered.', { error: describeError(thrown) });
+          dependencies.log('warn', 'Cannot send logs to a manager.', { error: describeError(thrown) });
       })
       .finally(() => {
         if (open.get(subscription.id) === abort) open.delete(subscription.id);

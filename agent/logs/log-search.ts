@@ -1,17 +1,17 @@
 import type { FileHandle } from 'node:fs/promises';
 import { createLineJoiner, isBreak, lineContinues, MAX_LINE_BYTES, mayHoldPiece } from './line-joiner.ts';
-import { type LogRecord, parseLines, type RowFile } from './log-row.ts';
+import { type LogFile, type LogRecord, parseLines } from './log-files.ts';
 
 /** More than the longest record: 16 KiB of output with up to six bytes for each character, and its frame. */
 export const READ_BYTES = 128 * 1024;
 /** The last line feed is nearly always at the end of the file. */
 const END_BYTES = 4 * 1024;
-/** How far apart two pieces of one line may be, with other output between them. */
+/** The largest distance between two pieces of a line that is interleaved with other output. */
 const MAX_GAP_BYTES = 256 * 1024;
 const LINE_FEED = 0x0a;
 
 /** A position in the files of a log; `index` 0 is the oldest file. */
-export interface RowPlace {
+export interface LogPosition {
   readonly index: number;
   readonly offset: number;
 }
@@ -52,8 +52,8 @@ async function endOfLines(handle: FileHandle): Promise<number> {
 
 /** Returns the earlier pieces of lines that continue at the position, oldest first. */
 export async function beginningsBefore(
-  files: readonly RowFile[],
-  place: RowPlace,
+  files: readonly LogFile[],
+  place: LogPosition,
 ): Promise<readonly LogRecord[]> {
   const pieces: LogRecord[] = [];
   const bytesOf = new Map<LogRecord['stream'], number>([
@@ -86,8 +86,7 @@ export async function beginningsBefore(
   return pieces.reverse();
 }
 
-/** Returns the unfinished lines at the end of the log. */
-async function unfinishedLines(files: readonly RowFile[]): Promise<readonly LogRecord[]> {
+async function unfinishedLines(files: readonly LogFile[]): Promise<readonly LogRecord[]> {
   const index = files.length - 1;
   const newest = files[index];
   if (newest === undefined) return [];
@@ -96,7 +95,6 @@ async function unfinishedLines(files: readonly RowFile[]): Promise<readonly LogR
   return joiner.end();
 }
 
-/** The conditions of a backward search. */
 export interface TailSearch {
   readonly count: number;
   /** Null means that every line matches, so that none has to be parsed. */
@@ -123,12 +121,11 @@ function findInLines(
 ): { offset: number | null; found: number } {
   let found = 0;
   for (let end = lines.length; end > 0; ) {
-    const start = lines.lastIndexOf(LINE_FEED, end - 2) + 1;
-    // lastIndexOf treats a negative offset as zero.
-    const begin = end === 1 ? 0 : start;
-    if (endsWanted(lines.subarray(begin, end), isWanted) && ++found === count)
-      return { offset: begin, found };
-    end = begin;
+    // lastIndexOf counts a negative offset from the end of the buffer.
+    const start = end === 1 ? 0 : lines.lastIndexOf(LINE_FEED, end - 2) + 1;
+    if (endsWanted(lines.subarray(start, end), isWanted) && ++found === count)
+      return { offset: start, found };
+    end = start;
   }
   return { offset: null, found };
 }
@@ -139,12 +136,14 @@ function isAllTooOld(lines: Buffer, { isTooOld }: TailSearch): boolean {
 }
 
 /** Returns the end of the first of the last matching lines. It reads backwards, and no more than necessary. */
-export async function findTail(files: readonly RowFile[], search: TailSearch): Promise<RowPlace> {
+export async function findTail(files: readonly LogFile[], search: TailSearch): Promise<LogPosition> {
   const unfinished = search.count === 0 ? [] : await unfinishedLines(files);
   let left = Math.max(0, search.count - unfinished.filter(search.isWanted ?? (() => true)).length);
+  const newest = files.at(-1);
+  if (left === 0 && newest !== undefined)
+    return { index: files.length - 1, offset: await endOfLines(newest.handle) };
   for (const [index, { handle }] of [...files.entries()].reverse()) {
-    for (let end = await endOfLines(handle); end > 0 || left === 0; ) {
-      if (left === 0) return { index, offset: end };
+    for (let end = await endOfLines(handle); end > 0; ) {
       const { start, lines } = await linesBefore(handle, end);
       const { offset, found } = findInLines(lines, { ...search, count: left });
       if (offset !== null) return { index, offset: start + offset };
@@ -171,7 +170,7 @@ async function recordFrom(
 }
 
 /** Returns a position before which all records are older than `sinceMs`. Records are assumed to be in time order. */
-export async function findSince(files: readonly RowFile[], sinceMs: number): Promise<RowPlace> {
+export async function findSince(files: readonly LogFile[], sinceMs: number): Promise<LogPosition> {
   for (const [index, { handle }] of [...files.entries()].reverse()) {
     const first = await recordFrom(handle, 0);
     if (first === null || first.record.timestampMs >= sinceMs) continue;

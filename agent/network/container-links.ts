@@ -14,9 +14,8 @@ import { type LinkAddress, linkMessages, linkSteps } from './link/core/task-link
 import { type LostLink, sendSteps } from './link/lost-links.ts';
 import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './running-network.ts';
 
-/** The networks of a container's link. */
 export interface LinkMembership {
-  /** In order. The first one that is not internal is the default route. */
+  /** In order. The first network that is not internal provides the default route. */
   readonly attachments: readonly TaskAttachment[];
   /** True when the container also has an address of the node-local pool, which then is the default route. */
   readonly local: boolean;
@@ -24,20 +23,20 @@ export interface LinkMembership {
   readonly mac?: string | undefined;
 }
 
-/** Reserves the link of a container that is about to start. */
-export function giveLink(
+export function reserveLink(
   network: RunningNetwork,
   containerId: string,
   addresses: readonly LinkAddress[],
   mac?: string,
 ): ContainerNetwork {
   const end = linkEndFor(network.inUse, containerId);
+  // Only an address of the node-local pool has no subnets.
   const local = addresses.find(({ subnets }) => subnets.length === 0)?.address ?? '';
   network.inUse = withLink(network.inUse, containerId, end, local);
   return linkMessages({ ...end, addresses, mac }, mtusOf(network).link);
 }
 
-/** The address of the node-local pool comes first. */
+/** An address of the node-local pool comes first. */
 export function membershipAddresses(
   network: RunningNetwork,
   containerId: string,
@@ -56,11 +55,14 @@ export async function changeMembership(
   after: LinkMembership,
 ): Promise<string> {
   const end = await findLinkEnd(network, containerId);
-  const was = membershipAddresses(network, containerId, before);
-  const is = membershipAddresses(network, containerId, after);
-  const local = after.local ? (is[0]?.address ?? '') : '';
+  const oldAddresses = membershipAddresses(network, containerId, before);
+  const newAddresses = membershipAddresses(network, containerId, after);
+  const local = after.local ? (newAddresses[0]?.address ?? '') : '';
   network.inUse = withLink(network.inUse, containerId, end, local);
-  const steps = linkSteps({ ...end, addresses: was }, { ...end, addresses: is, mac: after.mac });
+  const steps = linkSteps(
+    { ...end, addresses: oldAddresses },
+    { ...end, addresses: newAddresses, mac: after.mac },
+  );
   await sendSteps(network.send, containerId, steps);
   return local;
 }
@@ -78,21 +80,18 @@ async function findLinkEnd(network: RunningNetwork, containerId: string): Promis
   );
 }
 
-/**
- * Returns containers with addresses whose links were missing at the last reading of the kernel. Some may not be
- * running.
- */
+/** Returns the links that the kernel did not have at its last reading. Some of their containers may not be running. */
 export function findLostLinks(network: RunningNetwork): readonly LostLink[] {
   const { inUse, latest, facts } = network;
-  const there = new Set(inUse.state?.links.map(({ name }) => name));
+  const existingLinks = new Set(inUse.state?.links.map(({ name }) => name));
   const networks = latest?.networks ?? [];
   const own = new Map(
-    latest?.backends.filter(({ nodeId }) => nodeId === facts.nodeId).map((one) => [one.id, one]),
+    latest?.backends.filter(({ nodeId }) => nodeId === facts.nodeId).map((backend) => [backend.id, backend]),
   );
-  const ids = new Set([...own.keys(), ...inUse.given.keys()]);
+  const ids = new Set([...own.keys(), ...inUse.assigned.keys()]);
   return [...ids].flatMap((containerId) => {
     const end = linkEndFor(inUse, containerId);
-    if (there.has(end.name)) return [];
+    if (existingLinks.has(end.name)) return [];
     const attachments = own.get(containerId)?.attachments ?? [];
     const known = attachments.filter(({ networkId }) => networks.some(({ id }) => id === networkId));
     const addresses = allLinkAddresses(network, containerId, known, networks);

@@ -54,7 +54,7 @@ export async function forwardPackets(
     const folder = `net/ipv6/conf/${name}`;
     const forwards = await settings.read(`${folder}/forwarding`);
     if (forwards !== OFF || (await settings.read(`${folder}/accept_ra`)) !== ON) continue;
-    // A device may disappear at any moment. The next comparison handles one that refuses.
+    // The device may have disappeared in the meantime.
     await settings.write(`${folder}/accept_ra`, LISTENS_ALWAYS).catch(() => {});
   }
   await settings.write('net/ipv6/conf/all/forwarding', ON);

@@ -28,9 +28,10 @@ export type SendNetlink = (
   messages: readonly NetlinkMessage[],
   containerId?: string,
 ) => Promise<readonly NetlinkAnswer[]>;
+
 /** Messages per frame to the keeper, which stays well below its limit of 1 MiB. */
 const BATCH_MESSAGES = 1_000;
-/** The number of errors in one message. */
+/** The number of refused changes that an error message describes. */
 const MAX_NAMED_FAILURES = 3;
 
 /** Reports whether the kernel supports IPv6, which may be missing or disabled by `ipv6.disable=1`. */
@@ -47,8 +48,8 @@ export async function sendAll(
   for (let start = 0; start < messages.length; start += BATCH_MESSAGES) {
     const batch = messages.slice(start, start + BATCH_MESSAGES);
     const batchAnswers = await send(batch);
-    const failures = batch.flatMap((message, place) => {
-      const errno = batchAnswers[place]?.errno ?? 0;
+    const failures = batch.flatMap((message, index) => {
+      const errno = batchAnswers[index]?.errno ?? 0;
       return errno === 0 || message.tolerated.includes(errno)
         ? []
         : [`${message.description}: errno ${errno}`];
@@ -77,7 +78,7 @@ export async function readKernelState(send: SendNetlink): Promise<KernelState> {
   };
 }
 
-/** Returns the tracked connections that match a filter. Rejects when there are too many for one answer. */
+/** Rejects when there are too many connections for one answer. */
 export async function readConnections(
   send: SendNetlink,
   filters: readonly ConnectionFilter[],
@@ -86,7 +87,7 @@ export async function readConnections(
   return answers.flatMap((answer) => parseConnections(answer.messages));
 }
 
-/** Deletes tracked connections. Those that are already gone count as deleted. */
+/** Connections that are already gone count as deleted. */
 export async function deleteConnections(
   send: SendNetlink,
   connections: readonly TrackedConnection[],

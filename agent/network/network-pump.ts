@@ -8,11 +8,11 @@ import {
   removeValue,
 } from '../../lib/lists.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import { lookRegularly, nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
+import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import type { ConnectionCleanup } from './connections/connection-cleanup.ts';
 import {
   closedAddresses,
-  closedWays,
+  closedPorts,
   endedAddresses,
   NO_ENDINGS,
   openedPorts,
@@ -36,13 +36,11 @@ import {
 } from './mesh/mesh-pump.ts';
 import type { RunNft } from './mesh/nft-command.ts';
 import type { NetlinkMessage } from './netlink/netlink-message.ts';
-import { isUndone, QUICK_LOOK_MS } from './quick-look.ts';
+import { isUndone, QUICK_CHECK_MS } from './quick-look.ts';
 
-/** The interval of full comparisons with the kernel. */
 const FULL_COMPARE_MS = 60_000;
-/** Pauses between attempts after a failure. */
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
-/** When network states keep arriving, old connections are ended at the latest after this many. */
+/** While network states keep arriving, old connections are ended after this number of updates. */
 const MAX_APPLIES_BEFORE_CLEANUP = 8;
 /** The number of repairs that a log message describes. */
 const MAX_NAMED_REPAIRS = 3;
@@ -65,20 +63,19 @@ export interface PumpOptions {
   readonly onState: (state: KernelState, ipv6: boolean) => void;
 }
 
-/** The options, with the state narrower of this pump. */
 interface Tools extends PumpOptions {
   readonly narrow: ReturnType<typeof createNetworkStateNarrower>;
 }
 
 /** The input for plans that comes from the managers and the node. */
-interface Given {
+interface NetworkInputs {
   readonly networkState: NetworkState;
   readonly facts: NodeFacts;
   readonly localPorts: readonly LocalPort[];
 }
 
 /** The input of the last update that reached the kernel. */
-interface Applied extends Given, KernelFacts {}
+interface Applied extends NetworkInputs, KernelFacts {}
 
 /** The input for plans that comes from the kernel. */
 interface KernelFacts {
@@ -94,8 +91,8 @@ interface Waiter {
 
 /** Applies network states to the kernel, one at a time, and repairs what other programs change. */
 export interface NetworkPump {
-  /** Sets the network state. Only the latest one is applied. */
-  give(networkState: NetworkState): void;
+  /** Only the latest state is applied. */
+  apply(networkState: NetworkState): void;
   /** Must be called when `facts` or `localPorts` have changed. */
   refresh(): void;
   /** Requests a full comparison with the kernel. */
@@ -106,7 +103,6 @@ export interface NetworkPump {
   close(): Promise<void>;
 }
 
-/** The state of a pump. */
 interface PumpState {
   latest: NetworkState | null;
   known: Applied | null;
@@ -122,9 +118,9 @@ interface PumpState {
   cancelRetry: () => void;
 }
 
-/** Creates a pump. The first network state starts a full comparison. */
-export function createNetworkPump(given: PumpOptions): NetworkPump {
-  const options: Tools = { ...given, narrow: createNetworkStateNarrower() };
+/** The first network state starts a full comparison. */
+export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
+  const options: Tools = { ...pumpOptions, narrow: createNetworkStateNarrower() };
   const { clock, log } = options;
   const state: PumpState = {
     latest: null,
@@ -144,8 +140,8 @@ export function createNetworkPump(given: PumpOptions): NetworkPump {
     state.fullWanted = true;
     wake(options, state);
   };
-  const stopComparing = lookRegularly(clock, FULL_COMPARE_MS, async () => compare());
-  const stopLooking = lookRegularly(clock, QUICK_LOOK_MS, async () => {
+  const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => compare());
+  const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
     const { known, running } = state;
     if (known === null || running !== null) return;
     const undone = await isUndone(options, known).catch(() => false);
@@ -153,7 +149,7 @@ export function createNetworkPump(given: PumpOptions): NetworkPump {
     if (undone && state.known === known && !state.closed) compare();
   });
   return {
-    give: (networkState) => {
+    apply: (networkState) => {
       for (const problem of usableNetworks(networkState).problems) {
         log('warn', 'A network is left out of the overlay.', { problem });
       }
@@ -176,7 +172,7 @@ export function createNetworkPump(given: PumpOptions): NetworkPump {
       state.closed = true;
       state.cancelRetry();
       stopComparing();
-      stopLooking();
+      stopChecking();
       await state.running;
       state.done = state.generation;
       release(state);
@@ -221,7 +217,7 @@ async function work(options: Tools, state: PumpState): Promise<void> {
     } catch (error) {
       state.fullWanted = true;
       state.retryMs = nextPauseMs(RETRIES, state.retryMs);
-      options.log('error', 'The network could not be applied and is tried again.', {
+      options.log('error', 'The network could not be applied; retrying.', {
         error: describeError(error),
         retryMs: state.retryMs,
       });
@@ -236,74 +232,69 @@ function release(state: PumpState): void {
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
 
-/**
- * Applies a network state. If the kernel's state is known, only the difference from the last update is sent; otherwise
- * everything is read and compared.
- */
+/** Sends only the difference from the last update if the kernel's state is known; otherwise compares everything. */
 async function applyNetworkState(
   options: Tools,
   networkState: NetworkState,
   known: Applied | null,
   phase: 'start' | 'running',
 ): Promise<Applied> {
-  const given = { networkState, facts: options.facts(), localPorts: options.localPorts() };
-  if (known === null) return { ...given, ...(await compareWithKernel(options, given, phase)) };
+  const inputs = { networkState, facts: options.facts(), localPorts: options.localPorts() };
+  if (known === null) return { ...inputs, ...(await compareWithKernel(options, inputs, phase)) };
   // The first network with IPv6 needs settings of the node, which only a full comparison makes. The phase `start` keeps
   // it from logging them as repairs.
   if (usesIpv6(known.networkState) !== usesIpv6(networkState))
-    return { ...given, ...(await compareWithKernel(options, given, 'start')) };
-  await applyDifference(options, known, given);
-  return { ...known, ...given };
+    return { ...inputs, ...(await compareWithKernel(options, inputs, 'start')) };
+  await applyDifference(options, known, inputs);
+  return { ...known, ...inputs };
 }
 
 /** Reads the kernel's state, and changes it to match the input. */
 async function compareWithKernel(
   options: PumpOptions,
-  given: Given,
+  { networkState, facts, localPorts }: NetworkInputs,
   phase: 'start' | 'running',
 ): Promise<KernelFacts> {
-  const { send } = options;
-  const { networkState, facts, localPorts } = given;
-  const before = await readKernelState(send);
+  const before = await readKernelState(options.send);
   const ipv6 = await forwardPackets(options.settings, before.links, usesIpv6(networkState));
   options.onState(before, ipv6);
   if (!ipv6 && usesIpv6(networkState) && phase === 'start')
-    options.log('warn', 'The kernel of this node has no IPv6: its tasks have addresses of IPv4 only.', {});
+    options.log('warn', 'The kernel of this node has no IPv6, so its tasks only have IPv4 addresses.', {});
   const mtu = options.mtu(before, facts);
   const changes = reconcile(planNode(networkState, facts, mtu, ipv6), before);
   const plan = planMesh(networkState, facts, localPorts);
   const mesh = await compareMesh(options, plan);
   await carryOut(options, changes, mesh);
   await options.firewall.open(networkState, facts);
-  options.cleanup.addAll();
-  // Missing ports led to the node itself until now. Their UDP flows would continue to do so.
+  options.cleanup.addOrphans();
+  // Packets to missing ports reached the node itself until now, and open UDP flows would still reach it.
   if (mesh.kind !== 'none') options.cleanup.add({ ...NO_ENDINGS, opened: openedPorts(null, plan) });
   if (phase === 'running') logRepairs(options.log, changes, mesh);
   return { links: before.links, mtu, ipv6 };
 }
 
-/** Sends the difference between the last input and the new one. */
-async function applyDifference(options: Tools, known: Applied, given: Given): Promise<void> {
-  const sameOtherwise = known.facts === given.facts && known.localPorts === given.localPorts;
-  const pair = { before: known.networkState, after: given.networkState };
-  const { before, after } = sameOtherwise ? options.narrow(pair.before, pair.after) : pair;
+async function applyDifference(options: Tools, known: Applied, inputs: NetworkInputs): Promise<void> {
+  const isOnlyState = known.facts === inputs.facts && known.localPorts === inputs.localPorts;
+  const { before, after } = isOnlyState
+    ? options.narrow(known.networkState, inputs.networkState)
+    : { before: known.networkState, after: inputs.networkState };
   const { mtu, ipv6 } = known;
   const planBefore = planNode(before, known.facts, mtu, ipv6);
-  const planAfter = planNode(after, given.facts, mtu, ipv6);
+  const planAfter = planNode(after, inputs.facts, mtu, ipv6);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
   const plans = {
     before: planMesh(before, known.facts, known.localPorts),
-    after: planMesh(after, given.facts, given.localPorts),
+    after: planMesh(after, inputs.facts, inputs.localPorts),
   };
   await carryOut(options, changes, meshChange(plans.before, plans.after, await meshFamilies(options)));
-  await options.firewall.follow(given.networkState, given.facts);
-  const networkStated = endedAddresses(before, after);
-  const closed = closedAddresses(known.localPorts, given.localPorts);
+  await options.firewall.follow(inputs.networkState, inputs.facts);
+  const ended = endedAddresses(before, after);
+  const closed = closedAddresses(known.localPorts, inputs.localPorts);
   options.cleanup.add({
-    gone: new Set([...networkStated.gone, ...closed]),
-    unready: networkStated.unready,
+    gone: new Set([...ended.gone, ...closed]),
+    unready: ended.unready,
     opened: openedPorts(plans.before, plans.after),
-    closed: closedWays(plans.before, plans.after),
+    closed: closedPorts(plans.before, plans.after),
   });
 }
 
@@ -317,7 +308,7 @@ async function carryOut(options: PumpOptions, changes: Changes, mesh: MeshChange
 function logRepairs(log: Log, changes: Changes, mesh: MeshChange): void {
   const messages = [...changes.additions, ...changes.removals];
   if (messages.length === 0 && mesh.kind === 'none') return;
-  log('warn', 'The kernel had lost or changed parts of the network, which are repaired.', {
+  log('warn', 'Repaired parts of the network that another program had removed or changed.', {
     changes: messages.length,
     kinds: countKinds(messages),
     first: messages
@@ -359,8 +350,8 @@ const NOTHING: NetworkState = { peers: [], networks: [], balancers: [], backends
  * Returns a function that reduces two network states to the services that differ, so that the cost of an update depends
  * on the changes and not on the size of the cluster. The plans of the reduced states differ in the same way as those of
  * the whole ones. The states stay whole when peers or networks differ, or when a changed service shares an address or
- * port with another one. Unchanged items must be the same objects. The function remembers the last state, because it
- * usually is the earlier one of the next call.
+ * port with another one. Unchanged items must be the same objects. The function remembers `after`, because it usually
+ * is `before` in the next call.
  */
 export function createNetworkStateNarrower(): (
   before: NetworkState,
@@ -369,11 +360,11 @@ export function createNetworkStateNarrower(): (
   const index: ServiceIndex = { services: new Map(), holders: new Map() };
   let known = NOTHING;
   return (before, after) => {
-    const whole = { before, after };
-    if (!sameItems(before.peers, after.peers) || !sameItems(before.networks, after.networks)) return whole;
+    const change = { before, after };
+    if (!sameItems(before.peers, after.peers) || !sameItems(before.networks, after.networks)) return change;
     applyChanges(index, changesBetween(known, before));
     const changes = changesBetween(before, after);
-    const changed = new Set([...changes.gone, ...changes.come].map(serviceOf));
+    const changed = new Set([...changes.removed, ...changes.added].map(serviceOf));
     const narrowBefore = networkStateOfServices(index, before, changed);
     applyChanges(index, changes);
     known = after;
@@ -381,18 +372,21 @@ export function createNetworkStateNarrower(): (
     const shares = [narrowBefore, narrowAfter].some((networkState) =>
       sharesKeys(index, networkState, changed),
     );
-    return shares ? whole : { before: narrowBefore, after: narrowAfter };
+    return shares ? change : { before: narrowBefore, after: narrowAfter };
   };
 }
 
 function sameItems<T>(one: readonly T[], other: readonly T[]): boolean {
-  return one.length === other.length && one.every((item, place) => item === other[place]);
+  return one.length === other.length && one.every((item, index) => item === other[index]);
 }
 
 function changesBetween(before: NetworkState, after: NetworkState): ListDifference<ServiceItem> {
   const balancers = listDifference(before.balancers, after.balancers);
   const backends = listDifference(before.backends, after.backends);
-  return { gone: [...balancers.gone, ...backends.gone], come: [...balancers.come, ...backends.come] };
+  return {
+    removed: [...balancers.removed, ...backends.removed],
+    added: [...balancers.added, ...backends.added],
+  };
 }
 
 function serviceOf(item: ServiceItem): string {
@@ -401,13 +395,13 @@ function serviceOf(item: ServiceItem): string {
 
 /** Removed items come first, because a moved item is in both lists. */
 function applyChanges({ services, holders }: ServiceIndex, changes: ListDifference<ServiceItem>): void {
-  for (const item of changes.gone) {
+  for (const item of changes.removed) {
     const items = services.get(serviceOf(item));
     items?.delete(item);
     if (items?.size === 0) services.delete(serviceOf(item));
     for (const key of keysOf(item)) removeValue(holders, key, item);
   }
-  for (const item of changes.come) {
+  for (const item of changes.added) {
     const items = services.get(serviceOf(item));
     if (items === undefined) services.set(serviceOf(item), new Set([item]));
     else items.add(item);

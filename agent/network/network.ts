@@ -7,17 +7,15 @@ import { createConnectionCleanup } from './connections/connection-cleanup.ts';
 import {
   changeMembership,
   findLostLinks,
-  giveLink,
   type LinkMembership,
   membershipAddresses,
+  reserveLink,
 } from './container-links.ts';
 import type { LocalPort } from './core/address.ts';
 import type { KernelState } from './core/kernel-state.ts';
 import type { NodeFacts } from './core/node-plan.ts';
-import { pathMtu } from './core/path-mtu.ts';
 import { removeEverything } from './core/reconcile.ts';
-import { createFirewall } from './firewall/firewall.ts';
-import { type Iptables, iptablesPrograms } from './firewall/iptables-command.ts';
+import { createFirewall, type Iptables, iptablesPrograms } from './firewall/firewall.ts';
 import { type KernelSettings, kernelSettings } from './host-settings.ts';
 import { kernelHasIpv6, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
 import { afterReading, NO_LINKS, ownLocalAddress, withoutLink } from './link/core/links-in-use.ts';
@@ -26,20 +24,19 @@ import { recreateLostLinks } from './link/lost-links.ts';
 import { readServiceConnections, removeMesh } from './mesh/mesh-pump.ts';
 import { nftProgram, type RunNft } from './mesh/nft-command.ts';
 import { createNetworkPump } from './network-pump.ts';
-import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './running-network.ts';
+import { allLinkAddresses, attachedIn, mtusOf, pathMtu, type RunningNetwork } from './running-network.ts';
 
 /** The overlay and the mesh on one node. */
 export interface Network {
-  /** Sets the latest network state. It is applied in the background, and retried until that succeeds. */
+  /** The state is applied in the background, and retried until that succeeds. */
   apply(networkState: NetworkState): void;
   /** Resolves when the kernel has the latest network state. */
   applied(): Promise<void>;
   /** Compares everything with the kernel now, and repairs differences. This also happens every minute. */
   compare(): Promise<void>;
   /**
-   * Returns the link for a new task. A task without a network gets an address that is only valid on this node. Throws
-   * UNAVAILABLE before the first network state is in the kernel, and FAILED_PRECONDITION when a network of the task is
-   * not in the network state.
+   * A task without a network gets an address that is only valid on this node. Throws UNAVAILABLE before the first
+   * network state is in the kernel, and FAILED_PRECONDITION when a network of the task is not in the network state.
    */
   linkFor(task: {
     readonly id: string;
@@ -47,19 +44,14 @@ export interface Network {
     /** As in `LinkMembership`; absent = true for a task without networks. */
     readonly local?: boolean;
   }): ContainerNetwork;
-  /** Returns the link for a new standalone container, and its address. Throws like `linkFor`. */
-  localLink(containerId: string): { readonly address: string; readonly network: ContainerNetwork };
-  /**
-   * Returns the link for a standalone container in these networks. The address is that of the node-local pool, or
-   * empty. Throws like `linkFor`.
-   */
+  /** `address` is the container's address in the node-local pool, or empty. Throws like `linkFor`. */
   memberLink(
     containerId: string,
     membership: LinkMembership,
   ): { readonly address: string; readonly network: ContainerNetwork };
   /**
    * Changes the networks of a running container. Connections on networks that stay are not interrupted. The latest
-   * network state or an earlier one must contain all its old and new networks. The caller also updates the network
+   * network state or an earlier one must contain all old and new networks. The caller also updates the network
    * state itself, before this call when the container leaves a network. Calls can be repeated. Throws NOT_FOUND when
    * the container is not running, and FAILED_PRECONDITION when a network is unknown or the container has no link.
    */
@@ -75,18 +67,12 @@ export interface Network {
   /** Must be called when the node has joined or left a swarm. */
   moveTo(facts: NodeFacts): void;
   /** Reads the kernel's state without changing it, so that links can be assigned before the first network state. */
-  look(): Promise<KernelState>;
-  /**
-   * Returns the number of connections to each service through this node, by service ID: all services, or only these.
-   * The counts continue when tasks change, and after a restart of the daemon.
-   */
+  readState(): Promise<KernelState>;
+  /** Returns counts by service ID, which continue when tasks change, and after a restart of the daemon. */
   serviceConnections(serviceIds?: readonly string[]): Promise<ReadonlyMap<string, number>>;
   /** Stops the updates. The kernel's state stays, so tasks can still communicate. */
   close(): Promise<void>;
-  /**
-   * Stops the updates, and removes everything that Skep created in the kernel, including the links of tasks.
-   * `ip_forward` stays enabled.
-   */
+  /** Removes everything that Skep created in the kernel, including the links of tasks. `ip_forward` stays enabled. */
   removeAll(): Promise<void>;
 }
 
@@ -107,7 +93,7 @@ export interface NetworkOptions extends NodeFacts {
 /** The number of networks that are remembered after they left the network state. */
 const MAX_REMEMBERED_NETWORKS = 4_096;
 
-/** Creates the network of a node. Nothing changes in the kernel before the first network state. */
+/** Nothing changes in the kernel before the first network state. */
 export function createNetwork(options: NetworkOptions): Network {
   const network = startNetwork(options);
   const { send, pump } = network;
@@ -116,7 +102,7 @@ export function createNetwork(options: NetworkOptions): Network {
       const before = network.latest;
       network.latest = networkState;
       remember(network.seen, networkState.networks);
-      pump.give(networkState);
+      pump.apply(networkState);
       followGrowth(network, before, networkState);
     },
     applied: pump.applied,
@@ -129,14 +115,13 @@ export function createNetwork(options: NetworkOptions): Network {
       const { latest, inUse } = network;
       if (latest === null || inUse.state === null) {
         throw new SkepError('UNAVAILABLE', `the network is not ready for task ${id}`, {
-          help: 'it will be when the managers have sent the state of the network',
+          help: 'the task starts once the managers have sent the state of the network',
         });
       }
       const own = local ? [ownLocalAddress(inUse, id)] : [];
-      return giveLink(network, id, [...own, ...attachedIn(network, attachments, latest.networks)]);
+      return reserveLink(network, id, [...own, ...attachedIn(network, attachments, latest.networks)]);
     },
-    localLink: (containerId) => giveMemberLink(network, containerId, { attachments: [], local: true }),
-    memberLink: (containerId, membership) => giveMemberLink(network, containerId, membership),
+    memberLink: (containerId, membership) => reserveMemberLink(network, containerId, membership),
     attachmentsChanged: async (containerId, before, after) => ({
       localAddress: await changeMembership(network, containerId, before, after),
     }),
@@ -151,7 +136,7 @@ export function createNetwork(options: NetworkOptions): Network {
       network.facts = next;
       pump.refresh();
     },
-    look: async () => {
+    readState: async () => {
       const state = await readKernelState(send);
       network.inUse = afterReading(network.inUse, state);
       return state;
@@ -207,7 +192,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
   return network;
 }
 
-function giveMemberLink(
+function reserveMemberLink(
   network: RunningNetwork,
   containerId: string,
   membership: LinkMembership,
@@ -219,7 +204,7 @@ function giveMemberLink(
   }
   const addresses = membershipAddresses(network, containerId, membership);
   const address = membership.local ? (addresses[0]?.address ?? '') : '';
-  return { address, network: giveLink(network, containerId, addresses, membership.mac) };
+  return { address, network: reserveLink(network, containerId, addresses, membership.mac) };
 }
 
 function remember(seen: Map<string, NetworkItem>, networks: readonly NetworkItem[]): void {
@@ -242,7 +227,8 @@ async function addRoutes(network: RunningNetwork): Promise<void> {
   await network.pump.applied();
   const { latest, needingRoutes } = network;
   network.needingRoutes = new Set();
-  for (const { id, attachments } of latest?.backends.filter((one) => needingRoutes.has(one.id)) ?? []) {
+  for (const { id, attachments } of latest?.backends.filter((backend) => needingRoutes.has(backend.id)) ??
+    []) {
     const addresses = allLinkAddresses(network, id, attachments, latest?.networks ?? []);
     await sendRoutes(network, id, addresses);
   }

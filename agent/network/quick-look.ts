@@ -8,11 +8,8 @@ import { type SendNetlink, sendAll } from './kernel-port.ts';
 import { dumpMessage } from './netlink/core/netlink-codec.ts';
 import { parseRules } from './netlink/core/netlink-parser.ts';
 
-/**
- * The interval of checks. Packets are lost from the moment when another program undoes a part of the network until the
- * next check.
- */
-export const QUICK_LOOK_MS = 2_000;
+/** The interval of checks. If another program undoes a part of the network, packets are lost until the next check. */
+export const QUICK_CHECK_MS = 2_000;
 /** The values that Skep sets in /proc/sys. */
 const FORWARDS = '1';
 const LOOSE = '2';
@@ -24,7 +21,7 @@ export interface QuickLookOptions {
 }
 
 /** The input of the last update that reached the kernel. */
-export interface Given {
+export interface AppliedInputs {
   readonly networkState: NetworkState;
   readonly facts: NodeFacts;
   readonly ipv6: boolean;
@@ -36,7 +33,7 @@ export interface Given {
  */
 export async function isUndone(
   { send, settings, firewall }: QuickLookOptions,
-  { networkState, facts, ipv6 }: Given,
+  { networkState, facts, ipv6 }: AppliedInputs,
 ): Promise<boolean> {
   const [rules] = await sendAll(send, [dumpMessage('rules')]);
   if (lacksRules(planRules(networkState, facts, ipv6), parseRules(rules?.messages ?? []))) return true;

@@ -2,19 +2,18 @@ import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import type { Log } from '../../lib/seams.ts';
 import type { LocalPort } from './core/address.ts';
+import type { KernelState } from './core/kernel-state.ts';
+import { OVERLAY_MTU } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
-import { type PathMtu, pathMtu } from './core/path-mtu.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { SendNetlink } from './kernel-port.ts';
 import { heldLocalAddress, type LinksInUse } from './link/core/links-in-use.ts';
 import { attachedAddresses, type LinkAddress } from './link/core/task-link.ts';
 import type { NetworkPump } from './network-pump.ts';
 
-/** The state of a running network. */
 export interface RunningNetwork {
   readonly send: SendNetlink;
   readonly log: Log;
-  /** Applies network states to the kernel. */
   readonly pump: NetworkPump;
   readonly firewall: Firewall;
   /** The MTU for links from the user's settings; undefined = chosen automatically. */
@@ -27,7 +26,6 @@ export interface RunningNetwork {
   readonly seen: Map<string, NetworkItem>;
 
   inUse: LinksInUse;
-  /** True when the kernel has IPv6. */
   ipv6: boolean;
   /** Backends whose links need routes to new subnets of their networks. */
   needingRoutes: ReadonlySet<string>;
@@ -40,7 +38,7 @@ export function mtusOf({ inUse, facts, mtu }: RunningNetwork): PathMtu {
   return pathMtu(inUse.state, facts.dataPathAddress, mtu);
 }
 
-/** Returns the addresses of a link for these attachments. Throws FAILED_PRECONDITION for an unknown network. */
+/** Throws FAILED_PRECONDITION for an unknown network. */
 export function attachedIn(
   network: RunningNetwork,
   attachments: readonly TaskAttachment[],
@@ -50,7 +48,6 @@ export function attachedIn(
   return attachedAddresses(attachments, networks, { encryptedMtu: mtusOf(network).encrypted, ipv6 });
 }
 
-/** Returns all addresses of a container's link: that of the node-local pool, and those in networks. */
 export function allLinkAddresses(
   network: RunningNetwork,
   containerId: string,
@@ -60,4 +57,35 @@ export function allLinkAddresses(
   const local = heldLocalAddress(network.inUse, containerId);
   const attached = attachedIn(network, attachments, networks);
   return local === null ? attached : [local, ...attached];
+}
+
+/** The largest packets, in bytes, that nodes send to each other without fragmentation. */
+interface PathMtu {
+  /** For the overlay's device and the links of all tasks. */
+  readonly link: number;
+  /** For packets on encrypted networks. */
+  readonly encrypted: number;
+}
+
+/** The overhead of VXLAN over IPv4 (RFC 7348): inner Ethernet 14, VXLAN 8, UDP 8, IPv4 20. */
+const OVERLAY_BYTES = 50;
+/** The largest overhead of WireGuard: IPv6 40, UDP 8, header and tag 32. */
+const ENCRYPTION_BYTES = 80;
+/**
+ * A device with a smaller MTU has no IPv6 (RFC 8200, 5). Below this limit, the outer packets are fragmented instead.
+ */
+const LEAST_MTU = 1_280;
+/** Underlying devices with a larger MTU, such as the loopback device, count as having jumbo frames. */
+const MAX_UNDERLAY_MTU = 9_216;
+
+/**
+ * Returns the MTU of the device with the node's data path address, minus the overhead of the overlay. `linkMtu` is the
+ * user's setting and has priority. If no device has the address, the MTU of Ethernet is assumed.
+ */
+export function pathMtu(state: KernelState | null, dataPathAddress: string, linkMtu?: number): PathMtu {
+  const holder = state?.addresses.find(({ address }) => address === dataPathAddress)?.linkIndex;
+  const found = state?.links.find(({ index }) => index === holder)?.mtu ?? OVERLAY_MTU + OVERLAY_BYTES;
+  const underlay = linkMtu === undefined ? Math.min(found, MAX_UNDERLAY_MTU) : linkMtu + OVERLAY_BYTES;
+  const without = (bytes: number) => Math.max(underlay - bytes, LEAST_MTU);
+  return { link: linkMtu ?? without(OVERLAY_BYTES), encrypted: without(ENCRYPTION_BYTES) };
 }

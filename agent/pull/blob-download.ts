@@ -12,14 +12,14 @@ import type { BlobDescriptor, BlobDownload, RegistryClient } from '../../registr
 
 /** Bytes that are buffered before each write. As many again may be on their way to the disk. */
 const WRITE_BYTES = 512 * 1024;
-const READ_BACK_BYTES = 1024 * 1024;
+const READ_BYTES = 1024 * 1024;
 /** Successive connection failures without new data. */
-const MAX_IDLE_BREAKS = 5;
-/** The least that a connection must deliver in a minute, before another one replaces it. */
-const LEAST_GAIN_BYTES = 64 * 1024;
-const GAIN_INTERVAL_MS = 60_000;
+const MAX_IDLE_FAILURES = 5;
+/** A connection that delivers less than this in a minute is replaced. */
+const MIN_PROGRESS_BYTES = 64 * 1024;
+const PROGRESS_INTERVAL_MS = 60_000;
 /** A blob with a wrong digest is downloaded once more, but not from a mirror. */
-const MAX_WHOLE_TRIES = 2;
+const MAX_ATTEMPTS = 2;
 
 export interface DownloadDependencies {
   readonly client: RegistryClient;
@@ -27,7 +27,7 @@ export interface DownloadDependencies {
   readonly random: Random;
   /** The folder of `<hex>.part` files. */
   readonly folder: string;
-  /** Called for each piece when only the pending write still needs it. */
+  /** Called with the size of each piece, when only the pending write still needs it. */
   readonly onPiece: (bytes: number) => void;
 }
 
@@ -41,7 +41,6 @@ export interface DownloadRequest {
   readonly onRetry: (sentence: string) => void;
 }
 
-/** Returns the path of a partial download. */
 export function partPath(folder: string, digest: string): string {
   return join(folder, `${digest.slice('sha256:'.length)}.part`);
 }
@@ -70,10 +69,10 @@ async function restart(part: Part): Promise<void> {
 }
 
 /** Hashes the data of an earlier attempt, possibly of an earlier daemon. A file that is too long is discarded. */
-async function readBack(part: Part, { blob, signal }: DownloadRequest): Promise<void> {
+async function hashExisting(part: Part, { blob, signal }: DownloadRequest): Promise<void> {
   const { size } = await part.file.stat();
   if (size > blob.sizeBytes) return restart(part);
-  const buffer = Buffer.allocUnsafe(Math.max(1, Math.min(READ_BACK_BYTES, size)));
+  const buffer = Buffer.allocUnsafe(Math.max(1, Math.min(READ_BYTES, size)));
   while (part.bytes < size) {
     throwIfCancelled(signal);
     const { bytesRead } = await part.file.read(buffer, 0, buffer.length, part.bytes);
@@ -95,42 +94,42 @@ async function writeAll(file: FileHandle, pieces: readonly Uint8Array[], positio
   }
 }
 
-/** Buffers pieces, and writes them while the next ones arrive. At most one write is pending. */
+/** Buffers pieces, and writes them while the next ones arrive, with one write at a time. */
 function createWriter(part: Part, onPiece: (bytes: number) => void) {
-  let gathered: Uint8Array[] = [];
-  let gatheredBytes = 0;
+  let buffered: Uint8Array[] = [];
+  let bufferedBytes = 0;
   let position = part.bytes;
-  let underWay: Promise<void> = Promise.resolve();
+  let pendingWrite: Promise<void> = Promise.resolve();
 
   async function flush(): Promise<void> {
-    await underWay;
-    if (gatheredBytes === 0) return;
-    underWay = writeAll(part.file, gathered, position);
+    await pendingWrite;
+    if (bufferedBytes === 0) return;
+    pendingWrite = writeAll(part.file, buffered, position);
     // The next flush reports the error.
-    underWay.catch(() => undefined);
-    position += gatheredBytes;
-    gathered = [];
-    gatheredBytes = 0;
+    pendingWrite.catch(() => undefined);
+    position += bufferedBytes;
+    buffered = [];
+    bufferedBytes = 0;
   }
 
   return {
     async add(piece: Uint8Array): Promise<void> {
       part.hash.update(piece);
       part.bytes += piece.length;
-      gathered.push(piece);
-      gatheredBytes += piece.length;
-      if (gatheredBytes >= WRITE_BYTES) await flush();
+      buffered.push(piece);
+      bufferedBytes += piece.length;
+      if (bufferedBytes >= WRITE_BYTES) await flush();
       onPiece(piece.length);
     },
     async end(): Promise<void> {
       await flush();
-      await underWay;
+      await pendingWrite;
     },
   };
 }
 
 /** Receives data until the end, or until there is more than expected. */
-async function receive(
+async function writeContent(
   { onPiece }: DownloadDependencies,
   part: Part,
   { content }: BlobDownload,
@@ -157,15 +156,15 @@ async function receive(
 }
 
 /** Aborts connections that deliver almost nothing. */
-function watchGain(clock: Clock, part: Part, giveUp: () => void): () => void {
+function watchProgress(clock: Clock, part: Part, giveUp: () => void): () => void {
   let cancel = () => {};
-  const look = (before: number) => {
-    cancel = clock.schedule(GAIN_INTERVAL_MS, () => {
-      if (part.bytes - before < LEAST_GAIN_BYTES) giveUp();
-      else look(part.bytes);
+  const check = (before: number) => {
+    cancel = clock.schedule(PROGRESS_INTERVAL_MS, () => {
+      if (part.bytes - before < MIN_PROGRESS_BYTES) giveUp();
+      else check(part.bytes);
     });
   };
-  look(part.bytes);
+  check(part.bytes);
   return () => cancel();
 }
 
@@ -191,9 +190,9 @@ async function attempt(
     onRetry,
   });
   if (download.firstByte !== part.bytes) await restart(part);
-  const stopWatching = watchGain(clock, part, () => tooSlow.abort());
+  const stopWatching = watchProgress(clock, part, () => tooSlow.abort());
   try {
-    return { kind: await receive(dependencies, part, download, request, options.path) };
+    return { kind: await writeContent(dependencies, part, download, request, options.path) };
   } catch (error) {
     throwIfCancelled(request.signal);
     if (tooSlow.signal.aborted) {
@@ -207,33 +206,30 @@ async function attempt(
   }
 }
 
-/** Downloads until the file is complete, and resumes after each failure. */
-async function fill(
+/** Downloads the missing bytes, and resumes after each failure. */
+async function downloadRest(
   dependencies: DownloadDependencies,
   part: Part,
   request: DownloadRequest,
   options: { readonly path: string; readonly withoutMirrors: boolean },
 ): Promise<'ended' | 'tooMuch'> {
-  let farthest = part.bytes;
-  let idleBreaks = 0;
+  let highestOffset = part.bytes;
+  let idleFailures = 0;
   while (part.bytes < request.blob.sizeBytes) {
     const outcome = await attempt(dependencies, part, request, options);
     if (outcome.kind !== 'broken') return outcome.kind;
     // Progress is measured from the highest offset so far, because a registry may start from the beginning each time.
-    idleBreaks = part.bytes >= farthest + LEAST_GAIN_BYTES ? 0 : idleBreaks + 1;
-    farthest = Math.max(farthest, part.bytes);
-    if (idleBreaks >= MAX_IDLE_BREAKS) throw outcome.error;
-    request.onRetry(`${describeError(outcome.error)}; going on at byte ${part.bytes}`);
-    const delayMs = pauseMs(idleBreaks + 1, dependencies.random.fraction());
+    idleFailures = part.bytes >= highestOffset + MIN_PROGRESS_BYTES ? 0 : idleFailures + 1;
+    highestOffset = Math.max(highestOffset, part.bytes);
+    if (idleFailures >= MAX_IDLE_FAILURES) throw outcome.error;
+    request.onRetry(`${describeError(outcome.error)}; continuing at byte ${part.bytes}`);
+    const delayMs = pauseMs(idleFailures + 1, dependencies.random.fraction());
     await pauseUnlessCancelled(dependencies.clock, delayMs, request.signal);
   }
   return 'ended';
 }
 
-/**
- * Downloads a blob to `<hex>.part`, resumes earlier attempts, and checks its digest. After an error the partial file
- * stays for the next attempt. Throws DATA_LOSS when the content does not match the digest.
- */
+/** After an error, the partial file stays for the next attempt. Throws DATA_LOSS for content with another digest. */
 export async function downloadBlob(
   dependencies: DownloadDependencies,
   request: DownloadRequest,
@@ -245,11 +241,11 @@ export async function downloadBlob(
   });
   try {
     const part: Part = { file, hash: createHash('sha256'), bytes: 0 };
-    await readBack(part, request);
+    await hashExisting(part, request);
     request.onBytes(part.bytes);
     for (let tries = 1; ; tries++) {
       throwIfCancelled(signal);
-      const outcome = await fill(dependencies, part, request, { path, withoutMirrors: tries > 1 });
+      const outcome = await downloadRest(dependencies, part, request, { path, withoutMirrors: tries > 1 });
       const digest = `sha256:${part.hash.digest('hex')}`;
       if (outcome === 'ended' && part.bytes === blob.sizeBytes && digest === blob.digest) return path;
       const found =
@@ -258,7 +254,7 @@ export async function downloadBlob(
           : `${part.bytes} bytes with the digest ${digest}`;
       await restart(part);
       const message = `registry ${reference.domain} sent ${found} instead of the blob ${blob.digest} with ${blob.sizeBytes} bytes`;
-      if (tries >= MAX_WHOLE_TRIES) {
+      if (tries >= MAX_ATTEMPTS) {
         throw new SkepError('DATA_LOSS', message, {
           help: 'the registry, or a proxy in front of it, sends changed data',
         });

@@ -7,10 +7,10 @@ import { formatReference, type ImageReference, parseReference } from '../../lib/
 import type { Clock, Random } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { throwIfCancelled } from '../../registry/cancellation.ts';
-import { DOCKER_CONFIG } from '../../registry/core/manifest.ts';
+import { DOCKER_CONFIG, DOCKER_LAYER } from '../../registry/core/manifest.ts';
 import type { BlobDescriptor, RegistryClient } from '../../registry/registry-client.ts';
 import type { ImageExchange, StoredLayer } from '../image/image-exchange.ts';
-import { candidatesOf, compressedLayer, isElsewhere, ownManifest, planManifest } from './core/push-plan.ts';
+import { candidatesOf, isForeignLayer, originalManifest, planManifest } from './core/push-plan.ts';
 import type { ImagePuller, PulledImage, PushedImage, PushRequest, TransferOptions } from './image-puller.ts';
 import { machinePlatform } from './machine-platform.ts';
 import { pullImage } from './pull-image.ts';
@@ -25,13 +25,11 @@ export interface ImagePullerDependencies {
   readonly machine?: Platform;
 }
 
-/** An image puller that counts received bytes. */
 export interface CountingPuller extends ImagePuller {
   /** Returns the bytes of layers that were received since the start. */
   receivedBytes(): number;
 }
 
-/** Creates the puller, which moves images between the node and registries. */
 export function createImagePuller(dependencies: ImagePullerDependencies): CountingPuller {
   const { client, exchange, clock, random, machine = machinePlatform() } = dependencies;
   const downloads = createSharedDownloads({ client, clock, random, folder: exchange.downloadFolder });
@@ -54,9 +52,7 @@ export function createImagePuller(dependencies: ImagePullerDependencies): Counti
         throw new SkepError(
           'INVALID_ARGUMENT',
           `cannot push ${request.reference}: a digest cannot be pushed`,
-          {
-            help: 'specify a tag',
-          },
+          { help: 'specify a tag' },
         );
       }
       return pushImage({ client, exchange, random }, { reference, request, options });
@@ -75,23 +71,23 @@ interface PushDependencies {
   readonly random: Random;
 }
 
-interface PushOf {
+interface Push {
   readonly reference: ImageReference;
   readonly request: PushRequest;
   readonly options: TransferOptions;
 }
 
-type Tell = (phase: LayerPhase, currentBytes: number, totalBytes: number, message?: string) => void;
+type ReportProgress = (phase: LayerPhase, currentBytes: number, totalBytes: number, message?: string) => void;
 
 /** Returns the blob if the registry has it, or can mount it from another repository; null when it must be uploaded. */
 async function findBlob(
   { client }: PushDependencies,
   layer: StoredLayer,
-  own: BlobDescriptor | undefined,
-  { reference, request, options }: PushOf,
+  original: BlobDescriptor | undefined,
+  { reference, request, options }: Push,
 ): Promise<BlobDescriptor | null> {
   const call = { login: request.login, signal: options.signal };
-  for (const { blob, mountFrom } of candidatesOf(layer, own, reference)) {
+  for (const { blob, mountFrom } of candidatesOf(layer, original, reference)) {
     if (await client.hasBlob(reference, blob.digest, call)) return blob;
     if (mountFrom === '') continue;
     if (await client.mountBlob(reference, blob.digest, { ...call, from: mountFrom })) return blob;
@@ -99,8 +95,8 @@ async function findBlob(
   return null;
 }
 
-/** Reports how much of a file was read. */
-async function* counted(
+/** `onBytes` gets the offset reached. */
+async function* readCounted(
   path: string,
   fromByte: number,
   onBytes: (bytes: number) => void,
@@ -117,22 +113,22 @@ async function* counted(
 async function sendLayer(
   { client, exchange, random }: PushDependencies,
   diffId: string,
-  { reference, request, options }: PushOf,
-  tell: Tell,
+  { reference, request, options }: Push,
+  report: ReportProgress,
 ): Promise<BlobDescriptor> {
   const { signal } = options;
   const suffix = Buffer.from(random.bytes(NAME_BYTES)).toString('hex');
   const path = join(exchange.downloadFolder, `${diffId.slice('sha256:'.length)}.${suffix}.push`);
   try {
-    tell('waiting', 0, 0, 'compressing');
-    const blob = compressedLayer(await exchange.writeLayer(diffId, path, 'gzip', signal));
+    report('waiting', 0, 0, 'compressing');
+    const blob = { mediaType: DOCKER_LAYER, ...(await exchange.writeLayer(diffId, path, signal)) };
     if (await client.hasBlob(reference, blob.digest, { login: request.login, signal })) return blob;
-    tell('pushing', 0, blob.sizeBytes);
+    report('pushing', 0, blob.sizeBytes);
     await client.uploadBlob(reference, blob, {
       login: request.login,
       signal,
-      open: (fromByte) => counted(path, fromByte, (bytes) => tell('pushing', bytes, blob.sizeBytes)),
-      onRetry: (message) => tell('pushing', 0, blob.sizeBytes, message),
+      open: (fromByte) => readCounted(path, fromByte, (bytes) => report('pushing', bytes, blob.sizeBytes)),
+      onRetry: (message) => report('pushing', 0, blob.sizeBytes, message),
     });
     return blob;
   } finally {
@@ -143,8 +139,8 @@ async function sendLayer(
 async function pushLayer(
   dependencies: PushDependencies,
   diffId: string,
-  own: BlobDescriptor | undefined,
-  push: PushOf,
+  original: BlobDescriptor | undefined,
+  push: Push,
 ): Promise<BlobDescriptor> {
   const { exchange } = dependencies;
   const { reference, options } = push;
@@ -154,67 +150,60 @@ async function pushLayer(
     throw new SkepError(
       'DATA_LOSS',
       `layer ${diffId} of ${formatReference(reference)} is missing on this node`,
-      {
-        help: 'pull, load or build the image again',
-      },
+      { help: 'pull, load or build the image again' },
     );
   }
-  const tell: Tell = (phase, currentBytes, totalBytes, message = '') =>
+  const report: ReportProgress = (phase, currentBytes, totalBytes, message = '') =>
     options.onProgress({ layer: diffId, phase, currentBytes, totalBytes, message });
-  if (own !== undefined && isElsewhere(own)) {
-    tell('present', own.sizeBytes, own.sizeBytes, 'stays at the address that the image names');
-    return own;
+  if (original !== undefined && isForeignLayer(original)) {
+    report('present', original.sizeBytes, original.sizeBytes, 'skipped foreign layer');
+    return original;
   }
-  const found = await findBlob(dependencies, layer, own, push);
-  const blob = found ?? (await sendLayer(dependencies, diffId, push, tell));
-  tell(found === null ? 'done' : 'present', blob.sizeBytes, blob.sizeBytes);
+  const found = await findBlob(dependencies, layer, original, push);
+  const blob = found ?? (await sendLayer(dependencies, diffId, push, report));
+  report(found === null ? 'done' : 'present', blob.sizeBytes, blob.sizeBytes);
   await exchange.rememberBlob(diffId, { ...blob, repository: `${reference.domain}/${reference.path}` });
   return blob;
 }
 
-/** Uploads each layer once, concurrently. The first failure stops the others. */
+/** Uploads each layer once, several at a time. The first failure stops the others. */
 async function pushLayers(
   dependencies: PushDependencies,
   diffIds: readonly string[],
-  own: readonly BlobDescriptor[],
-  push: PushOf,
+  original: readonly BlobDescriptor[],
+  push: Push,
 ): Promise<readonly BlobDescriptor[]> {
   const stop = new AbortController();
   const signal = AbortSignal.any([push.options.signal, stop.signal]);
-  const inner: PushOf = { ...push, options: { ...push.options, signal } };
+  const cancellablePush: Push = { ...push, options: { ...push.options, signal } };
   const slots = createSlots(MAX_UPLOADS);
   const sent = new Map<string, Promise<BlobDescriptor>>();
-  let first: { readonly error: unknown } | null = null;
   for (const [index, diffId] of diffIds.entries()) {
     if (sent.has(diffId)) continue;
-    const work = slots.run(() => pushLayer(dependencies, diffId, own[index], inner), signal);
-    work.catch((error: unknown) => {
-      first ??= { error };
-      stop.abort();
-    });
+    const work = slots.run(() => pushLayer(dependencies, diffId, original[index], cancellablePush), signal);
+    work.catch((error: unknown) => stop.abort(error));
     sent.set(diffId, work);
   }
   await Promise.allSettled(sent.values());
   throwIfCancelled(push.options.signal);
-  // A closure assigns the variable, which the compiler cannot see.
-  const failure = first as { readonly error: unknown } | null;
-  if (failure !== null) throw failure.error;
+  if (stop.signal.aborted) throw stop.signal.reason;
   const blobs = new Map<string, BlobDescriptor>();
   for (const [diffId, work] of sent) blobs.set(diffId, await work);
   return diffIds.flatMap((diffId) => blobs.get(diffId) ?? []);
 }
 
-async function* wholeOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* streamOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-async function pushHeld(dependencies: PushDependencies, push: PushOf): Promise<PushedImage> {
+/** Pushes the layers, the configuration and the manifest of an image that is protected from removal. */
+async function pushContent(dependencies: PushDependencies, push: Push): Promise<PushedImage> {
   const { client, exchange } = dependencies;
   const { reference, request, options } = push;
   const documents = await exchange.documents(formatReference(reference));
-  const own = ownManifest(documents);
+  const original = originalManifest(documents);
   const call = { login: request.login, signal: options.signal };
-  const layers = await pushLayers(dependencies, documents.diffIds, own?.layers ?? [], push);
+  const layers = await pushLayers(dependencies, documents.diffIds, original?.layers ?? [], push);
   const { documentBytes, id } = documents;
   const config: BlobDescriptor = {
     mediaType: DOCKER_CONFIG,
@@ -224,20 +213,20 @@ async function pushHeld(dependencies: PushDependencies, push: PushOf): Promise<P
   if (!(await client.hasBlob(reference, id, call))) {
     await client.uploadBlob(reference, config, {
       ...call,
-      open: (fromByte) => wholeOf(documentBytes.subarray(fromByte)),
+      open: (fromByte) => streamOf(documentBytes.subarray(fromByte)),
     });
   }
-  const manifest = planManifest(config, layers, own);
+  const manifest = planManifest(config, layers, original);
   const digest = await client.putManifest(reference, manifest, call);
   return { digest, sizeBytes: manifest.bytes.length };
 }
 
 /** Pushes an image under its own name. Throws NOT_FOUND when the node does not have it. */
-async function pushImage(dependencies: PushDependencies, push: PushOf): Promise<PushedImage> {
+async function pushImage(dependencies: PushDependencies, push: Push): Promise<PushedImage> {
   const { id } = await dependencies.exchange.documents(formatReference(push.reference));
   const release = dependencies.exchange.hold(id);
   try {
-    return await pushHeld(dependencies, push);
+    return await pushContent(dependencies, push);
   } finally {
     release();
   }

@@ -15,7 +15,6 @@ export interface TransferOptions {
   readonly signal: AbortSignal;
 }
 
-/** Pulls images from registries and pushes them. */
 export interface ImagePuller {
   /** Pulls of the same image share their downloads. */
   pull(request: PullRequest, options: TransferOptions): Promise<PulledImage>;

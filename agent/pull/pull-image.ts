@@ -1,5 +1,5 @@
 import { rm } from 'node:fs/promises';
-import type { ImageProgress, LayerPhase, Platform } from '../../lib/domain/image.ts';
+import { imageMessage, type LayerPhase, type Platform } from '../../lib/domain/image.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, type ImageReference } from '../../lib/images/image-reference.ts';
@@ -32,7 +32,7 @@ export interface PullDependencies {
   readonly machine: Platform;
 }
 
-interface Found {
+interface ResolvedManifest {
   readonly image: Extract<Manifest, { kind: 'image' }>;
   /** The digest that the reference resolved to. */
   readonly digest: string;
@@ -40,22 +40,13 @@ interface Found {
   readonly manifests: readonly FetchedManifest[];
 }
 
-const WHOLE_IMAGE: ImageProgress = {
-  layer: '',
-  phase: 'waiting',
-  currentBytes: 0,
-  totalBytes: 0,
-  message: '',
-};
-
-/** Resolves a reference, through indexes, to the manifest of the platform. */
-async function findManifest(
+async function resolveManifest(
   { client, machine }: PullDependencies,
   reference: ImageReference,
   { login, platform }: PullRequest,
   { signal, onProgress }: TransferOptions,
-): Promise<Found> {
-  const onRetry = (message: string) => onProgress({ ...WHOLE_IMAGE, message });
+): Promise<ResolvedManifest> {
+  const onRetry = (message: string) => onProgress(imageMessage(message));
   const manifests: FetchedManifest[] = [];
   let wanted = reference;
   for (let depth = 0; depth <= MAX_INDEX_DEPTH; depth++) {
@@ -94,9 +85,7 @@ async function readDocument(
   throw new SkepError(
     'DATA_LOSS',
     `the configuration of ${what} has the digest ${digest}, not ${blob.digest}`,
-    {
-      help: 'the registry, or a proxy in front of it, sends changed data',
-    },
+    { help: 'the registry, or a proxy in front of it, sends changed data' },
   );
 }
 
@@ -122,13 +111,13 @@ async function fetchDocument(
       return await readDocument(content, blob, what);
     } catch (error) {
       throwIfCancelled(signal);
-      const mayHelp = error instanceof SkepError && ['UNAVAILABLE', 'DATA_LOSS'].includes(error.code);
-      if (!mayHelp || tries >= MAX_DOCUMENT_TRIES) throw error;
+      const isTemporary = error instanceof SkepError && ['UNAVAILABLE', 'DATA_LOSS'].includes(error.code);
+      if (!isTemporary || tries >= MAX_DOCUMENT_TRIES) throw error;
     }
   }
 }
 
-async function documentsHere(exchange: ImageExchange, id: string): Promise<ImageDocuments | null> {
+async function storedDocuments(exchange: ImageExchange, id: string): Promise<ImageDocuments | null> {
   try {
     return await exchange.documents(id);
   } catch (error) {
@@ -137,30 +126,27 @@ async function documentsHere(exchange: ImageExchange, id: string): Promise<Image
   }
 }
 
-function tellerOf({ blob }: LayerPair, onProgress: TransferOptions['onProgress']) {
+function progressReporter({ blob }: LayerPair, onProgress: TransferOptions['onProgress']) {
   return (phase: LayerPhase, currentBytes: number, message = '') =>
     onProgress({ layer: blob.digest, phase, currentBytes, totalBytes: blob.sizeBytes, message });
 }
 
-/**
- * Downloads and unpacks layers concurrently. The first failure stops the others, and the error is thrown when all have
- * ended.
- */
-async function bringLayers(
+/** The first failure stops the other downloads, and the error is thrown when all have ended. */
+async function fetchLayers(
   { downloads }: PullDependencies,
   intake: ImageIntake,
   layers: readonly LayerPair[],
-  { reference, request, options }: PullOf,
+  { reference, request, options }: Pull,
 ): Promise<void> {
   const stop = new AbortController();
   const signal = AbortSignal.any([options.signal, stop.signal]);
   const downloadSlots = createSlots(MAX_DOWNLOADS);
   const unpackSlots = createSlots(MAX_UNPACKS);
 
-  async function bring(layer: LayerPair): Promise<void> {
+  async function fetchLayer(layer: LayerPair): Promise<void> {
     const { blob, diffId } = layer;
-    const tell = tellerOf(layer, options.onProgress);
-    tell('waiting', 0);
+    const report = progressReporter(layer, options.onProgress);
+    report('waiting', 0);
     const path = await downloadSlots.run(async () => {
       // Another pull may have added the layer in the meantime.
       if (intake.missing([diffId]).length === 0) return null;
@@ -169,97 +155,88 @@ async function bringLayers(
         blob,
         login: request.login,
         signal,
-        onBytes: (bytes) => tell('downloading', bytes),
-        onRetry: (message) => tell('downloading', 0, message),
+        onBytes: (bytes) => report('downloading', bytes),
+        onRetry: (message) => report('downloading', 0, message),
       });
     }, signal);
-    if (path === null) return tell('present', blob.sizeBytes);
+    if (path === null) return report('present', blob.sizeBytes);
     try {
       await unpackSlots.run(async () => {
-        tell('unpacking', 0);
+        report('unpacking', 0);
         const content = { kind: 'file', path } as const;
-        await intake.add({ diffId, descriptor: blob, content }, (bytes) => tell('unpacking', bytes), signal);
+        await intake.add(
+          { diffId, descriptor: blob, content },
+          (bytes) => report('unpacking', bytes),
+          signal,
+        );
       }, signal);
     } finally {
       // The intake removes files that it has used. After an earlier failure the file is still there.
       await rm(path, { force: true });
     }
-    tell('done', blob.sizeBytes);
+    report('done', blob.sizeBytes);
   }
 
-  let first: { readonly error: unknown } | null = null;
-  await Promise.all(
-    layers.map((layer) =>
-      bring(layer).catch((error: unknown) => {
-        first ??= { error };
-        stop.abort();
-      }),
-    ),
-  );
+  await Promise.all(layers.map((layer) => fetchLayer(layer).catch((error: unknown) => stop.abort(error))));
   throwIfCancelled(options.signal);
-  // A closure assigns the variable, which the compiler cannot see.
-  const failure = first as { readonly error: unknown } | null;
-  if (failure !== null) throw failure.error;
+  if (stop.signal.aborted) throw stop.signal.reason;
 }
 
-interface PullOf {
+interface Pull {
   readonly reference: ImageReference;
   readonly request: PullRequest;
   readonly options: TransferOptions;
 }
 
 /** Adds the missing parts of an image to the store, and names it. */
-async function takeIn(
+async function addImage(
   dependencies: PullDependencies,
-  pull: PullOf,
-  found: Found,
+  pull: Pull,
+  resolved: ResolvedManifest,
   intake: ImageIntake,
 ): Promise<PulledImage> {
   const { exchange, machine } = dependencies;
   const { reference, request, options } = pull;
   const what = formatReference(reference);
-  const stored = await documentsHere(exchange, found.image.config.digest);
+  const stored = await storedDocuments(exchange, resolved.image.config.digest);
   const documentBytes =
     stored?.documentBytes ??
-    (await fetchDocument(dependencies, reference, found.image.config, request, options));
+    (await fetchDocument(dependencies, reference, resolved.image.config, request, options));
   const document = parseImageDocument(documentBytes);
   const warning = checkPlatform(document, request.platform ?? machine, {
-    isAskedFor: request.platform !== null,
+    isExplicit: request.platform !== null,
     what,
   });
-  if (warning !== '') options.onProgress({ ...WHOLE_IMAGE, message: warning });
-  const pairs = pairLayers(document.layers, found.image.layers, what);
-  const wanted = layersToFetch(pairs, intake.missing(document.layers));
+  if (warning !== '') options.onProgress(imageMessage(warning));
+  const pairs = pairLayers(document.layers, resolved.image.layers, what);
+  const missing = layersToFetch(pairs, intake.missing(document.layers));
   for (const pair of pairs) {
-    if (!wanted.some(({ diffId }) => diffId === pair.diffId))
-      tellerOf(pair, options.onProgress)('present', pair.blob.sizeBytes);
+    if (!missing.some(({ diffId }) => diffId === pair.diffId))
+      progressReporter(pair, options.onProgress)('present', pair.blob.sizeBytes);
   }
-  await bringLayers(dependencies, intake, wanted, pull);
-  const named = await documentsHere(exchange, what);
+  await fetchLayers(dependencies, intake, missing, pull);
+  const previous = await storedDocuments(exchange, what);
   const image = await intake.finish({
     documentBytes,
-    ...namesOf(reference, found.digest),
-    manifests: found.manifests.map(({ bytes }) => bytes),
+    ...namesOf(reference, resolved.digest),
+    manifests: resolved.manifests.map(({ bytes }) => bytes),
     origin: 'registry',
     canBeFetchedAgain: true,
   });
-  return { image, digest: found.digest, isNew: named?.id !== image.id || wanted.length > 0 };
+  return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }
 
-/**
- * Pulls one image. The image becomes visible when it is complete. After an error, partial downloads stay for the next
- * attempt.
- */
+/** The image becomes visible when it is complete. After an error, partial downloads stay for the next attempt. */
 export async function pullImage(
   dependencies: PullDependencies,
   reference: ImageReference,
   request: PullRequest,
   options: TransferOptions,
 ): Promise<PulledImage> {
-  const found = await findManifest(dependencies, reference, request, options);
+  const resolved = await resolveManifest(dependencies, reference, request, options);
   const intake = dependencies.exchange.openIntake();
   try {
-    return await takeIn(dependencies, { reference, request, options }, found, intake);
+    return await addImage(dependencies, { reference, request, options }, resolved, intake);
   } catch (error) {
     await intake.abandon();
     throw error;

@@ -3,18 +3,32 @@ import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { throwIfCancelled, unlessCancelled } from '../../registry/cancellation.ts';
-import { createPieceCollector } from '../image/piece-collector.ts';
 import { type DownloadDependencies, type DownloadRequest, downloadBlob } from './blob-download.ts';
 
-/** Concurrent downloads of all pulls on the node. */
 const MAX_NODE_DOWNLOADS = 6;
 const NAME_BYTES = 8;
 
-/** Downloads by digest that several pulls share. */
+/** Bytes received between two collections. */
+const COLLECT_BYTES = 4 << 20;
+
+/**
+ * Returns a function that frees written pieces of downloads; call it with the size of each. V8 would wait until its
+ * young generation is full of the small objects for them, by which time some 40 MB gather. Without --expose-gc it does
+ * nothing.
+ */
+function createPieceCollector(): (bytes: number) => void {
+  let uncollectedBytes = 0;
+  return (bytes) => {
+    uncollectedBytes += bytes;
+    if (uncollectedBytes < COLLECT_BYTES) return;
+    uncollectedBytes = 0;
+    globalThis.gc?.({ type: 'minor' });
+  };
+}
+
 export interface SharedDownloads {
   /** Returns the path of a verified file. The caller owns the file, and removes it. */
   fetch(request: DownloadRequest): Promise<string>;
-  /** Returns the bytes of all downloads so far. */
   receivedBytes(): number;
 }
 
@@ -27,16 +41,14 @@ interface Flight {
   closing: Promise<void> | null;
 }
 
-/**
- * Creates the shared downloads of a node. Pulls that need the same blob share one request, and each gets its own file.
- */
+/** Pulls that need the same blob share one request, and each gets its own file. */
 export function createSharedDownloads(dependencies: Omit<DownloadDependencies, 'onPiece'>): SharedDownloads {
   const { folder, random } = dependencies;
-  const collect = createPieceCollector();
+  const collectPieces = createPieceCollector();
   let receivedBytes = 0;
   const onPiece = (bytes: number): void => {
     receivedBytes += bytes;
-    collect(bytes);
+    collectPieces(bytes);
   };
   const slots = createSlots(MAX_NODE_DOWNLOADS);
   const flights = new Map<string, Flight>();
@@ -83,20 +95,21 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
       });
   }
 
-  async function ownName(path: string, digest: string): Promise<string> {
+  /** Creates a hard link, because each caller removes its file. */
+  async function linkForCaller(path: string, digest: string): Promise<string> {
     const suffix = Buffer.from(random.bytes(NAME_BYTES)).toString('hex');
-    const own = join(folder, `${digest.slice('sha256:'.length)}.${suffix}.layer`);
-    await link(path, own).catch((error: unknown) => {
-      throw new SkepError('UNAVAILABLE', `cannot create ${own}`, { cause: error });
+    const linkPath = join(folder, `${digest.slice('sha256:'.length)}.${suffix}.layer`);
+    await link(path, linkPath).catch((error: unknown) => {
+      throw new SkepError('UNAVAILABLE', `cannot create ${linkPath}`, { cause: error });
     });
-    return own;
+    return linkPath;
   }
 
-  async function takePart(flight: Flight, request: DownloadRequest): Promise<string> {
+  async function waitFor(flight: Flight, request: DownloadRequest): Promise<string> {
     flight.waiters += 1;
     flight.listeners.add(request);
     try {
-      return await ownName(await unlessCancelled(flight.done, request.signal), request.blob.digest);
+      return await linkForCaller(await unlessCancelled(flight.done, request.signal), request.blob.digest);
     } finally {
       flight.listeners.delete(request);
       leave(request.blob.digest, flight);
@@ -110,15 +123,15 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
       for (;;) {
         throwIfCancelled(request.signal);
         const existing = flights.get(digest);
-        if (existing === undefined) return takePart(start(request), request);
+        if (existing === undefined) return waitFor(start(request), request);
         if (existing.closing !== null) {
           await existing.closing;
           continue;
         }
         try {
-          return await takePart(existing, request);
+          return await waitFor(existing, request);
         } catch {
-          // The download failed with the login or registry of another caller. This one uses its own.
+          // The download used the login and registry of another caller. The next round uses those of this request.
           throwIfCancelled(request.signal);
         }
       }

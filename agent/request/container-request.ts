@@ -29,7 +29,6 @@ import {
 
 export interface NodeFacts {
   readonly hostname: string;
-  /** The DNS address inside tasks. */
   readonly resolverAddress: string;
   /** The node's resolv.conf, for tasks on the host's network. */
   readonly hostResolvConf: string;
@@ -53,7 +52,7 @@ export interface LocalSubject {
     readonly limits: Resources;
     readonly reservations: Resources;
   };
-  /** One, or none without a network of its own. */
+  /** At most one; empty if the container uses the network of the node or of another container. */
   readonly attachments: readonly { readonly address: string }[];
   /** True when it is in networks with a name service on the node; absent = false. */
   readonly hasNames?: boolean;
@@ -61,8 +60,6 @@ export interface LocalSubject {
   /** Appended to the host name for the full name. */
   readonly domainname?: string;
 }
-
-/** The task or local container of a request. */
 export type ContainerSubject = Task | LocalSubject;
 
 const DEFAULT_TMPFS_MODE = 0o1777;
@@ -72,22 +69,19 @@ const NO_FOLDERS: ReadonlyMap<string, string> = new Map();
 export function argvOf(task: ContainerSubject, { image }: Pick<ContainerImage, 'image'>): readonly string[] {
   const { command, args } = task.spec.container;
   // A command replaces the image's entrypoint and its arguments.
-  const head = command.length > 0 ? command : image.config.entrypoint;
-  const tail = args.length > 0 ? args : command.length > 0 ? [] : image.config.cmd;
-  const argv = [...head, ...tail];
+  const defaults = command.length > 0 ? { entrypoint: command, cmd: [] } : image.config;
+  const argv = [...defaults.entrypoint, ...(args.length > 0 ? args : defaults.cmd)];
   if (argv.length === 0) {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `no command specified: image ${task.spec.container.image} has none`,
-      {
-        help: 'add a command after the image name, or import the image with --change "CMD …"',
-      },
+      { help: 'add a command after the image name, or import the image with --change "CMD …"' },
     );
   }
   return argv;
 }
 
-/** Merges variables; the last value wins at the first position. A name without a value removes the variable. */
+/** Merges variables: a later value replaces an earlier one in its place, and a name without a value removes it. */
 export function mergeEnv(...lists: readonly (readonly string[])[]): readonly string[] {
   const merged = new Map<string, string>();
   for (const entry of lists.flat()) {
@@ -112,10 +106,10 @@ function bindsOf(
   const volumeAt = (target: string, readOnly: boolean, below?: string): ContainerBind => {
     const source = volumeFolders.get(target);
     if (source === undefined) throw new SkepError('INTERNAL', `the volume at ${target} was not prepared`);
-    const bind = { source, target, readOnly, propagation: 'rprivate', ofNode: true } as const;
+    const bind = { source, target, readOnly, propagation: 'rprivate', isManaged: true } as const;
     return below === undefined ? bind : { ...bind, below };
   };
-  const asked = task.spec.container.mounts.flatMap((mount): ContainerBind[] => {
+  const requested = task.spec.container.mounts.flatMap((mount): ContainerBind[] => {
     if (mount.kind === 'tmpfs') return [];
     const { target, readOnly } = mount;
     if (mount.kind === 'volume') return [volumeAt(target, readOnly, mount.subpath)];
@@ -126,12 +120,12 @@ function bindsOf(
         ...bind,
         ...(recursive === undefined ? {} : { recursive }),
         ...(relabel === undefined ? {} : { relabel }),
-        ...(createMountpoint === true ? { isMade: true } : {}),
+        ...(createMountpoint === true ? { createMountpoint: true } : {}),
       },
     ];
   });
   return [
-    ...asked,
+    ...requested,
     ...imageVolumeTargets(task.spec.container.mounts, image).map((target) => volumeAt(target, false)),
   ];
 }
@@ -153,10 +147,10 @@ function tmpfsOf(task: ContainerSubject): ContainerTmpfs[] {
 }
 
 function hostsFile(task: ContainerSubject, hostname: string): string {
-  const own = task.attachments[0]?.address ?? '127.0.1.1';
+  const ownAddress = task.attachments[0]?.address ?? '127.0.1.1';
   const domain = task.kind === 'local' ? task.domainname : undefined;
   const names = domain === undefined ? hostname : `${hostname}.${domain} ${hostname}`;
-  const lines = ['127.0.0.1 localhost', '::1 localhost ip6-localhost ip6-loopback', `${own} ${names}`];
+  const lines = ['127.0.0.1 localhost', '::1 localhost ip6-localhost ip6-loopback', `${ownAddress} ${names}`];
   return `${[...lines, ...task.spec.container.hosts].join('\n')}\n`;
 }
 
@@ -164,9 +158,9 @@ function hostsFile(task: ContainerSubject, hostname: string): string {
 function nameServers(task: ContainerSubject, resolverAddress: string, isOnHost: boolean): readonly string[] {
   const { dns } = task.spec.container;
   if (dns.length === 0) return [resolverAddress];
-  const isNamed = task.kind === 'task' ? task.attachments.length > 0 : task.hasNames === true;
-  const hasNames = isNamed && !isOnHost;
-  return hasNames ? [resolverAddress, ...dns] : dns;
+  const hasNames = task.kind === 'task' ? task.attachments.length > 0 : task.hasNames === true;
+  const needsNode = hasNames && !isOnHost;
+  return needsNode ? [resolverAddress, ...dns] : dns;
 }
 
 function resolvConf(
@@ -201,7 +195,6 @@ function hostnameOf(task: ContainerSubject, nodeHostname: string): string {
   return hostname === undefined ? shortId(task.id) : expanderOf(task, nodeHostname)(hostname);
 }
 
-/** Returns environment, folder and user of a task's programs from its specification and image. */
 export function programSetting(
   task: ContainerSubject,
   config: Pick<ContainerImage['image']['config'], 'env' | 'workingDir' | 'user'>,
@@ -209,11 +202,12 @@ export function programSetting(
 ): ProgramSetting {
   const spec = task.spec.container;
   const own = spec.env.map(expanderOf(task, nodeHostname));
-  const given = genericEnvironment(task.assignedGeneric?.items ?? []);
-  const first = [DEFAULT_PATH, `HOSTNAME=${hostnameOf(task, nodeHostname)}`];
-  const env = mergeEnv(first, config.env, own, given);
+  const resources = genericEnvironment(task.assignedGeneric?.items ?? []);
+  const terminal = spec.tty ? ['TERM=xterm'] : [];
+  const defaults = [DEFAULT_PATH, `HOSTNAME=${hostnameOf(task, nodeHostname)}`, ...terminal];
+  const env = mergeEnv(defaults, config.env, own, resources);
   return {
-    env: spec.tty ? [...env, 'TERM=xterm'] : env,
+    env,
     workdir: spec.workdir ?? (config.workingDir || '/'),
     user: spec.user ?? config.user,
   };
@@ -288,11 +282,11 @@ export function containerVolumes(
   image: ImageVolumes,
   nameOf: (source: string) => string = (source) => source,
 ): readonly WantedVolume[] {
-  const asked = mounts.flatMap((mount, place) =>
+  const requested = mounts.flatMap((mount, index) =>
     mount.kind === 'volume'
       ? [
           {
-            name: mount.source === '' ? `${id}-${place}` : nameOf(mount.source),
+            name: mount.source === '' ? `${id}-${index}` : nameOf(mount.source),
             target: mount.target,
             copiesImage: mount.noCopy !== true && mount.subpath === undefined,
             anonymous: mount.source === '',
@@ -303,13 +297,13 @@ export function containerVolumes(
         ]
       : [],
   );
-  const declared = imageVolumeTargets(mounts, image).map((target, place) => ({
-    name: `${id}-image-${place}`,
+  const declared = imageVolumeTargets(mounts, image).map((target, index) => ({
+    name: `${id}-image-${index}`,
     target,
     copiesImage: true,
     anonymous: true,
   }));
-  return [...asked, ...declared];
+  return [...requested, ...declared];
 }
 
 /** The DNS settings of a container; empty lists = as on the node. */
@@ -353,7 +347,6 @@ function searchOf(resolvConf: string): readonly string[] {
   return keyword === 'domain' ? domains.slice(0, 1) : domains;
 }
 
-/** Returns the options of all lines. */
 function optionsOf(resolvConf: string): readonly string[] {
   return linesOf(resolvConf).flatMap(([keyword, ...options]) => (keyword === 'options' ? options : []));
 }

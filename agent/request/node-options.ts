@@ -12,7 +12,6 @@ export interface GenericDevices {
   readonly paths: readonly string[];
 }
 
-/** The part of a task with its node options. */
 export interface NodeUser {
   readonly spec: Pick<TaskSpec, 'container' | 'limits' | 'reservations'>;
   readonly assignedGeneric?: GenericResources;
@@ -28,11 +27,10 @@ type NodeOptionName =
   | 'nanoCpus'
   | 'pids';
 
-/** Returns the devices of the generic resources that the scheduler assigned. */
 function genericDevicesOf(user: NodeUser, known: readonly GenericDevices[]): DeviceMapping[] {
-  const given = user.assignedGeneric?.items ?? [];
+  const assigned = user.assignedGeneric?.items ?? [];
   return known
-    .filter((devices) => given.some(({ kind, name }) => kind === devices.kind && name === devices.name))
+    .filter((devices) => assigned.some(({ kind, name }) => kind === devices.kind && name === devices.name))
     .flatMap(({ paths }) =>
       paths.map((path) => ({ pathOnHost: path, pathInContainer: path, permissions: ALL_PERMISSIONS })),
     );
@@ -69,13 +67,13 @@ export interface ContainerDefaults {
 
 export const NO_DEFAULTS: ContainerDefaults = { noNewPrivileges: false };
 
-/** Returns the security options; the defaults do not apply to privileged containers. */
+/** Returns the security options; the default seccomp profile does not apply to privileged containers. */
 export function confinementOf(
   spec: ContainerSpec,
   defaults: ContainerDefaults,
 ): Pick<ContainerRequest, 'seccompProfile' | 'noNewPrivileges' | 'apparmorProfile' | 'selinux'> {
-  const own = spec.privileged === true ? undefined : defaults.seccompProfile;
-  const seccompProfile = spec.seccompProfile ?? own;
+  const defaultProfile = spec.privileged === true ? undefined : defaults.seccompProfile;
+  const seccompProfile = spec.seccompProfile ?? defaultProfile;
   return {
     ...(seccompProfile === undefined ? {} : { seccompProfile }),
     ...(spec.apparmorProfile === undefined ? {} : { apparmorProfile: spec.apparmorProfile }),
@@ -90,10 +88,6 @@ function choiceOf(mode: string | undefined): NamespaceChoice {
   return id === undefined ? { kind: 'own' } : { kind: 'container', id };
 }
 
-function sharingOf(mode: string | undefined): 'private' | 'shareable' | 'none' {
-  return mode === 'shareable' || mode === 'none' ? mode : 'private';
-}
-
 function idMapOf(mode: string | undefined, defaults: ContainerDefaults): IdMap | undefined {
   if (mode === 'host') return undefined;
   if (mode !== 'private') return defaults.idMap;
@@ -103,9 +97,7 @@ function idMapOf(mode: string | undefined, defaults: ContainerDefaults): IdMap |
   });
 }
 
-/**
- * Returns the namespaces. `container:` needs an ID. Throws FAILED_PRECONDITION for mapped users without an ID range.
- */
+/** In `container:ID`, a name is not allowed. Throws FAILED_PRECONDITION for mapped users without an ID range. */
 export function namespaceOptions(
   spec: ContainerSpec,
   defaults: ContainerDefaults,
@@ -114,7 +106,7 @@ export function namespaceOptions(
   return {
     pidNamespace: choiceOf(spec.pidMode),
     ipcNamespace: choiceOf(spec.ipcMode),
-    ipcSharing: sharingOf(spec.ipcMode),
+    ipcSharing: spec.ipcMode === 'shareable' || spec.ipcMode === 'none' ? spec.ipcMode : 'private',
     utsNamespace: choiceOf(spec.utsMode),
     ...(idMap === undefined ? {} : { idMap }),
   };

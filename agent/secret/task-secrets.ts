@@ -1,16 +1,18 @@
-import { mkdir, rm, stat } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { FileReference, Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { filesOfTask, pathInContainer } from '../../lib/services/file-versions.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
 import { lastName } from '../../lib/text/plain-path.ts';
-import { nullIfMissing, writePrivate } from '../../platform/files.ts';
+import { writePrivate } from '../../platform/files.ts';
 import { runProgram, runToEnd } from '../../platform/run-program.ts';
+import type { TaskFileResponse } from '../../proto/messages.ts';
 import type { ContainerBind } from '../executor/executor.ts';
-import type { ContentOf } from './ask-content.ts';
-import { type WantedFile, wantedFiles } from './core/held-files.ts';
+import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
+import { isMountPoint } from '../volume/volume-mount.ts';
+import { type WantedFile, wantedFiles } from './held-files.ts';
 
 /**
  * Provides secrets and configs to tasks. The files are in the node's memory only while a container starts. After that,
@@ -45,7 +47,7 @@ export interface TaskSecretsOptions {
 export function createTaskSecrets({ folder, hostname, contentOf, log }: TaskSecretsOptions): TaskSecrets {
   const files = createSharedFiles(folder, hostname, contentOf);
   let mounted: Promise<void> | null = null;
-  let lentCount = 0;
+  let useCount = 0;
   let isClosed = false;
 
   const mount = (): Promise<void> => {
@@ -56,37 +58,44 @@ export function createTaskSecrets({ folder, hostname, contentOf, log }: TaskSecr
     return mounted;
   };
 
-  const layOut = async (task: Task, wanted: readonly WantedFile[]): Promise<readonly ContainerBind[]> => {
+  const createBinds = async (
+    task: Task,
+    wanted: readonly WantedFile[],
+  ): Promise<readonly ContainerBind[]> => {
     const binds: ContainerBind[] = [];
     for (const { kind, reference } of wanted) {
       const source = await files.pathFor(task, reference);
       const target = pathInContainer(kind, reference);
-      binds.push({ source, target, readOnly: true, propagation: 'rprivate', ofNode: true });
+      binds.push({ source, target, readOnly: true, propagation: 'rprivate', isManaged: true });
     }
     return binds;
   };
 
   /** A failure does not affect the started container. The next start of the daemon removes the files. */
-  const takeBack = async (): Promise<void> => {
-    if (lentCount > 0) return;
+  const removeUnused = async (): Promise<void> => {
+    if (useCount > 0) return;
     try {
       await files.removeAll();
       if (isClosed) await unmountMemory(folder);
     } catch (thrown) {
-      log('warn', 'Secrets of tasks stay in memory for now.', { path: folder, error: describeError(thrown) });
+      log(
+        'warn',
+        'Cannot remove the secrets of tasks from memory; the next start of the daemon removes them.',
+        { path: folder, error: describeError(thrown) },
+      );
     }
   };
 
   return {
     async lend(task, use, wanted = wantedFiles(task)) {
       if (wanted.length === 0) return use([]);
-      lentCount += 1;
+      useCount += 1;
       try {
         await mount();
-        return await use(await layOut(task, wanted));
+        return await use(await createBinds(task, wanted));
       } finally {
-        lentCount -= 1;
-        await takeBack();
+        useCount -= 1;
+        await removeUnused();
       }
     },
     async read(task, name) {
@@ -106,19 +115,13 @@ export function createTaskSecrets({ folder, hostname, contentOf, log }: TaskSecr
     clear: () => unmountMemory(folder),
     close() {
       isClosed = true;
-      return takeBack();
+      return removeUnused();
     },
   };
 }
 
 const MOUNT_TIMEOUT_MS = 10_000;
 const OPTIONS = 'mode=0700,nosuid,nodev,noexec';
-
-/** A mount point has another device than its parent folder. */
-async function isMountPoint(path: string): Promise<boolean> {
-  const own = await nullIfMissing(stat(path));
-  return own !== null && own.dev !== (await stat(dirname(path))).dev;
-}
 
 /**
  * Creates a folder in memory that is never swapped to disk, unless it exists. Before Linux 6.4 tmpfs may be swapped,
@@ -128,8 +131,8 @@ export async function mountMemory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   if (await isMountPoint(path)) return;
   const timeoutMs = MOUNT_TIMEOUT_MS;
-  const words = ['-t', 'tmpfs', '-o', `noswap,${OPTIONS}`, 'skep-secrets', path];
-  if ((await runToEnd('mount', words, { timeoutMs })).code === 0) return;
+  const args = ['-t', 'tmpfs', '-o', `noswap,${OPTIONS}`, 'skep-secrets', path];
+  if ((await runToEnd('mount', args, { timeoutMs })).code === 0) return;
   await runProgram('mount', ['-t', 'ramfs', '-o', OPTIONS, 'skep-secrets', path], { timeoutMs });
 }
 
@@ -143,7 +146,6 @@ async function unmountMemory(path: string): Promise<void> {
  * Shares files between tasks that start at the same time, so that a hundred tasks need only one request to the leader.
  */
 interface SharedFiles {
-  /** Returns the path of a task's file. */
   pathFor(task: Task, reference: FileReference): Promise<string>;
   /** Must be called only when no task needs the files. */
   removeAll(): Promise<void>;
@@ -176,12 +178,12 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
     // With mapped users the file has other owners on the node.
     const key = [id, uid, gid, mode, task.spec.container.usernsMode].join(' ');
     // A request that failed for one task may succeed for another.
-    const known = originals.get(key);
-    const shared = known && (await known.catch(() => undefined));
+    const earlier = originals.get(key);
+    const shared = earlier && (await earlier.catch(() => undefined));
     if (shared !== undefined) return shared;
-    const own = obtain(task, reference);
-    originals.set(key, own);
-    return own;
+    const obtained = obtain(task, reference);
+    originals.set(key, obtained);
+    return obtained;
   };
 
   return {
@@ -196,5 +198,37 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
       originals = new Map();
       await Promise.all(old.map((path) => rm(path, { force: true })));
     },
+  };
+}
+
+const CONTENT_TIMEOUT_MS = 10_000;
+
+export type ContentOf = (taskId: string, fileId: string) => Promise<TaskFileResponse>;
+
+/** Errors that another attempt would not change. */
+const FINAL = ['PERMISSION_DENIED', 'FAILED_PRECONDITION'];
+
+/** Asks the leader. Throws UNAVAILABLE when another attempt may help, for example after a change of leader. */
+export function createContentOf(broker: Pick<ImageBrokerLink, 'current'>): ContentOf {
+  return async (taskId, fileId) => {
+    const session = broker.current();
+    if (session === null) {
+      throw new SkepError(
+        'UNAVAILABLE',
+        'this node is not connected to a manager, so it cannot get the secrets and configs of the task',
+      );
+    }
+    const { calls, sessionId } = session;
+    try {
+      return await calls.taskFile({ sessionId, taskId, fileId }, { timeoutMs: CONTENT_TIMEOUT_MS });
+    } catch (cause) {
+      if (cause instanceof SkepError && FINAL.includes(cause.code)) throw cause;
+      const reason = describeError(cause);
+      throw new SkepError(
+        'UNAVAILABLE',
+        `cannot get a secret or config of the task from the managers: ${reason}`,
+        { cause },
+      );
+    }
   };
 }

@@ -7,10 +7,7 @@ export interface ConnectionCounts {
   readonly byService: ReadonlyMap<string, number>;
 }
 
-/**
- * Returns connections per second by service. Services that are missing in one of the readings are left out. A counter
- * that was reset starts from zero.
- */
+/** Returns rates per second, 0 after a reset of the counter. Services missing in one of the readings are left out. */
 export function ratesBetween(
   before: ConnectionCounts,
   after: ConnectionCounts,
@@ -28,7 +25,6 @@ export function ratesBetween(
 
 /** The connection rates in the heartbeats of a session. Nothing is read until the leader asks. */
 export interface ConnectionRates {
-  /** Returns the rates for the next heartbeat. */
   current(): readonly ServiceRate[];
   /**
    * Handles a request from a heartbeat's answer. The counters are read in the background, so that no heartbeat waits
@@ -44,7 +40,7 @@ export function createConnectionRates(
   let last: ConnectionCounts | undefined;
   let rates: readonly ServiceRate[] = [];
   let isReading = false;
-  const look = async (serviceIds: readonly string[]): Promise<void> => {
+  const check = async (serviceIds: readonly string[]): Promise<void> => {
     const byService = await read(serviceIds);
     const counts = { atMs: clock.nowMs(), byService };
     rates = last === undefined ? [] : ratesBetween(last, counts, serviceIds);
@@ -58,13 +54,13 @@ export function createConnectionRates(
     current: () => rates,
     ask(serviceIds) {
       if (serviceIds.length === 0) return forget();
-      // The reading of the previous heartbeat is out of date.
+      // The counters are still being read for the previous heartbeat, so the known rates are out of date.
       if (isReading) {
         rates = [];
         return;
       }
       isReading = true;
-      look(serviceIds)
+      check(serviceIds)
         .catch(forget)
         .finally(() => {
           isReading = false;

@@ -5,7 +5,7 @@ import type { dispatcherMethods } from '../../proto/services.ts';
 
 /** The number of managers to ask at once. */
 const MAX_ASKED = 7;
-/** When one manager knows no leader, the others have this much time to answer. */
+/** After each answer without a leader, the other managers have this much time. */
 const OTHERS_MS = 300;
 
 export interface LeaderSearch {
@@ -17,7 +17,6 @@ export interface LeaderSearch {
    */
   readonly lost: string;
   readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
-  /** The timeout of each answer. */
   readonly timeoutMs: number;
   readonly clock: Clock;
 }
@@ -27,17 +26,14 @@ export function managersToAsk(known: readonly string[], lost: string): readonly 
   return [...new Set(lost === '' ? known : [lost, ...known])];
 }
 
-/**
- * Asks all managers at once who leads, and takes the first answer with a leader. Throws NOT_LEADER when they know none,
- * or else the most informative error.
- */
+/** Throws NOT_LEADER when the managers know no leader, or else the most informative error. */
 export async function findLeader(search: LeaderSearch, signal: AbortSignal): Promise<string> {
   const { managers, lost, connectTo, timeoutMs, clock } = search;
   const ended = new AbortController();
   let cancel = (): void => undefined;
-  let giveUp: (reason: SkepError) => void = () => undefined;
-  const nobodyKnows = new Promise<never>((_, reject) => {
-    giveUp = reject;
+  let rejectNoLeader: (reason: SkepError) => void = () => undefined;
+  const noLeader = new Promise<never>((_, reject) => {
+    rejectNoLeader = reject;
   });
   const ask = async (address: string): Promise<string> => {
     const connection = connectTo(address);
@@ -51,28 +47,26 @@ export async function findLeader(search: LeaderSearch, signal: AbortSignal): Pro
     }
     const error = new SkepError('NOT_LEADER', 'the managers have no leader');
     cancel();
-    cancel = clock.schedule(OTHERS_MS, () => giveUp(error));
+    cancel = clock.schedule(OTHERS_MS, () => rejectNoLeader(error));
     throw error;
   };
   try {
-    return await Promise.race([Promise.any(managers.slice(0, MAX_ASKED).map(ask)), nobodyKnows]);
+    return await Promise.race([Promise.any(managers.slice(0, MAX_ASKED).map(ask)), noLeader]);
   } catch (thrown) {
-    throw thrown instanceof AggregateError ? mostTelling(thrown.errors) : thrown;
+    throw thrown instanceof AggregateError ? mostInformative(thrown.errors) : thrown;
   } finally {
     cancel();
     ended.abort();
   }
 }
 
-/**
- * Reports whether a manager refuses this node, because its certificate is invalid or it was removed from the cluster.
- */
-export function refusesNode(thrown: unknown): thrown is SkepError {
+/** A manager refuses a node whose certificate is invalid, or that was removed from the cluster. */
+export function isNodeRefusal(thrown: unknown): thrown is SkepError {
   return thrown instanceof SkepError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(thrown.code);
 }
 
 /** The order is: the node was removed, managers are electing, a manager cannot be reached. */
-function mostTelling(errors: readonly unknown[]): unknown {
+function mostInformative(errors: readonly unknown[]): unknown {
   const isLeaderless = (error: unknown) => error instanceof SkepError && error.code === 'NOT_LEADER';
-  return errors.find(refusesNode) ?? errors.find(isLeaderless) ?? errors[0];
+  return errors.find(isNodeRefusal) ?? errors.find(isLeaderless) ?? errors[0];
 }

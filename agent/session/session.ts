@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import type { ManagerAddress, SessionMessage } from '../../proto/messages.ts';
+import type { ManagerAddress, SessionMessage, SessionReference } from '../../proto/messages.ts';
 import type { Connection } from '../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
 import { type ConnectionRates, createConnectionRates } from './connection-rates.ts';
@@ -16,9 +16,11 @@ import {
   networkStateOf,
   tasksOf,
   touchesNetwork,
+  webPortsOf,
   withdrawnOf,
 } from './core/assignment-state.ts';
-import { findLeader, managersToAsk, refusesNode } from './find-leader.ts';
+import { findLeader, isNodeRefusal, managersToAsk } from './find-leader.ts';
+import { createLoadReports, type LoadReports, type ReadLoad } from './load-reports.ts';
 import type { StatusReporter } from './status-reporter.ts';
 
 const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
@@ -26,43 +28,43 @@ const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
 const LEADERLESS_PAUSES: RetryPauses = { ...PAUSES, longestMs: 300 };
 /** The timeout of a session's first message. */
 const REGISTER_TIMEOUT_MS = 5_000;
-/** The timeout of a manager's answer who leads. */
 const LEADER_TIMEOUT_MS = 2_000;
 /** Each call and stream of a session listens for its end. A dozen listeners would make Node warn of a leak. */
-const MOST_LISTENERS = 40;
+const MAX_LISTENERS = 40;
 
-/** The tasks that the managers assigned to this node. */
 export interface AssignedTasks {
   readonly tasks: ReadonlyMap<string, Task>;
   /** IDs of tasks that no node sends new connections to. */
   readonly withdrawn: ReadonlySet<string>;
+  /** By the ID of the task: the ports that web requests arrive at. */
+  readonly webPorts: ReadonlyMap<string, readonly number[]>;
 }
 
 export interface SessionDependencies {
-  /** Manager addresses to try in turn. Managers add to it. */
+  /** Manager addresses to try in turn. The managers send further ones. */
   readonly managers: () => readonly ManagerAddress[];
   readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
   readonly describeNode: () => NodeDescription;
   readonly reporter: StatusReporter;
   readonly clock: Clock;
   readonly log: Log;
-  /** The worker that runs the tasks. */
   readonly worker: { readonly assign: (assigned: AssignedTasks) => void };
   readonly network: {
     readonly apply: (networkState: NetworkState) => void;
     /** Resolves when the last network state is in the kernel. */
     readonly applied: () => Promise<void>;
-    /** Returns the number of connections so far to some services, by ID. */
     readonly serviceConnections: (serviceIds: readonly string[]) => Promise<ReadonlyMap<string, number>>;
-    /** Knows the resolvers of each task. */
-    readonly askers: { readonly setTasks: (tasks: Iterable<Task>) => void };
+    readonly resolvers: { readonly setTasks: (tasks: Iterable<Task>) => void };
   };
-  /** Serves the web requests for services. */
   readonly ingress: {
     readonly apply: (state: IngressState) => void;
     /** Resolves when requests are treated as in the last state. */
     readonly applied: () => Promise<void>;
+    /** Calls the listener while web requests wait for the first task of a service, until the function is called. */
+    readonly onNeeded: (listener: (serviceId: string) => void) => () => void;
   };
+  /** Returns the load of some services on this node, by ID. An empty list stops the measurement. */
+  readonly readLoad: ReadLoad;
   /** Called with the node as the managers see it, and their addresses. */
   readonly onSession: (message: SessionMessage) => void;
   /** Runs other streams over the same connection while the session is open. */
@@ -101,8 +103,8 @@ async function assignments(
       ingress.apply(ingressStateOf(state));
     }
     const tasks = tasksOf(state);
-    network.askers.setTasks(tasks.values());
-    worker.assign({ tasks, withdrawn: withdrawnOf(state) });
+    network.resolvers.setTasks(tasks.values());
+    worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state) });
     if (message.confirm === true) confirmer.add(message.resultsIn);
   }
   throw new SkepError('UNAVAILABLE', 'the manager ended the assignments stream');
@@ -154,11 +156,12 @@ export function openSession(dependencies: SessionDependencies): Session {
   async function runOnce(address: string): Promise<string | null> {
     const connection = dependencies.connectTo(address);
     const abort = new AbortController();
-    setMaxListeners(MOST_LISTENERS, abort.signal);
+    setMaxListeners(MAX_LISTENERS, abort.signal);
     const end = () => abort.abort();
     endCurrent = end;
     stop.signal.addEventListener('abort', end);
     const client = connection.call;
+    let stopListening = (): void => undefined;
     try {
       const leader = await leaderBy(client, abort.signal);
       if (leader !== null) return leader;
@@ -174,17 +177,24 @@ export function openSession(dependencies: SessionDependencies): Session {
       openedAtMs = clock.nowMs();
       lastErrors.clear();
       log('info', 'The session with a manager is open.', { address });
+      const needed = createNeededServices();
+      stopListening = dependencies.ingress.onNeeded(needed.add);
       const beats = heartbeats(
         {
-          ...{ client, sessionId, address, clock },
+          client,
+          sessionId,
+          address,
+          clock,
           periodMs: first.value.heartbeatPeriodMs,
           managers: () => dependencies.managers().map((manager) => manager.address),
           connectTo: dependencies.connectTo,
           connections: createConnectionRates((ids) => dependencies.network.serviceConnections(ids), clock),
+          loads: createLoadReports(dependencies.readLoad, clock),
+          needed,
         },
         abort.signal,
       );
-      const other = await Promise.race([
+      const newLeader = await Promise.race([
         sessionMessages(messages, handle),
         beats,
         assignments(client, sessionId, dependencies, abort.signal),
@@ -193,10 +203,11 @@ export function openSession(dependencies: SessionDependencies): Session {
         }, abort.signal),
         dependencies.whileOpen(address, sessionId, abort.signal),
       ]);
-      if (typeof other === 'string') log('info', 'Another manager leads.', { address: other });
-      return typeof other === 'string' ? other : null;
+      if (typeof newLeader === 'string') log('info', 'Another manager leads.', { address: newLeader });
+      return typeof newLeader === 'string' ? newLeader : null;
     } finally {
       open = null;
+      stopListening();
       stop.signal.removeEventListener('abort', end);
       end();
       connection.close();
@@ -216,18 +227,18 @@ export function openSession(dependencies: SessionDependencies): Session {
     let leader: string | null = null;
     let address = '';
     while (!stop.signal.aborted) {
-      const wasSentHere = leader !== null;
+      const wasRedirected = leader !== null;
       let pauses = PAUSES;
       try {
         address = leader ?? (await search(address));
         leader = null;
         leader = await runOnce(address);
         // Two managers that each name the other as the leader must not cause a loop without pauses.
-        if (leader !== null && !wasSentHere) continue;
+        if (leader !== null && !wasRedirected) continue;
       } catch (thrown) {
         if (stop.signal.aborted) return;
         const code = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
-        if (refusesNode(thrown)) dependencies.onRejected(thrown);
+        if (isNodeRefusal(thrown)) dependencies.onRejected(thrown);
         if (code === 'NOT_LEADER') pauses = LEADERLESS_PAUSES;
         const error = describeError(thrown);
         // Each error of a manager is logged once, because an outage may be long.
@@ -252,7 +263,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     await client
       .describe({ sessionId, description: dependencies.describeNode() })
       .catch((thrown: unknown) => {
-        log('warn', 'The node could not describe itself anew; the next session will.', {
+        log('warn', 'Cannot send the new description of this node; the next session sends it.', {
           error: describeError(thrown),
         });
       });
@@ -274,8 +285,8 @@ interface Confirmer {
 }
 
 /**
- * Confirms each sequence number, or a later one, when the state before it is in effect. There is one call at a time.
- * Neither function may reject.
+ * Confirms each sequence number, or a later one, when the state of that number is in effect. There is one call at a
+ * time. Neither function may reject.
  */
 export function createConfirmer(
   applied: () => Promise<void>,
@@ -308,10 +319,7 @@ export function createConfirmer(
 const GAP_MS = 200;
 
 interface Describer {
-  /**
-   * Schedules a description of the node. Descriptions are sent one at a time, with a pause after each. Requests in the
-   * meantime are combined.
-   */
+  /** Descriptions are sent one at a time, with a pause after each. Requests in the meantime are combined. */
   describe(): void;
   /** Resolves when the managers have everything that `describe` was called for. */
   described(): Promise<void>;
@@ -345,9 +353,9 @@ export function createDescriber(clock: Clock, send: () => Promise<void>): Descri
   };
 }
 
-/** An answer that takes longer is late: perhaps another manager leads by now, and this one is gone. */
+/** After this time without an answer to a heartbeat, another manager may be the leader. */
 const LATE_MS = 700;
-/** The interval and the timeout of the questions to other managers. */
+/** The interval and the timeout of requests to other managers for the leader's address. */
 const ASK_PERIOD_MS = 300;
 const ASK_TIMEOUT_MS = 1_000;
 
@@ -359,11 +367,43 @@ export interface HeartbeatOptions {
   readonly periodMs: number;
   /** The manager of this session. */
   readonly address: string;
-  /** Addresses of all managers. */
   readonly managers: () => readonly string[];
   readonly connectTo: (address: string) => DispatcherConnection;
   readonly connections: ConnectionRates;
+  readonly loads: LoadReports;
+  readonly needed: NeededServices;
   readonly clock: Clock;
+}
+
+/** Services without tasks for which web requests wait. The next heartbeat is sent at once. */
+export interface NeededServices {
+  readonly add: (serviceId: string) => void;
+  /** Returns the services since the last call. */
+  take(): Pick<SessionReference, 'neededServices'>;
+  /** Resolves after a time, or as soon as a service is added. */
+  pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void>;
+}
+
+export function createNeededServices(): NeededServices {
+  const ids = new Set<string>();
+  let wake = (): void => undefined;
+  return {
+    add: (serviceId) => {
+      ids.add(serviceId);
+      wake();
+    },
+    take() {
+      const neededServices = [...ids];
+      ids.clear();
+      return neededServices.length === 0 ? {} : { neededServices };
+    },
+    async pause(clock, delayMs, signal) {
+      if (ids.size > 0) return;
+      const added = new AbortController();
+      wake = () => added.abort();
+      await pause(clock, delayMs, AbortSignal.any([signal, added.signal]));
+    },
+  };
 }
 
 /**
@@ -372,37 +412,40 @@ export interface HeartbeatOptions {
  * power closes no connection, and would otherwise be noticed much later.
  */
 export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal): Promise<string | null> {
-  const { sessionId, connections } = options;
+  const { sessionId, connections, loads, needed } = options;
   let { periodMs } = options;
+  let pauseMs = periodMs;
   while (!signal.aborted) {
-    await pause(options.clock, periodMs, signal);
+    await needed.pause(options.clock, pauseMs, signal);
     if (signal.aborted) return null;
-    const beaten = new AbortController();
+    const answered = new AbortController();
     const answer = options.client.heartbeat(
-      { sessionId, serviceRates: connections.current() },
+      { sessionId, serviceRates: connections.current(), ...loads.take(), ...needed.take() },
       { timeoutMs: periodMs * 2, signal },
     );
-    const either = await Promise.race([
-      answer.finally(() => beaten.abort()),
-      watchLate(options, beaten.signal),
+    const result = await Promise.race([
+      answer.finally(() => answered.abort()),
+      watchLate(options, answered.signal),
     ]);
-    if (typeof either === 'string') {
+    if (typeof result === 'string') {
       answer.catch(() => undefined);
-      return either;
+      return result;
     }
-    periodMs = either.periodMs;
-    connections.ask(either.countedServices ?? []);
+    periodMs = result.periodMs;
+    pauseMs = Math.min(periodMs, result.loadPeriodMs ?? periodMs);
+    connections.ask(result.countedServices ?? []);
+    loads.ask(result.measuredServices ?? [], pauseMs);
   }
   return null;
 }
 
-/** Returns the address of another leader, if one is found while the heartbeat is pending. */
-async function watchLate(options: HeartbeatOptions, beaten: AbortSignal): Promise<string> {
-  await pause(options.clock, LATE_MS, beaten);
-  while (!beaten.aborted) {
-    const found = await otherLeader(options, beaten);
-    if (found !== null && !beaten.aborted) return found;
-    await pause(options.clock, ASK_PERIOD_MS, beaten);
+/** Resolves with the address of another leader if one is found while the heartbeat is pending; otherwise never. */
+async function watchLate(options: HeartbeatOptions, answered: AbortSignal): Promise<string> {
+  await pause(options.clock, LATE_MS, answered);
+  while (!answered.aborted) {
+    const found = await otherLeader(options, answered);
+    if (found !== null && !answered.aborted) return found;
+    await pause(options.clock, ASK_PERIOD_MS, answered);
   }
   return new Promise(() => undefined);
 }

@@ -9,14 +9,10 @@ export interface StatusReporter {
   add(taskId: string, status: TaskStatus): void;
   /** Returns the next batch of statuses. */
   waiting(): readonly TaskStatusUpdate[];
-  /**
-   * Sends statuses with `send` until the signal aborts. Rejects with the first failure, and keeps what was not
-   * received.
-   */
+  /** Runs until the signal aborts. Rejects with the first failure, and keeps what was not received. */
   run(send: (updates: readonly TaskStatusUpdate[]) => Promise<void>, signal: AbortSignal): Promise<void>;
 }
 
-/** Collects statuses, and sends only the latest of each task. */
 export function createStatusReporter(): StatusReporter {
   const waiting = new Map<string, TaskStatus>();
   let wake: () => void = () => undefined;
@@ -30,14 +26,14 @@ export function createStatusReporter(): StatusReporter {
     return batch;
   }
 
-  function somethingWaits(signal: AbortSignal): Promise<void> {
+  function untilWaiting(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
-      const settle = () => {
-        signal.removeEventListener('abort', settle);
+      const finish = () => {
+        signal.removeEventListener('abort', finish);
         resolve();
       };
-      wake = settle;
-      signal.addEventListener('abort', settle);
+      wake = finish;
+      signal.addEventListener('abort', finish);
     });
   }
 
@@ -49,8 +45,8 @@ export function createStatusReporter(): StatusReporter {
     },
     async run(send, signal) {
       while (!signal.aborted) {
-        if (waiting.size === 0) await somethingWaits(signal);
-        // Other changes of the same turn are sent along.
+        if (waiting.size === 0) await untilWaiting(signal);
+        // Wait for other changes in the same turn of the event loop, to send them together.
         await new Promise<void>((resolve) => setImmediate(resolve));
         const batch = nextBatch();
         if (batch.length === 0 || signal.aborted) continue;

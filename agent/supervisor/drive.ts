@@ -8,13 +8,13 @@ const RETRIES: RetryPauses = { firstMs: 100, longestMs: 5_000 };
 export interface DrivenRecord {
   /** True while a step is running. */
   busy: boolean;
-  /** True when something changed in the meantime. */
-  again: boolean;
+  /** True when something changed while a step was running. */
+  hasChanged: boolean;
   retryDelayMs: number;
   cancelTimer: () => void;
 }
 
-/** There is no step before this time; null for the next event. */
+/** No step is due before this time; null = before the next event. */
 export interface Wait {
   readonly kind: 'wait';
   readonly untilMs: number | null;
@@ -27,45 +27,47 @@ export interface Driver<Driven extends DrivenRecord, Step extends { readonly kin
   readonly next: (record: Driven) => Step | Wait | null;
   /** Performs a step. Errors are retried. */
   readonly perform: (record: Driven, step: Step) => Promise<void>;
-  /** Describes a step for the log. */
   readonly describe: (record: Driven) => { readonly message: string; readonly fields: LogFields };
-  /** Called after each run of steps. */
-  readonly settled?: (record: Driven) => void;
+  /** Called each time when the record waits, or when a step has failed. */
+  readonly onWait?: (record: Driven) => void;
   readonly isClosed: () => boolean;
 }
 
-function isWait(move: { readonly kind: string }): move is Wait {
-  return move.kind === 'wait';
+function isWait(step: { readonly kind: string }): step is Wait {
+  return step.kind === 'wait';
 }
 
+/** Performs steps until the record waits. Returns when the next step is due; null = after the next event. */
 async function stepUntilWait<Driven extends DrivenRecord, Step extends { readonly kind: string }>(
   driver: Driver<Driven, Step>,
   record: Driven,
 ): Promise<number | null> {
   for (;;) {
-    record.again = false;
-    const move = driver.isClosed() ? null : driver.next(record);
-    if (move === null) return null;
-    if (!isWait(move)) await driver.perform(record, move);
-    else if (!record.again)
-      return move.untilMs === null ? null : Math.max(0, move.untilMs - driver.clock.nowMs());
+    record.hasChanged = false;
+    const step = driver.isClosed() ? null : driver.next(record);
+    if (step === null) return null;
+    if (!isWait(step)) await driver.perform(record, step);
+    else if (!record.hasChanged)
+      return step.untilMs === null ? null : Math.max(0, step.untilMs - driver.clock.nowMs());
   }
 }
 
-/** Performs steps until the record waits, in one run at a time. Failed steps are retried with growing pauses. */
+/** Performs steps until the record waits, one step at a time. Failed steps are retried with growing pauses. */
 export async function drive<Driven extends DrivenRecord, Step extends { readonly kind: string }>(
   driver: Driver<Driven, Step>,
   record: Driven,
 ): Promise<void> {
   if (record.busy) {
-    record.again = true;
+    record.hasChanged = true;
     return;
   }
   record.busy = true;
   record.cancelTimer();
   let wakeInMs: number | null = null;
   try {
-    wakeInMs = await stepUntilWait(driver, record);
+    // A change may arrive after the decision to wait, but before this function continues.
+    do wakeInMs = await stepUntilWait(driver, record);
+    while (record.hasChanged);
     record.retryDelayMs = 0;
   } catch (thrown) {
     record.retryDelayMs = nextPauseMs(RETRIES, record.retryDelayMs);
@@ -74,7 +76,7 @@ export async function drive<Driven extends DrivenRecord, Step extends { readonly
     driver.log('warn', message, { ...fields, retryInMs: wakeInMs, error: describeError(thrown) });
   } finally {
     record.busy = false;
-    driver.settled?.(record);
+    driver.onWait?.(record);
   }
   if (wakeInMs !== null && !driver.isClosed()) {
     record.cancelTimer = driver.clock.schedule(wakeInMs, () => void drive(driver, record));

@@ -14,7 +14,6 @@ import {
   taskHealthOf,
 } from './core/health.ts';
 
-/** The state of a container with a health check. */
 export interface ProbedRecord {
   readonly container: ContainerState | undefined;
   health: Health | null;
@@ -25,7 +24,6 @@ export interface ProbedRecord {
   readonly isPaused?: boolean;
 }
 
-/** The result of one health check. */
 export interface HealthProbe {
   readonly startedAtMs: number;
   readonly endedAtMs: number;
@@ -49,7 +47,7 @@ export interface HealthPumpOptions<Record extends ProbedRecord> {
 /** The number of results in `inspect`, as in Docker. */
 const HEALTH_LOG_LENGTH = 5;
 
-/** Concurrent checks. Others wait. The keeper runs at most 512 programs inside containers. */
+/** Maximum number of concurrent checks; others wait. The keeper runs at most 512 programs inside containers. */
 export const MAX_PROBES = 128;
 
 async function runProbe(
@@ -74,17 +72,17 @@ export function createHealthPump<Record extends ProbedRecord>(
   options: HealthPumpOptions<Record>,
 ): HealthPump<Record> {
   const { clock, settingOf, changed } = options;
-  // One waiting check for each container.
+  // No limit for waiting checks, because each container has at most one.
   const slots = createSlots(MAX_PROBES, Number.POSITIVE_INFINITY);
 
   function schedule(record: Record, check: HealthCheck): void {
     if (record.health === null) return;
     const delayMs = Math.max(0, record.health.nextProbeAtMs - clock.nowMs());
     let isCancelled = false;
-    const inItsTurn = async () => {
+    const probeUnlessCancelled = async () => {
       if (!isCancelled) await probe(record, check);
     };
-    const cancelTimer = clock.schedule(delayMs, () => void slots.run(inItsTurn));
+    const cancelTimer = clock.schedule(delayMs, () => void slots.run(probeUnlessCancelled));
     record.cancelProbe = () => {
       isCancelled = true;
       cancelTimer();
@@ -93,7 +91,7 @@ export function createHealthPump<Record extends ProbedRecord>(
 
   async function isPausedNow(id: string): Promise<boolean> {
     const containers = await options.executor.list().catch(() => []);
-    return containers.some((one) => one.id === id && one.paused === true);
+    return containers.some((container) => container.id === id && container.paused === true);
   }
 
   function postpone(record: Record, check: HealthCheck, health: Health): void {
@@ -106,7 +104,7 @@ export function createHealthPump<Record extends ProbedRecord>(
     if (health === null || container === undefined || container.exit !== null) return;
     if (record.isPaused === true) return postpone(record, check, health);
     const result = await runProbe(options, container.id, check, settingOf(record));
-    // Nothing runs in a paused container, and its owner may not know that it is paused.
+    // A check fails in a paused container, and `record.isPaused` may be unset or outdated.
     const isPaused = result.exitCode !== 0 && (await isPausedNow(container.id));
     const before = record.health;
     // The container may have restarted in the meantime.

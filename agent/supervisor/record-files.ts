@@ -3,7 +3,6 @@ interface Pending<Content> {
   next: Content | null;
 }
 
-/** Writes the records of containers by ID. */
 export interface RecordWriter<Content> {
   /** Writes for one container are in order. Only the latest pending one is written. */
   write(id: string, content: Content): Promise<void>;
@@ -26,7 +25,7 @@ export function createRecordWriter<Content>(
         await writeNow(id, content);
       }
     } finally {
-      // In the same turn as the last check of `next`, so that later writes get an entry of their own.
+      // There is no await after the last check of `next`, so later writes create a new entry.
       pending.delete(id);
     }
   }

@@ -3,7 +3,6 @@ import { pause } from '../../platform/system-clock.ts';
 import type { Executor } from '../executor/executor.ts';
 import { type ContainerStop, nextStopStep } from './core/stop-step.ts';
 
-/** A container to stop. */
 export interface StoppedContainer {
   readonly id: string;
   readonly signal: number;
@@ -14,36 +13,38 @@ export interface StoppedContainer {
 
 type StoppingExecutor = Pick<Executor, 'signal' | 'kill' | 'list'>;
 
-const LOOK_PERIOD_MS = 100;
-/** The time to wait after a kill. A process that hangs in the kernel must not delay the others. */
-const MAX_DYING_MS = 15_000;
+const CHECK_PERIOD_MS = 100;
+/** How long a container can take to end after a kill. A process that hangs in the kernel must not delay the others. */
+const KILL_TIMEOUT_MS = 15_000;
 
 async function isRunning(executor: StoppingExecutor, id: string): Promise<boolean> {
   return (await executor.list()).some((container) => container.id === id && container.exit === null);
 }
 
-async function stopOne(executor: StoppingExecutor, clock: Clock, given: StoppedContainer): Promise<void> {
-  const { id, signal, graceMs, drained } = given;
+async function stopContainer(
+  executor: StoppingExecutor,
+  clock: Clock,
+  { id, signal, graceMs, drained }: StoppedContainer,
+): Promise<void> {
   await drained;
   let stop: ContainerStop = { signal, graceMs, signalledAtMs: null, killedAtMs: null };
-  let firstKillMs: number | null = null;
+  let firstKillAtMs: number | null = null;
   while (await isRunning(executor, id)) {
     const nowMs = clock.nowMs();
-    if (firstKillMs !== null && nowMs > firstKillMs + MAX_DYING_MS) return;
+    if (firstKillAtMs !== null && nowMs > firstKillAtMs + KILL_TIMEOUT_MS) return;
     const step = nextStopStep(stop, nowMs);
-    // The container may have just ended.
+    // Ignore errors of signals, because the container may have just ended.
     if (step.kind === 'signal') {
       stop = { ...stop, signalledAtMs: nowMs };
       await executor.signal(id, step.signal).catch(() => undefined);
     } else if (step.kind === 'kill') {
       stop = { ...stop, killedAtMs: nowMs };
-      firstKillMs ??= nowMs;
+      firstKillAtMs ??= nowMs;
       await executor.kill(id).catch(() => undefined);
-    } else
-      await pause(
-        clock,
-        Math.min(LOOK_PERIOD_MS, Math.max(1, (step.untilMs ?? nowMs + LOOK_PERIOD_MS) - nowMs)),
-      );
+    } else {
+      const waitMs = step.untilMs === null ? CHECK_PERIOD_MS : step.untilMs - nowMs;
+      await pause(clock, Math.min(CHECK_PERIOD_MS, Math.max(1, waitMs)));
+    }
   }
 }
 
@@ -53,5 +54,5 @@ export async function stopAll(
   clock: Clock,
   containers: readonly StoppedContainer[],
 ): Promise<void> {
-  await Promise.all(containers.map((container) => stopOne(executor, clock, container)));
+  await Promise.all(containers.map((container) => stopContainer(executor, clock, container)));
 }

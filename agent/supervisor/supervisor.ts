@@ -1,31 +1,29 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import type { ContainerState, Executor } from '../executor/executor.ts';
 import { ignoreGone } from '../executor/executor-calls.ts';
 import type { SupervisedRecord } from './core/supervised-record.ts';
 import { type Driver, drive } from './drive.ts';
 import { createHealthPump, type HealthPump, type HealthPumpOptions } from './health-pump.ts';
 
-/** The interval of comparisons between the keeper's containers and the records. */
 const COMPARE_PERIOD_MS = 10_000;
 
 /** The owner of supervised containers, which decides and performs their steps. */
 export interface Owner<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>
-  extends Pick<Driver<Supervised, Step>, 'next' | 'perform' | 'describe' | 'settled'>,
+  extends Pick<Driver<Supervised, Step>, 'next' | 'perform' | 'describe' | 'onWait'>,
     Pick<HealthPumpOptions<Supervised>, 'settingOf'> {
-  /** Records by container ID. */
   readonly records: ReadonlyMap<string, Supervised>;
   /** The noun for log messages: `task`. */
-  readonly recordWord: string;
+  readonly recordNoun: string;
   /** Reports whether an ID belongs to this owner. All owners share one keeper. */
   readonly isOwnId: (containerId: string) => boolean;
   /** Loads the records of an earlier daemon. `containers` are the owner's containers in the keeper. */
   readonly load: (containers: ReadonlyMap<string, ContainerState>) => Promise<void>;
   readonly healthChanged: (record: Supervised) => void;
-  /** Reports whether a record must not have a container. An existing one is stopped. */
-  isOver(record: Supervised): boolean;
+  /** If this returns true, a running container is stopped. */
+  mustNotRun(record: Supervised): boolean;
 }
 
 export interface SupervisorDependencies {
@@ -42,7 +40,7 @@ export interface Supervisor<Supervised extends SupervisedRecord> {
   begin(): void;
   /** Performs steps until the record waits. If a step is running, checks again after it. */
   drive(record: Supervised): Promise<void>;
-  /** Starts the health checks of a container. `wasHealthy` is the result of an earlier daemon. */
+  /** `wasHealthy` is the result of an earlier daemon. */
   watchHealth(record: Supervised, check: HealthCheck | undefined, wasHealthy: boolean): void;
   isClosed(): boolean;
   /** Stops the supervision. Containers continue. */
@@ -53,7 +51,7 @@ export interface Supervisor<Supervised extends SupervisedRecord> {
 interface Supervision extends SupervisorDependencies {
   readonly owner: Pick<
     Owner<SupervisedRecord, never>,
-    'records' | 'recordWord' | 'isOwnId' | 'load' | 'isOver'
+    'records' | 'recordNoun' | 'isOwnId' | 'load' | 'mustNotRun'
   >;
   /** Continues the steps of a container. */
   readonly wake: (containerId: string) => void;
@@ -67,18 +65,21 @@ async function ownContainers({ executor, owner }: Supervision): Promise<Readonly
   return new Map(own.map((state) => [state.id, state]));
 }
 
-/** Removes a container without a record, because its removal was interrupted or the record was lost. */
+/**
+ * Removes a container without a record, because its removal was interrupted or the record was lost. A running container
+ * is killed first, and removed when its end is reported.
+ */
 async function removeOrphan(
   { executor, log, owner }: Supervision,
   { id: containerId, exit }: ContainerState,
 ): Promise<void> {
-  log('warn', `A container without a ${owner.recordWord} is removed.`, { containerId });
+  log('warn', `A container without a ${owner.recordNoun} is removed.`, { containerId });
   try {
     if (exit === null) await executor.kill(containerId).catch(ignoreGone);
     else await executor.remove(containerId);
   } catch (thrown) {
     const error = describeError(thrown);
-    log('warn', `A container without a ${owner.recordWord} could not be removed.`, { containerId, error });
+    log('warn', `A container without a ${owner.recordNoun} could not be removed.`, { containerId, error });
   }
 }
 
@@ -87,12 +88,11 @@ async function removeOrphans(
   containers: ReadonlyMap<string, ContainerState>,
 ): Promise<void> {
   const { records } = supervision.owner;
-  // Looked up one by one, to include records that were created in the meantime.
+  // Look up each record right before its removal, because others may have been created in the meantime.
   for (const state of containers.values()) if (!records.has(state.id)) await removeOrphan(supervision, state);
 }
 
-/** Applies the keeper's state of a container. */
-function takeNews(supervision: Supervision, state: ContainerState): void {
+function applyState(supervision: Supervision, state: ContainerState): void {
   const { owner } = supervision;
   if (!owner.isOwnId(state.id)) return;
   const record = owner.records.get(state.id);
@@ -108,27 +108,29 @@ function takeNews(supervision: Supervision, state: ContainerState): void {
 /** Compares the keeper's containers with the records, and repairs every difference. */
 async function compare(supervision: Supervision): Promise<void> {
   const { owner, log } = supervision;
-  const believed = [...owner.records].map(([id, record]) => ({ id, record, container: record.container }));
+  const before = [...owner.records].map(([id, record]) => ({ id, record, container: record.container }));
   const listed = await ownContainers(supervision);
-  for (const { id, record, container } of believed) {
+  for (const { id, record, container } of before) {
     // Changes during the request are newer than its answer.
     if (record.container !== container || record.busy) continue;
     const state = listed.get(id);
     if (container === undefined) {
       // The start timed out, but succeeded later.
-      if (state !== undefined && owner.isOver(record)) takeNews(supervision, state);
+      if (state !== undefined && owner.mustNotRun(record)) applyState(supervision, state);
     } else if (state === undefined) {
-      log('warn', 'A container is gone without a word from the keeper.', { containerId: container.id });
+      log('warn', 'The keeper no longer has a container whose end it did not report.', {
+        containerId: container.id,
+      });
       record.container = undefined;
       supervision.wake(container.id);
-    } else if (container.exit === null && state.exit !== null) takeNews(supervision, state);
+    } else if (container.exit === null && state.exit !== null) applyState(supervision, state);
   }
   await removeOrphans(supervision, listed);
 }
 
 function compareRegularly(supervision: Supervision): void {
   const { clock, log } = supervision;
-  supervision.stopComparing = lookRegularly(clock, COMPARE_PERIOD_MS, () =>
+  supervision.stopComparing = runPeriodically(clock, COMPARE_PERIOD_MS, () =>
     compare(supervision).catch((thrown: unknown) => {
       log('warn', 'The containers could not be compared.', { error: describeError(thrown) });
     }),
@@ -139,10 +141,10 @@ async function restore(supervision: Supervision): Promise<void> {
   const containers = await ownContainers(supervision);
   await supervision.owner.load(containers);
   await removeOrphans(supervision, containers);
-  supervision.unsubscribe = supervision.executor.onExit((state) => takeNews(supervision, state));
-  // Containers that ended before exits were observed.
+  supervision.unsubscribe = supervision.executor.onExit((state) => applyState(supervision, state));
+  // Handle containers that ended before the subscription to exits.
   for (const state of (await ownContainers(supervision)).values()) {
-    if (state.exit !== null) takeNews(supervision, state);
+    if (state.exit !== null) applyState(supervision, state);
   }
 }
 
@@ -156,10 +158,7 @@ function close(supervision: Supervision): void {
   }
 }
 
-/**
- * Runs the containers of one owner: lets it decide and perform each step, and continues at an event or at the time that
- * a step names.
- */
+/** The owner decides and performs each step; the supervisor calls it again after an event or at the returned time. */
 export function createSupervisor<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>(
   dependencies: SupervisorDependencies,
   owner: Owner<Supervised, Step>,

@@ -1,14 +1,20 @@
-import type { ImageOrigin, ImageProgress, RegistryLogin } from '../../lib/domain/image.ts';
+import {
+  type ImageOrigin,
+  type ImageProgress,
+  imageMessage,
+  type RegistryLogin,
+} from '../../lib/domain/image.ts';
 import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
+import { unlessCancelled } from '../../registry/cancellation.ts';
 import type { Image, ImageStore } from '../image/image-store.ts';
 import type { ImagePuller } from '../pull/image-puller.ts';
 import type { ImageFetcher, ImageSource } from '../transfer/image-fetcher.ts';
-import { planSupply, registryQuestion, type SupplyStep } from './core/supply-plan.ts';
+import { nameToResolve, planSupply, type SupplyStep } from './core/supply-plan.ts';
 import type { ImageSupply, SupplyRequest } from './image-supply.ts';
 
-/** Returns the nodes that have an image, by its ID or the digest of a manifest or index; by name when that is empty. */
+/** `digest` is the ID of the image, or the digest of its manifest or index. If it is empty, `reference` is used. */
 export type Locate = (
   wanted: { readonly digest: string; readonly reference: string },
   signal: AbortSignal,
@@ -54,16 +60,12 @@ interface Flight {
   readonly abort: AbortController;
 }
 
-function sentence(message: string): ImageProgress {
-  return { layer: '', phase: 'waiting', currentBytes: 0, totalBytes: 0, message };
-}
-
 /** Reports progress under a heading. Messages about the whole image are shown beside it. */
 function underHeadline(headline: string, onProgress: OnProgress): OnProgress {
-  onProgress(sentence(headline));
+  onProgress(imageMessage(headline));
   return (progress) => {
     if (progress.layer !== '') onProgress(progress);
-    else if (progress.message !== '') onProgress(sentence(`${headline} (${progress.message})`));
+    else if (progress.message !== '') onProgress(imageMessage(`${headline} (${progress.message})`));
   };
 }
 
@@ -94,8 +96,8 @@ async function loginFor(
     return login?.server === server ? login : null;
   } catch (thrown) {
     if (signal.aborted) throw thrown;
-    // Many registries need no login. One that does reports the error.
-    log('warn', 'The login for a registry could not be asked for; it is tried without.', {
+    // Many registries need no login. A registry that needs one will report the error.
+    log('warn', 'Cannot get the login for a registry; pulling without a login.', {
       taskId: request.taskId,
       error: describeError(thrown),
     });
@@ -117,22 +119,22 @@ async function fromRegistry(
 }
 
 /** Joins the reasons in one line. Errors of registries already contain their name. */
-function failure(
+function supplyError(
   { reference, policy }: SupplyRequest,
   tried: readonly { readonly kind: SupplyStep['kind']; readonly error: SkepError }[],
 ): SkepError {
   const code = tried.at(-1)?.error.code ?? 'NOT_FOUND';
-  // That no node has the image matters only if no registry could provide it either.
-  const telling = tried.filter(({ kind, error }) => kind === 'registry' || error.code !== 'NOT_FOUND');
-  const reasons = telling.map(({ error }) => describeError(error)).join('; ');
+  // Omits that no other node has the image, because the errors of registries are more helpful.
+  const relevant = tried.filter(({ kind, error }) => kind === 'registry' || error.code !== 'NOT_FOUND');
+  const reasons = relevant.map(({ error }) => describeError(error)).join('; ');
   if (policy === 'always') {
     return new SkepError(
       code,
       `cannot pull ${reference}, which the image policy "always" requires at each start: ${reasons}`,
     );
   }
-  if (telling.length === 0) return new SkepError(code, `No such image: ${reference} (no node has it)`);
-  const isAbsent = telling.every(({ error }) => error.code === 'NOT_FOUND');
+  if (relevant.length === 0) return new SkepError(code, `No such image: ${reference} (no node has it)`);
+  const isAbsent = relevant.every(({ error }) => error.code === 'NOT_FOUND');
   return new SkepError(
     code,
     isAbsent ? `No such image: ${reference} (${reasons})` : `cannot pull ${reference}: ${reasons}`,
@@ -143,15 +145,15 @@ function failure(
 async function newestDigest(dependencies: SupplyDependencies, attempt: Attempt): Promise<string | undefined> {
   const { images, puller, resolve, log } = dependencies;
   const { request, onProgress, signal } = attempt;
-  const name = registryQuestion(request, images.list());
+  const name = nameToResolve(request, images.list());
   if (name === undefined || puller === null) return undefined;
   const server = parseReference(name).domain;
   try {
-    onProgress(sentence(`asking ${server} for ${name}`));
+    onProgress(imageMessage(`asking ${server} for ${name}`));
     return await resolve(name, await loginFor(dependencies, server, attempt), signal);
   } catch (thrown) {
     if (signal.aborted) throw thrown;
-    log('warn', 'A registry did not say what a tag stands for; what is in the cluster is used.', {
+    log('warn', 'Cannot resolve a tag in its registry; using the image in the cluster.', {
       image: name,
       error: describeError(thrown),
     });
@@ -183,7 +185,7 @@ async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promi
       tried.push({ kind: step.kind, error: toSkepError(thrown) });
     }
   }
-  throw failure(request, tried);
+  throw supplyError(request, tried);
 }
 
 /**
@@ -205,7 +207,7 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
         if (flights.get(key) === flight) flights.delete(key);
       });
     const flight: Flight = { result, listeners, abort };
-    // All callers may have left by then.
+    // All callers may have cancelled before it fails.
     result.catch(() => undefined);
     flights.set(key, flight);
     return flight;
@@ -216,11 +218,11 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
       signal.throwIfAborted();
       const key = `${request.policy === 'always'} ${request.imageId ?? ''} ${request.reference}`;
       const flight = flights.get(key) ?? start(key, request);
-      // A separate listener, so that one function can wait twice.
+      // A new function, because the same `onProgress` may wait twice.
       const listener: OnProgress = (progress) => onProgress(progress);
       flight.listeners.add(listener);
       try {
-        return await untilAborted(flight.result, signal);
+        return await unlessCancelled(flight.result, signal);
       } finally {
         flight.listeners.delete(listener);
         if (flight.listeners.size === 0) {
@@ -230,13 +232,4 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
       }
     },
   };
-}
-
-/** Returns the promise's result, or rejects when the signal aborts. */
-function untilAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const giveUp = () => reject(signal.reason);
-    signal.addEventListener('abort', giveUp, { once: true });
-    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', giveUp));
-  });
 }

@@ -3,7 +3,6 @@ import { openLogin } from '../../proto/sealed-login.ts';
 import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
 import type { LoginOf } from './create-image-supply.ts';
 
-/** The timeout for the leader's answer. */
 const LOGIN_TIMEOUT_MS = 10_000;
 
 /**
@@ -14,7 +13,10 @@ export function createLoginOf(broker: Pick<ImageBrokerLink, 'current'>, keyPem: 
   return async (taskId, signal) => {
     const session = broker.current();
     if (session === null) {
-      throw new SkepError('UNAVAILABLE', 'this node is not connected to the managers');
+      throw new SkepError(
+        'UNAVAILABLE',
+        'this node is not connected to a manager, so it cannot get the login for the registry',
+      );
     }
     const { calls, sessionId } = session;
     // A renewed certificate ends the session, and the next attempt asks again.

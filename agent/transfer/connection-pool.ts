@@ -11,35 +11,29 @@ import { type Answer, type AnswerHead, type AnswerReader, createAnswerReader } f
 import type { ImageSource } from './image-fetcher.ts';
 import type { TransferTls } from './transfer-server.ts';
 
-/** The number of requests that may wait for a connection. */
 const MAX_WAITING = 1_000;
 
 export interface ConnectionPoolOptions {
   readonly clusterId: string;
   readonly tls: () => TransferTls;
-  /** Calls the listener when `tls` changes. Returns a function that removes it. */
   readonly onTlsChange: (listener: () => void) => () => void;
 }
 
-/** Reuses connections to other nodes. */
 export interface ConnectionPool {
-  /**
-   * Sends a request when a connection is free. Throws RESOURCE_EXHAUSTED when too many requests wait, and the errors of
-   * {@link PeerConnection}.
-   */
-  ask(source: ImageSource, question: PeerQuestion): Promise<Answer>;
+  /** Throws RESOURCE_EXHAUSTED when too many requests wait, and the errors of {@link PeerConnection}. */
+  ask(source: ImageSource, request: PeerRequest): Promise<Answer>;
   close(): void;
 }
 
-interface Place extends ConnectionUse {
+interface PooledConnection extends ConnectionUse {
   readonly connection: PeerConnection;
   readonly secureContext: SecureContext;
   isBusy: boolean;
 }
 
-interface Waiting {
+interface WaitingRequest {
   readonly source: ImageSource;
-  readonly use: (place: Place) => void;
+  readonly use: (pooled: PooledConnection) => void;
   readonly fail: (error: SkepError) => void;
 }
 
@@ -47,12 +41,12 @@ interface Pool {
   readonly options: ConnectionPoolOptions;
   /** The context of the current certificate. Creating one takes as long as sending a part of a layer. */
   secureContext: SecureContext;
-  places: Place[];
-  waiting: Waiting[];
+  connections: PooledConnection[];
+  waiting: WaitingRequest[];
   isClosed: boolean;
 }
 
-function closed(): SkepError {
+function closedError(): SkepError {
   return new SkepError('UNAVAILABLE', 'this node is stopping');
 }
 
@@ -65,110 +59,112 @@ function secureContextOf({ rootCertificatePem, certificatePem, keyPem }: Transfe
   });
 }
 
-function drop(pool: Pool, place: Place): void {
-  pool.places = pool.places.filter((other) => other !== place);
-  place.connection.close();
+function drop(pool: Pool, pooled: PooledConnection): void {
+  pool.connections = pool.connections.filter((other) => other !== pooled);
+  pooled.connection.close();
 }
 
-function open(pool: Pool, peer: string, source: ImageSource): Place {
+function open(pool: Pool, peer: string, source: ImageSource): PooledConnection {
   const { secureContext } = pool;
   const onClosed = () => {
-    drop(pool, place);
-    serve(pool);
+    drop(pool, pooled);
+    serveWaiting(pool);
   };
   const { clusterId } = pool.options;
   const connection = openPeerConnection({ source, clusterId, secureContext, onClosed });
-  const place: Place = { peer, connection, secureContext, isBusy: false };
-  pool.places.push(place);
-  return place;
+  const pooled: PooledConnection = { peer, connection, secureContext, isBusy: false };
+  pool.connections.push(pooled);
+  return pooled;
 }
 
-/** Returns a connection for the next request to this node; null when none is available. */
-function occupy(pool: Pool, source: ImageSource): Place | null {
+/** Reserves a connection for a request to this node; null when none is available. */
+function takeConnection(pool: Pool, source: ImageSource): PooledConnection | null {
   const peer = `${source.nodeId} ${source.address}`;
-  const choice = chooseConnection(pool.places, peer);
+  const choice = chooseConnection(pool.connections, peer);
   if (choice.kind === 'wait') return null;
   if (choice.kind === 'open' && choice.closing !== null) drop(pool, choice.closing);
-  const place = choice.kind === 'use' ? choice.connection : open(pool, peer, source);
-  place.isBusy = true;
-  return place;
+  const pooled = choice.kind === 'use' ? choice.connection : open(pool, peer, source);
+  pooled.isBusy = true;
+  return pooled;
 }
 
-/** Assigns connections to waiting requests, in order. */
-function serve(pool: Pool): void {
+/** Gives free connections to the waiting requests, in order. */
+function serveWaiting(pool: Pool): void {
   for (const waiting of [...pool.waiting]) {
-    const place = occupy(pool, waiting.source);
-    if (place === null) continue;
+    const pooled = takeConnection(pool, waiting.source);
+    if (pooled === null) continue;
     pool.waiting = pool.waiting.filter((other) => other !== waiting);
-    waiting.use(place);
+    waiting.use(pooled);
   }
 }
 
-async function wait(pool: Pool, source: ImageSource, signal: AbortSignal): Promise<Place> {
+async function wait(pool: Pool, source: ImageSource, signal: AbortSignal): Promise<PooledConnection> {
   if (pool.waiting.length >= MAX_WAITING)
-    throw new SkepError('RESOURCE_EXHAUSTED', 'too many requests to other nodes are waiting');
+    throw new SkepError(
+      'RESOURCE_EXHAUSTED',
+      `too many requests to other nodes: ${MAX_WAITING} are waiting for a connection`,
+    );
   return new Promise((resolve, reject) => {
     const onAbort = () => {
       pool.waiting = pool.waiting.filter((other) => other !== waiting);
       reject(signal.reason);
     };
-    const use = (place: Place) => {
+    const use = (pooled: PooledConnection) => {
       signal.removeEventListener('abort', onAbort);
-      resolve(place);
+      resolve(pooled);
     };
     const fail = (error: SkepError) => {
       signal.removeEventListener('abort', onAbort);
       reject(error);
     };
-    const waiting: Waiting = { source, use, fail };
+    const waiting: WaitingRequest = { source, use, fail };
     pool.waiting.push(waiting);
     signal.addEventListener('abort', onAbort);
   });
 }
 
-async function ask(pool: Pool, source: ImageSource, question: PeerQuestion): Promise<Answer> {
-  const { signal } = question;
+async function ask(pool: Pool, source: ImageSource, request: PeerRequest): Promise<Answer> {
+  const { signal } = request;
   signal.throwIfAborted();
-  if (pool.isClosed) throw closed();
-  const place = occupy(pool, source) ?? (await wait(pool, source, signal));
-  let isGood = false;
+  if (pool.isClosed) throw closedError();
+  const pooled = takeConnection(pool, source) ?? (await wait(pool, source, signal));
+  let isReusable = false;
   try {
-    const answer = await place.connection.ask(question);
-    isGood = answer.head.staysOpen && place.secureContext === pool.secureContext;
+    const answer = await pooled.connection.ask(request);
+    isReusable = answer.head.staysOpen && pooled.secureContext === pool.secureContext;
     return answer;
   } finally {
-    if (isGood) place.isBusy = false;
-    else drop(pool, place);
-    serve(pool);
+    if (isReusable) pooled.isBusy = false;
+    else drop(pool, pooled);
+    serveWaiting(pool);
   }
 }
 
-/** Creates a pool. New connections use the current certificate. */
+/** New connections use the current certificate. */
 export function createConnectionPool(options: ConnectionPoolOptions): ConnectionPool {
   const pool: Pool = {
     options,
     secureContext: secureContextOf(options.tls()),
-    places: [],
+    connections: [],
     waiting: [],
     isClosed: false,
   };
   const unwatch = options.onTlsChange(() => {
     pool.secureContext = secureContextOf(options.tls());
-    // Pending requests finish on their connection; the next one opens a new connection.
-    for (const place of pool.places.filter(({ isBusy }) => !isBusy)) drop(pool, place);
+    // Connections with a pending request are closed after the answer.
+    for (const pooled of pool.connections.filter(({ isBusy }) => !isBusy)) drop(pool, pooled);
   });
   return {
-    ask: (source, question) => ask(pool, source, question),
+    ask: (source, request) => ask(pool, source, request),
     close() {
       unwatch();
       pool.isClosed = true;
-      for (const { fail } of pool.waiting.splice(0)) fail(closed());
-      for (const place of pool.places) drop(pool, place);
+      for (const { fail } of pool.waiting.splice(0)) fail(closedError());
+      for (const pooled of pool.connections) drop(pool, pooled);
     },
   };
 }
 
-/** Connections to one node, for all images together. */
 export const CONNECTIONS_PER_NODE = 4;
 export const MAX_CONNECTIONS = 32;
 
@@ -186,15 +182,14 @@ type ConnectionChoice<T> =
   | { readonly kind: 'open'; readonly closing: T | null }
   | { readonly kind: 'wait' };
 
-/** Chooses the connection for the next request to a node. */
 export function chooseConnection<T extends ConnectionUse>(
   connections: readonly T[],
   peer: string,
 ): ConnectionChoice<T> {
-  const own = connections.filter((connection) => connection.peer === peer);
-  const free = own.find(({ isBusy }) => !isBusy);
+  const toPeer = connections.filter((connection) => connection.peer === peer);
+  const free = toPeer.find(({ isBusy }) => !isBusy);
   if (free !== undefined) return { kind: 'use', connection: free };
-  if (own.length >= CONNECTIONS_PER_NODE) return { kind: 'wait' };
+  if (toPeer.length >= CONNECTIONS_PER_NODE) return { kind: 'wait' };
   if (connections.length < MAX_CONNECTIONS) return { kind: 'open', closing: null };
   const idle = connections.find(({ isBusy }) => !isBusy);
   return idle === undefined ? { kind: 'wait' } : { kind: 'open', closing: idle };
@@ -205,20 +200,19 @@ const NO_PROGRESS_MS = 10_000;
 /** The largest TLS record. */
 const RECORD_BYTES = 16 * 1024;
 
-interface PeerQuestion {
-  /** Path and query. */
+interface PeerRequest {
   readonly path: string;
   /** See {@link createAnswerReader}. */
-  readonly take: (head: AnswerHead) => Uint8Array;
-  /** Called when the buffers are no longer written to, and there is no answer. */
-  readonly dropped: (body: Uint8Array) => void;
+  readonly allocate: (head: AnswerHead) => Uint8Array;
+  /** Called with the buffer of `allocate` after a failure, when nothing is written to it any more. */
+  readonly release: (body: Uint8Array) => void;
   readonly signal: AbortSignal;
 }
 
 /** A TLS 1.3 connection to one node, for one request at a time. */
 interface PeerConnection {
   /** Rejects with the error of the connection or of the signal, and closes the connection. */
-  ask(question: PeerQuestion): Promise<Answer>;
+  ask(request: PeerRequest): Promise<Answer>;
   close(): void;
 }
 
@@ -230,11 +224,12 @@ interface PeerConnectionOptions {
   readonly onClosed: () => void;
 }
 
-interface Asking {
-  readonly request: string;
-  readonly question: PeerQuestion;
+interface PendingRequest {
+  /** The HTTP request. */
+  readonly text: string;
+  readonly request: PeerRequest;
   readonly reader: AnswerReader;
-  readonly settle: (outcome: Answer | Error) => void;
+  readonly finish: (outcome: Answer | Error) => void;
 }
 
 /** Accepts only the certificate of the expected node. */
@@ -252,37 +247,37 @@ function requestText(path: string): string {
 }
 
 /**
- * Opens a connection. Node's HTTP client would allocate a buffer and four objects for every 16 KiB, and their garbage
- * collection would cost more than the rest of the transfer. Here each connection reads into one buffer, and answers are
- * copied to their destination.
+ * Node's HTTP client would allocate a buffer and four objects for every 16 KiB, and their garbage collection would
+ * cost more than the rest of the transfer. Here each connection reads into one buffer, and answers are copied to
+ * their destination.
  */
 function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
   const { source, clusterId, secureContext, onClosed } = options;
   const split = source.address.lastIndexOf(':');
   const buffer = Buffer.allocUnsafeSlow(RECORD_BYTES);
-  let asking: Asking | null = null;
+  let pending: PendingRequest | null = null;
   let isReady = false;
   let failure: Error | null = null;
 
   const fail = (error: Error): void => {
     failure ??= error;
     socket.destroy();
-    const body = asking?.reader.body() ?? null;
-    if (body !== null) asking?.question.dropped(body);
-    asking?.settle(failure);
+    const body = pending?.reader.body() ?? null;
+    if (body !== null) pending?.request.release(body);
+    pending?.finish(failure);
   };
   const receive = (length: number): boolean => {
     if (failure !== null) return false;
     try {
-      if (asking === null) throw new Error('it sent data without a request');
-      const answer = asking.reader.read(buffer.subarray(0, length));
-      if (answer !== null) asking.settle(answer);
+      if (pending === null) throw new Error('the node sent data without a request');
+      const answer = pending.reader.read(buffer.subarray(0, length));
+      if (answer !== null) pending.finish(answer);
     } catch (thrown) {
       fail(thrown instanceof Error ? thrown : new Error(String(thrown)));
     }
     return failure === null;
   };
-  const how: ConnectionOptions & ConnectOpts = {
+  const connectOptions: ConnectionOptions & ConnectOpts = {
     host: source.address.slice(0, split).replace(/^\[(.*)\]$/, '$1'),
     port: Number(source.address.slice(split + 1)),
     secureContext,
@@ -293,15 +288,15 @@ function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
     timeout: NO_PROGRESS_MS,
     onread: { buffer, callback: receive },
   };
-  const socket = connect(how);
+  const socket = connect(connectOptions);
   const send = () => {
-    if (isReady && asking !== null) socket.write(asking.request);
+    if (isReady && pending !== null) socket.write(pending.text);
   };
   socket.once('secureConnect', () => {
     isReady = true;
     send();
   });
-  socket.once('timeout', () => fail(new Error(`it sent nothing for ${NO_PROGRESS_MS / 1_000} s`)));
+  socket.once('timeout', () => fail(new Error(`the node sent nothing for ${NO_PROGRESS_MS / 1_000} s`)));
   socket.on('error', fail);
   socket.once('end', () => fail(new Error('the connection ended early')));
   socket.once('close', () => {
@@ -310,18 +305,18 @@ function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
   });
 
   return {
-    ask: (question) =>
+    ask: (request) =>
       new Promise((resolve, reject) => {
-        const { signal } = question;
+        const { signal } = request;
         const onAbort = () => fail(signal.reason instanceof Error ? signal.reason : new Error('aborted'));
-        const settle = (outcome: Answer | Error): void => {
-          asking = null;
+        const finish = (outcome: Answer | Error): void => {
+          pending = null;
           signal.removeEventListener('abort', onAbort);
           if (outcome instanceof Error) reject(outcome);
           else resolve(outcome);
         };
-        const request = requestText(question.path);
-        asking = { request, question, reader: createAnswerReader(question.take), settle };
+        const text = requestText(request.path);
+        pending = { text, request, reader: createAnswerReader(request.allocate), finish };
         if (failure !== null) return fail(failure);
         if (signal.aborted) return onAbort();
         signal.addEventListener('abort', onAbort);

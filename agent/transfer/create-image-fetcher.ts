@@ -1,9 +1,9 @@
-import type { ImageOrigin } from '../../lib/domain/image.ts';
+import { type ImageOrigin, imageMessage } from '../../lib/domain/image.ts';
 import { SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { pauseUnlessCancelled } from '../../registry/cancellation.ts';
-import type { ImageExchange } from '../image/image-exchange.ts';
+import type { ImageExchange, PartCompression } from '../image/image-exchange.ts';
 import type { Image } from '../image/image-store.ts';
 import { type OfferedImage, type OfferedLayer, readAnswer } from './core/wire.ts';
 import { fetchLayers } from './fetch-layers.ts';
@@ -11,7 +11,6 @@ import type { FetchRequest, ImageFetcher, ImageSource } from './image-fetcher.ts
 import { createPartBuffers, type PartBuffers } from './part-cache.ts';
 import type { PeerClient } from './peer-client.ts';
 
-/** Concurrent fetches. Others wait. */
 const FETCHES_AT_ONCE = 4;
 /** The longest pause before a node that is still preparing an image is asked again. */
 const ASK_AGAIN_MS = 1_000;
@@ -22,13 +21,11 @@ const KEEP_BUFFERS_MS = 10_000;
 export interface FetcherOptions extends Seams {
   readonly exchange: ImageExchange;
   readonly client: PeerClient;
-  /** Returns the other nodes that have an image now. */
   readonly locate: (wanted: {
     readonly digest: string;
     readonly reference: string;
   }) => Promise<readonly ImageSource[]>;
-  /** The compression of layer parts in transit. */
-  readonly compression: 'none' | 'zstd';
+  readonly compression: PartCompression;
 }
 
 type FetchOptions = Parameters<ImageFetcher['fetch']>[1];
@@ -45,32 +42,32 @@ interface Refusal {
 }
 
 /** Asks the sources in turn until one has the image; otherwise returns the answer of each. */
-async function askAll(
+async function findOffer(
   client: PeerClient,
   sources: readonly ImageSource[],
   wanted: string,
   signal: AbortSignal,
 ): Promise<Offer | readonly Refusal[]> {
-  const failures: Refusal[] = [];
-  for (const [place, source] of sources.entries()) {
+  const refusals: Refusal[] = [];
+  for (const [index, source] of sources.entries()) {
     signal.throwIfAborted();
     try {
       const image = readAnswer(await client.image(source, wanted, signal), wanted);
-      return { image, sources: sources.slice(place) };
+      return { image, sources: sources.slice(index) };
     } catch (thrown) {
       signal.throwIfAborted();
-      failures.push({ source, error: toSkepError(thrown) });
+      refusals.push({ source, error: toSkepError(thrown) });
     }
   }
-  return failures;
+  return refusals;
 }
 
-function inWords(refusals: readonly Refusal[]): string {
+function formatRefusals(refusals: readonly Refusal[]): string {
   return refusals.map(({ source, error }) => `${source.hostname}: ${error.message}`).join('; ');
 }
 
-/** Repeats `askAll` while a node is still preparing the image. The error contains each node's reason. */
-async function firstOffer(
+/** Repeats `findOffer` while a node is still preparing the image. The error contains each node's reason. */
+async function waitForOffer(
   { client, clock }: FetcherOptions,
   { sources, digest, reference }: FetchRequest,
   { onProgress, signal }: FetchOptions,
@@ -78,22 +75,20 @@ async function firstOffer(
   const wanted = digest || reference;
   const giveUpAtMs = clock.nowMs() + MAX_READY_MS;
   for (;;) {
-    const answer = await askAll(client, sources, wanted, signal);
+    const answer = await findOffer(client, sources, wanted, signal);
     if ('image' in answer) return answer;
     const preparing = answer.filter(({ error }) => error.code === 'RESOURCE_EXHAUSTED');
     if (preparing.length === 0 || clock.nowMs() >= giveUpAtMs) {
       const isGone = answer.every(({ error }) => error.code === 'NOT_FOUND');
       const code = isGone ? 'NOT_FOUND' : 'UNAVAILABLE';
-      throw new SkepError(code, `cannot get image ${wanted} from other nodes: ${inWords(answer)}`);
+      throw new SkepError(code, `cannot get image ${wanted} from other nodes: ${formatRefusals(answer)}`);
     }
-    const message = inWords(preparing);
-    onProgress({ layer: '', phase: 'waiting', currentBytes: 0, totalBytes: 0, message });
+    onProgress(imageMessage(formatRefusals(preparing)));
     await pauseUnlessCancelled(clock, ASK_AGAIN_MS, signal);
   }
 }
 
-/** Returns each layer once, lowest first. */
-function distinct(layers: readonly OfferedLayer[]): readonly OfferedLayer[] {
+function withoutDuplicates(layers: readonly OfferedLayer[]): readonly OfferedLayer[] {
   return [...new Map(layers.map((layer) => [layer.diffId, layer])).values()];
 }
 
@@ -115,9 +110,9 @@ async function fetchImage(
 ): Promise<Image> {
   const { exchange, client, locate, compression, clock, random, log } = options;
   const { reference } = request;
-  const offer = await firstOffer(options, request, { onProgress, signal });
+  const offer = await waitForOffer(options, request, { onProgress, signal });
   const { image } = offer;
-  const layers = distinct(image.layers);
+  const layers = withoutDuplicates(image.layers);
   const intake = exchange.openIntake();
   try {
     const missing = new Set(intake.missing(layers.map(({ diffId }) => diffId)));
@@ -168,25 +163,25 @@ export function createImageFetcher(options: FetcherOptions): ClosableImageFetche
   let running = 0;
   const buffers = createPartBuffers();
   let isClosed = false;
-  let stopForgetting = (): void => undefined;
-  const forgetSoon = (): void => {
-    if (!isClosed) stopForgetting = options.clock.schedule(KEEP_BUFFERS_MS, buffers.forget);
+  let cancelForget = (): void => undefined;
+  const forgetBuffersLater = (): void => {
+    if (!isClosed) cancelForget = options.clock.schedule(KEEP_BUFFERS_MS, buffers.forget);
   };
   return {
     fetch: (request, fetchOptions) =>
       slots.run(async () => {
         running++;
-        stopForgetting();
+        cancelForget();
         try {
           return await fetchImage(options, buffers, request, fetchOptions);
         } finally {
           running--;
-          if (running === 0) forgetSoon();
+          if (running === 0) forgetBuffersLater();
         }
       }, fetchOptions.signal),
     close() {
       isClosed = true;
-      stopForgetting();
+      cancelForget();
     },
   };
 }

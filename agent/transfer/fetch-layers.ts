@@ -1,26 +1,26 @@
 import type { LayerPhase } from '../../lib/domain/image.ts';
 import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
-import { afterFailure, type Flight, nextFlights, nextLookMs, slowFlights } from './core/fetch-plan.ts';
+import { afterFailure, type Flight, nextCheckMs, nextFlights, slowFlights } from './core/fetch-plan.ts';
 import { isTarSize } from './core/wire.ts';
 import {
   type FetchJob,
   type FetchRun,
-  loseSource,
+  fetchStateOf,
+  finishRestart,
+  giveUpSource,
   mergeSources,
   type OpenFlight,
   type OpenLayer,
   openRun,
-  planOf,
   restartLayer,
-  settleRestart,
   sourceOf,
   updateSource,
   usableSource,
 } from './fetch-run.ts';
 import type { PeerClient } from './peer-client.ts';
 
-/** The longest pause between two questions to the managers who has the image. */
+/** The longest time until the managers are asked again which nodes have the image. */
 const MAX_LOCATE_MS = 5_000;
 /** A fetch without any progress is given up after this time. */
 const NO_PROGRESS_MS = 5 * 60_000;
@@ -31,14 +31,14 @@ const NO_PROGRESS_MS = 5 * 60_000;
  */
 export async function fetchLayers(job: FetchJob, client: PeerClient, signal: AbortSignal): Promise<void> {
   const stop = new AbortController();
-  const all = AbortSignal.any([signal, stop.signal]);
-  const run = openRun(job, all);
+  const runSignal = AbortSignal.any([signal, stop.signal]);
+  const run = openRun(job, runSignal);
   try {
     while (run.layers.some(({ isDone }) => !isDone)) {
-      all.throwIfAborted();
-      advance(run, client);
+      runSignal.throwIfAborted();
+      updateFlights(run, client);
       if (run.failure !== undefined) throw run.failure;
-      await wakeOrTime(run);
+      await waitForChange(run);
     }
   } finally {
     stop.abort();
@@ -48,35 +48,41 @@ export async function fetchLayers(job: FetchJob, client: PeerClient, signal: Abo
   }
 }
 
-/** Starts and cancels requests according to the plan. */
-function advance(run: FetchRun, client: PeerClient): void {
+/** Starts and cancels requests according to the plan, and starts deliveries to the store. */
+function updateFlights(run: FetchRun, client: PeerClient): void {
   const { clock } = run.job;
   const nowMs = clock.nowMs();
-  for (const layer of run.layers) followOnly(run, layer);
-  for (const { layer, part, nodeId } of slowFlights(planOf(run), nowMs)) {
+  for (const layer of run.layers) replaceGivenUpSource(run, layer);
+  for (const { layer, part, nodeId } of slowFlights(fetchStateOf(run), nowMs)) {
     run.layers[layer]?.moved.add(part);
     endFlights(run, (flight) => flight.layer === layer && flight.part === part);
     updateSource(run, nodeId, (source) => afterFailure(source, 'it is slow', nowMs));
   }
-  for (const flight of nextFlights(planOf(run), nowMs)) launch(run, client, flight);
+  for (const flight of nextFlights(fetchStateOf(run), nowMs)) startFlight(run, client, flight);
   for (const layer of run.layers) {
-    if (layer.delivery === undefined && !layer.isDone && isUnderWay(run, layer)) deliver(run, layer);
+    if (layer.delivery === undefined && !layer.isDone && hasData(run, layer)) startDelivery(run, layer);
   }
-  if (run.serving.size > 0 && run.layers.every(isHere)) leaveAll(run, client);
-  const isLost = run.sources.every(({ lostBecause }) => lostBecause !== undefined);
-  const hasAskedSince = run.locatedAtMs >= run.lostAtMs;
-  if (isLost && run.flights.length === 0 && hasAskedSince && !run.isLocating) run.failure ??= noSource(run);
-  if (nowMs - run.progressAtMs >= NO_PROGRESS_MS) run.failure ??= noSource(run);
-  if (!run.isLocating && (nowMs >= run.locateAtMs || (isLost && !hasAskedSince))) locateAgain(run);
+  if (run.serving.size > 0 && run.layers.every(hasArrived)) leaveSources(run, client);
+  if (nowMs - run.progressAtMs >= NO_PROGRESS_MS) run.failure ??= noSourceError(run);
+  if (!run.isLocating) findMoreSources(run, nowMs);
+}
+
+/** Asks the managers for sources: at regular times, and when none is left. Fails the fetch if they know no other. */
+function findMoreSources(run: FetchRun, nowMs: number): void {
+  const hasSource = usableSource(run) !== '';
+  // Another node may have received the image since the last source was given up.
+  const mustLocate = !hasSource && run.locatedAtMs < run.lostAtMs;
+  if (!hasSource && !mustLocate && run.flights.length === 0) run.failure ??= noSourceError(run);
+  if (mustLocate || nowMs >= run.locateAtMs) locateAgain(run);
 }
 
 /** Reports whether all parts have arrived, even if the store has not read them yet. */
-function isHere({ isDone, delivered, waiting, parts }: OpenLayer): boolean {
+function hasArrived({ isDone, delivered, waiting, parts }: OpenLayer): boolean {
   return isDone || delivered + waiting.size === parts.length;
 }
 
-/** Frees the places at the sources immediately. Otherwise they time out a moment later. */
-function leaveAll(run: FetchRun, client: PeerClient): void {
+/** Tells the sources that the fetch is over, so that they can serve others before the timeout. */
+function leaveSources(run: FetchRun, client: PeerClient): void {
   for (const nodeId of run.serving) {
     const peer = run.peers.get(nodeId);
     if (peer !== undefined) client.leave(peer, run.signal).catch(() => undefined);
@@ -84,38 +90,39 @@ function leaveAll(run: FetchRun, client: PeerClient): void {
   run.serving.clear();
 }
 
-function isUnderWay(run: FetchRun, layer: OpenLayer): boolean {
+/** Reports whether parts of a layer have arrived or are requested. */
+function hasData(run: FetchRun, layer: OpenLayer): boolean {
   const number = run.layers.indexOf(layer);
   return layer.waiting.size > 0 || run.flights.some((flight) => flight.layer === number);
 }
 
-/** A layer that must come from one node restarts with the next one when that node is lost. */
-function followOnly(run: FetchRun, layer: OpenLayer): void {
-  if (layer.isDone || sourceOf(run, layer.onlyFrom)?.lostBecause === undefined) return;
+/** If the only source of a layer was given up, fetches the whole layer from another node. */
+function replaceGivenUpSource(run: FetchRun, layer: OpenLayer): void {
+  if (layer.isDone || sourceOf(run, layer.onlyFrom)?.givenUpBecause === undefined) return;
   const next = usableSource(run);
   if (next === '') return;
   layer.onlyFrom = next;
-  begin(run, layer);
+  restart(run, layer);
 }
 
-/** Restarts a layer. */
-function begin(run: FetchRun, layer: OpenLayer): void {
+/** Cancels the requests for a layer, and fetches it again from the beginning. */
+function restart(run: FetchRun, layer: OpenLayer): void {
   const number = run.layers.indexOf(layer);
   endFlights(run, (flight) => flight.layer === number);
   restartLayer(layer);
 }
 
-function endFlights(run: FetchRun, isMeant: (flight: OpenFlight) => boolean): void {
-  const ended = run.flights.filter(isMeant);
-  run.flights = run.flights.filter((flight) => !isMeant(flight));
+function endFlights(run: FetchRun, isSelected: (flight: OpenFlight) => boolean): void {
+  const ended = run.flights.filter(isSelected);
+  run.flights = run.flights.filter((flight) => !isSelected(flight));
   for (const { abort } of ended) abort.abort();
 }
 
-function noSource(run: FetchRun): SkepError {
+function noSourceError(run: FetchRun): SkepError {
   const { job, missing, sources } = run;
-  const reasons = sources.map(({ nodeId, lostBecause }) => {
+  const reasons = sources.map(({ nodeId, givenUpBecause }) => {
     const hostname = run.peers.get(nodeId)?.hostname ?? nodeId;
-    return `${hostname}: ${lostBecause ?? 'it is busy'}`;
+    return `${hostname}: ${givenUpBecause ?? 'it is busy'}`;
   });
   if (sources.every(({ nodeId }) => missing.has(nodeId)))
     return new SkepError('NOT_FOUND', `no node has image ${job.imageId} anymore`);
@@ -134,7 +141,9 @@ function locateAgain(run: FetchRun): void {
     .then(
       (found) => mergeSources(run, found),
       (thrown: unknown) => {
-        job.log('debug', 'The managers could not say who has an image.', { error: describeError(thrown) });
+        job.log('debug', 'Cannot ask the managers which nodes have an image.', {
+          error: describeError(thrown),
+        });
       },
     )
     .finally(() => {
@@ -146,7 +155,7 @@ function locateAgain(run: FetchRun): void {
     });
 }
 
-function launch(run: FetchRun, client: PeerClient, planned: Flight): void {
+function startFlight(run: FetchRun, client: PeerClient, planned: Flight): void {
   const layer = run.layers[planned.layer];
   const range = layer?.parts[planned.part];
   const peer = run.peers.get(planned.nodeId);
@@ -158,73 +167,74 @@ function launch(run: FetchRun, client: PeerClient, planned: Flight): void {
     .part(peer, layer.diffId, part, run.job.buffers, AbortSignal.any([run.signal, flight.abort.signal]))
     .then(
       (answer) => {
-        if (!endFlight(run, flight)) {
-          if (answer.kind === 'part') run.job.buffers.giveBack(answer.bytes);
-        } else if (answer.kind === 'part') land(run, layer, flight, answer);
-        else rest(run, flight.nodeId, answer.retryAfterMs);
+        const isWanted = endFlight(run, flight);
+        if (answer.kind === 'part') {
+          if (isWanted) storePart(run, layer, flight, answer);
+          else run.job.buffers.giveBack(answer.bytes);
+        } else if (isWanted) pauseSource(run, flight.nodeId, answer.retryAfterMs);
       },
       (thrown: unknown) => {
-        if (endFlight(run, flight)) fail(run, flight.nodeId, thrown);
+        if (endFlight(run, flight)) recordFailure(run, flight.nodeId, thrown);
       },
     )
     .finally(() => run.wakeup.wake());
 }
 
-/** Returns false when nobody waits for the request any more. */
+/** Removes a finished request. Returns false when it was cancelled before. */
 function endFlight(run: FetchRun, flight: OpenFlight): boolean {
   const isOpen = run.flights.includes(flight);
   if (isOpen) run.flights = run.flights.filter((candidate) => candidate !== flight);
   return isOpen;
 }
 
-function rest(run: FetchRun, nodeId: string, retryAfterMs: number): void {
+function pauseSource(run: FetchRun, nodeId: string, retryAfterMs: number): void {
   const { clock, random } = run.job;
   // A random delay, so that nodes do not return at the same time.
   const restUntilMs = clock.nowMs() + retryAfterMs * (0.5 + random.fraction());
   updateSource(run, nodeId, (source) => ({ ...source, restUntilMs }));
 }
 
-function fail(run: FetchRun, nodeId: string, thrown: unknown): void {
+function recordFailure(run: FetchRun, nodeId: string, thrown: unknown): void {
   const error = toSkepError(thrown);
   if (error.code === 'NOT_FOUND') {
     run.missing.add(nodeId);
-    loseSource(run, nodeId, 'it no longer has the image');
+    giveUpSource(run, nodeId, 'it no longer has the image');
   } else {
     updateSource(run, nodeId, (source) => afterFailure(source, error.message, run.job.clock.nowMs()));
   }
 }
 
-function land(
+function storePart(
   run: FetchRun,
   layer: OpenLayer,
   { nodeId, part }: Flight,
   { bytes, tarBytes }: { readonly bytes: Uint8Array; readonly tarBytes: number },
 ): void {
   if (tarBytes !== layer.tarBytes) {
-    // Digests do not prove sizes, so one of the two is wrong. The layer is tried with bytes of this node alone.
     if (!isTarSize(tarBytes) || layer.sizeFrom === nodeId) {
-      loseSource(run, nodeId, 'it is at odds with itself about the size of a layer');
+      giveUpSource(run, nodeId, 'it reported different sizes for the same layer');
       return;
     }
+    // Digests do not prove sizes, so one of the two nodes is wrong. Fetch the whole layer from this one.
     layer.tarBytes = tarBytes;
     layer.sizeFrom = nodeId;
     layer.onlyFrom = nodeId;
-    begin(run, layer);
+    restart(run, layer);
     return;
   }
   layer.waiting.set(part, bytes);
-  layer.givenBy.add(nodeId);
+  layer.sentBy.add(nodeId);
   run.serving.add(nodeId);
   run.progressAtMs = run.job.clock.nowMs();
   updateSource(run, nodeId, (source) => ({ ...source, failuresInRow: 0 }));
   layer.wakeup.wake();
-  tellProgress(run, layer, 'downloading');
+  reportProgress(run, layer, 'downloading');
 }
 
-function tellProgress(run: FetchRun, layer: OpenLayer, phase: LayerPhase): void {
+function reportProgress(run: FetchRun, layer: OpenLayer, phase: LayerPhase): void {
   const { delivered, waiting, parts, tarBytes } = layer;
-  const here = parts.slice(0, delivered).concat([...waiting.keys()].flatMap((part) => parts[part] ?? []));
-  const currentBytes = here.reduce((sum, { fromByte, toByte }) => sum + toByte - fromByte, 0);
+  const received = parts.filter((_, part) => part < delivered || waiting.has(part));
+  const currentBytes = received.reduce((sum, { fromByte, toByte }) => sum + toByte - fromByte, 0);
   const isWhole = phase === 'downloading' && currentBytes >= tarBytes;
   run.job.onProgress({
     layer: layer.diffId,
@@ -236,11 +246,11 @@ function tellProgress(run: FetchRun, layer: OpenLayer, phase: LayerPhase): void 
 }
 
 /** Passes the parts of a layer to the store in order. */
-function deliver(run: FetchRun, layer: OpenLayer): void {
+function startDelivery(run: FetchRun, layer: OpenLayer): void {
   layer.attempt = new AbortController();
   const signal = AbortSignal.any([run.signal, layer.attempt.signal]);
   layer.wakeup = createWakeup(signal);
-  const content = { kind: 'stream', bytes: inOrder(run, layer, signal) } as const;
+  const content = { kind: 'stream', bytes: partsInOrder(run, layer, signal) } as const;
   layer.delivery = run.job.intake
     .add({ diffId: layer.diffId, content }, () => undefined, signal)
     .then(
@@ -249,18 +259,22 @@ function deliver(run: FetchRun, layer: OpenLayer): void {
         layer.waiting.clear();
         // The store may have received the layer from another source.
         endFlights(run, (flight) => run.layers[flight.layer] === layer);
-        tellProgress(run, layer, 'done');
+        reportProgress(run, layer, 'done');
       },
-      (thrown: unknown) => judge(run, layer, thrown),
+      (thrown: unknown) => handleRejectedLayer(run, layer, thrown),
     )
     .finally(() => {
       layer.delivery = undefined;
-      settleRestart(layer);
+      finishRestart(layer);
       run.wakeup.wake();
     });
 }
 
-async function* inOrder(run: FetchRun, layer: OpenLayer, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+async function* partsInOrder(
+  run: FetchRun,
+  layer: OpenLayer,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
   while (layer.delivered < layer.parts.length) {
     signal.throwIfAborted();
     const bytes = layer.waiting.get(layer.delivered);
@@ -277,33 +291,34 @@ async function* inOrder(run: FetchRun, layer: OpenLayer, signal: AbortSignal): A
 }
 
 /** Handles a layer that the store rejected: either the bytes are wrong, or this node has a problem. */
-function judge(run: FetchRun, layer: OpenLayer, thrown: unknown): void {
+function handleRejectedLayer(run: FetchRun, layer: OpenLayer, thrown: unknown): void {
   if (run.signal.aborted || layer.mustRestart) return;
   const error = toSkepError(thrown);
   if (error.code !== 'DATA_LOSS' && error.code !== 'INVALID_ARGUMENT') {
     run.failure ??= error;
     return;
   }
-  const [first = '', ...others] = layer.givenBy;
-  const from = [...layer.givenBy].map((nodeId) => run.peers.get(nodeId)?.hostname ?? nodeId).join(', ');
+  const senders = [...layer.sentBy];
+  const from = senders.map((nodeId) => run.peers.get(nodeId)?.hostname ?? nodeId).join(', ');
   run.job.log('warn', 'A layer from other nodes does not match its digest; downloading it again.', {
     layer: layer.diffId,
     from,
     error: describeError(error),
   });
-  if (others.length === 0) loseSource(run, first, 'it sent data that does not match the digest');
+  const [firstSender = ''] = senders;
+  if (senders.length <= 1) giveUpSource(run, firstSender, 'it sent data that does not match the digest');
   // Fetching the whole layer from each source alone shows which one was wrong.
-  else layer.onlyFrom = first;
-  begin(run, layer);
+  else layer.onlyFrom = firstSender;
+  restart(run, layer);
 }
 
-/** Resolves at the next event, or when the passing of time may change a decision. */
-async function wakeOrTime(run: FetchRun): Promise<void> {
+/** Resolves at the next event, or at the next time when the plan may change. */
+async function waitForChange(run: FetchRun): Promise<void> {
   const { clock } = run.job;
   const nowMs = clock.nowMs();
-  const looks = [nextLookMs(planOf(run), nowMs), run.progressAtMs + NO_PROGRESS_MS];
-  if (!run.isLocating) looks.push(run.locateAtMs);
-  const cancel = clock.schedule(Math.max(1, Math.min(...looks) - nowMs), run.wakeup.wake);
+  const checkTimes = [nextCheckMs(fetchStateOf(run), nowMs), run.progressAtMs + NO_PROGRESS_MS];
+  if (!run.isLocating) checkTimes.push(run.locateAtMs);
+  const cancel = clock.schedule(Math.max(1, Math.min(...checkTimes) - nowMs), run.wakeup.wake);
   await run.wakeup.next();
   cancel();
 }

@@ -2,6 +2,7 @@ import type { ImageProgress } from '../../lib/domain/image.ts';
 import type { SkepError } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
+import type { PartCompression } from '../image/image-exchange.ts';
 import type { ImageIntake } from '../image/image-intake.ts';
 import {
   cutLayer,
@@ -14,7 +15,7 @@ import type { OfferedLayer } from './core/wire.ts';
 import type { ImageSource } from './image-fetcher.ts';
 import type { PartBuffers } from './part-cache.ts';
 
-/** The number of remembered sources of one image, including lost ones. */
+/** The number of remembered sources of one image, including those that were given up. */
 const MAX_SOURCES = 64;
 /** The managers are asked for more sources after this time. */
 const FIRST_LOCATE_MS = 500;
@@ -24,10 +25,9 @@ export interface FetchJob extends Seams {
   readonly imageId: string;
   readonly layers: readonly OfferedLayer[];
   readonly sources: readonly ImageSource[];
-  readonly compression: 'none' | 'zstd';
+  readonly compression: PartCompression;
   readonly intake: ImageIntake;
   readonly buffers: PartBuffers;
-  /** Returns the nodes that have the image now. */
   readonly locate: () => Promise<readonly ImageSource[]>;
   readonly onProgress: (progress: ImageProgress) => void;
 }
@@ -43,7 +43,7 @@ export interface OpenLayer extends LayerState {
   readonly waiting: Map<number, Uint8Array>;
   readonly moved: Set<number>;
   /** Nodes that sent parts of it. */
-  readonly givenBy: Set<string>;
+  readonly sentBy: Set<string>;
   onlyFrom: string;
   isDone: boolean;
   /**
@@ -61,13 +61,11 @@ export interface OpenFlight extends Flight {
   readonly abort: AbortController;
 }
 
-/** The state of one fetch. */
 export interface FetchRun {
   readonly job: FetchJob;
   readonly signal: AbortSignal;
   readonly layers: readonly OpenLayer[];
   sources: readonly SourceState[];
-  /** Sources by node ID. */
   readonly peers: Map<string, ImageSource>;
   /** Nodes that no longer have the image. */
   readonly missing: Set<string>;
@@ -76,12 +74,12 @@ export interface FetchRun {
   isLocating: boolean;
   locateAtMs: number;
   locatePauseMs: number;
-  /** The times of the last question to the managers and of the last lost source. */
+  /** When the managers were last asked for sources. */
   locatedAtMs: number;
+  /** When the last source was given up. */
   lostAtMs: number;
-  /** The time of the last progress. */
   progressAtMs: number;
-  /** Nodes that sent something and were not told yet that the fetch is over. */
+  /** Nodes that sent parts and still reserve a place for this fetch. */
   readonly serving: Set<string>;
   failure?: SkepError;
 }
@@ -94,7 +92,7 @@ function openLayer({ diffId, tarBytes }: OfferedLayer, signal: AbortSignal): Ope
     delivered: 0,
     waiting: new Map(),
     moved: new Set(),
-    givenBy: new Set(),
+    sentBy: new Set(),
     onlyFrom: '',
     isDone: false,
     attempt: new AbortController(),
@@ -127,12 +125,12 @@ export function openRun(job: FetchJob, signal: AbortSignal): FetchRun {
 }
 
 /** Returns the state for the plan. A layer that must restart is left out until its delivery has ended. */
-export function planOf({ layers, sources, flights }: FetchRun): FetchState {
-  const shown = layers.map((layer) => (layer.mustRestart ? { ...layer, parts: [] } : layer));
-  return { layers: shown, sources, flights };
+export function fetchStateOf({ layers, sources, flights }: FetchRun): FetchState {
+  const fetchable = layers.map((layer) => (layer.mustRestart ? { ...layer, parts: [] } : layer));
+  return { layers: fetchable, sources, flights };
 }
 
-/** Adds new sources. Lost ones stay lost. */
+/** Sources that were given up are not used again. */
 export function mergeSources(run: FetchRun, found: readonly ImageSource[]): void {
   for (const source of found) {
     if (run.peers.has(source.nodeId) || run.peers.size >= MAX_SOURCES) continue;
@@ -147,50 +145,49 @@ export function sourceOf(run: FetchRun, nodeId: string): SourceState | undefined
 
 /** Returns the first source that is still used; empty when there is none. */
 export function usableSource({ sources }: FetchRun): string {
-  return sources.find(({ lostBecause }) => lostBecause === undefined)?.nodeId ?? '';
+  return sources.find(({ givenUpBecause }) => givenUpBecause === undefined)?.nodeId ?? '';
 }
 
-/** Updates a source, and records when it becomes lost. */
+/** Updates a source, and records when it is given up. */
 export function updateSource(
   run: FetchRun,
   nodeId: string,
   change: (source: SourceState) => SourceState,
 ): void {
   run.sources = run.sources.map((source) => {
-    if (source.nodeId !== nodeId || source.lostBecause !== undefined) return source;
+    if (source.nodeId !== nodeId || source.givenUpBecause !== undefined) return source;
     const changed = change(source);
-    if (changed.lostBecause !== undefined) {
+    if (changed.givenUpBecause !== undefined) {
       run.lostAtMs = run.job.clock.nowMs();
       const hostname = run.peers.get(nodeId)?.hostname ?? nodeId;
-      run.job.log('warn', 'A node is not asked for an image any more.', {
+      run.job.log('warn', 'Stopped getting an image from a node.', {
         node: hostname,
         image: run.job.imageId,
-        reason: changed.lostBecause,
+        reason: changed.givenUpBecause,
       });
     }
     return changed;
   });
 }
 
-/** Stops using a source. */
-export function loseSource(run: FetchRun, nodeId: string, lostBecause: string): void {
-  updateSource(run, nodeId, (source) => ({ ...source, lostBecause }));
+export function giveUpSource(run: FetchRun, nodeId: string, givenUpBecause: string): void {
+  updateSource(run, nodeId, (source) => ({ ...source, givenUpBecause }));
 }
 
 /** Discards the received parts of a layer, now or when the store releases it. */
 export function restartLayer(layer: OpenLayer): void {
   layer.mustRestart = true;
   layer.attempt.abort();
-  if (layer.delivery === undefined) settleRestart(layer);
+  if (layer.delivery === undefined) finishRestart(layer);
 }
 
 /** Ends a delivery, and restarts the layer if necessary. */
-export function settleRestart(layer: OpenLayer): void {
+export function finishRestart(layer: OpenLayer): void {
   if (!layer.mustRestart) return;
   layer.mustRestart = false;
   layer.parts = cutLayer(layer.tarBytes);
   layer.delivered = 0;
   layer.waiting.clear();
   layer.moved.clear();
-  layer.givenBy.clear();
+  layer.sentBy.clear();
 }

@@ -16,7 +16,6 @@ export interface ImageBrokerLink {
     wanted: { readonly digest: string; readonly reference: string },
     signal?: AbortSignal,
   ): Promise<readonly ImageSource[]>;
-  /** Returns the current session; null without one. */
   current(): BrokerSession | null;
   /** Starts using a session. The returned function stops that. */
   attach(session: BrokerSession): () => void;
@@ -30,9 +29,7 @@ export function createImageBrokerLink(): ImageBrokerLink {
         throw new SkepError(
           'UNAVAILABLE',
           'this node is not connected to a manager, so it cannot find out which nodes have the image',
-          {
-            help: 'skep info shows whether this node is connected to the managers',
-          },
+          { help: 'skep info shows whether this node is connected to the managers' },
         );
       }
       const { calls, sessionId } = current;

@@ -1,7 +1,6 @@
 import type { ImageProgress } from '../../lib/domain/image.ts';
 import type { Image } from '../image/image-store.ts';
 
-/** A node that has an image. */
 export interface ImageSource {
   readonly nodeId: string;
   readonly hostname: string;

@@ -1,12 +1,6 @@
 import type { Clock } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
-import type {
-  ImageExchange,
-  LayerPart,
-  LayerParts,
-  PartCompression,
-  PartPlace,
-} from '../image/image-exchange.ts';
+import type { ImageExchange, LayerPart, LayerParts, PartPlace } from '../image/image-exchange.ts';
 
 /**
  * The disk space for parts that other nodes may request next. Nodes that fetch the same image are usually close
@@ -14,15 +8,11 @@ import type {
  */
 export const MAX_KEPT_BYTES = 256 * 1024 * 1024;
 /** A layer with this much cached data is reopened for later parts, so that old parts can be removed. */
-export const MAX_SHEAF_BYTES = 64 * 1024 * 1024;
+export const MAX_CACHE_FILE_BYTES = 64 * 1024 * 1024;
 /** Open layers without a transfer. Each has a process. */
 const MAX_IDLE = 8;
 export const KEPT_MS = 10_000;
-/** Parts that are read and compressed at once. */
 const READS_AT_ONCE = 2;
-
-/** A part of a layer in the requested compression. */
-export type SentPart = LayerPart & { readonly compression: PartCompression };
 
 /** A cached part. It stays readable until it is released, which must happen exactly once. */
 export interface CachedPart {
@@ -34,21 +24,21 @@ export interface CachedPart {
 
 export interface PartCache {
   /** Concurrent requests for a part read it once. */
-  get(diffId: string, part: SentPart): Promise<CachedPart>;
+  get(diffId: string, part: LayerPart): Promise<CachedPart>;
   /** Stops new parts. Those in transit stay readable until they are released. */
   close(): Promise<void>;
 }
 
 /** Cached parts of one layer in one file. */
-interface Sheaf {
+interface CacheFile {
   readonly layer: string;
   readonly opened: Promise<LayerParts>;
   readonly places: Map<string, Promise<PartPlace>>;
   byteLength: number;
-  /** Parts that are being created or sent. */
+  /** The number of parts that are being created or sent. */
   users: number;
   usedAtMs: number;
-  /** True when it is no longer found. */
+  /** True when new requests do not use it. */
   isDropped: boolean;
 }
 
@@ -62,66 +52,67 @@ export function createPartCache(options: {
   const slots = createSlots(READS_AT_ONCE);
   const closings = new Set<Promise<void>>();
   // The least recently used comes first.
-  let sheaves: readonly Sheaf[] = [];
+  let cacheFiles: readonly CacheFile[] = [];
   let cancelSweep: (() => void) | undefined;
 
-  function closeUnused(sheaf: Sheaf): void {
-    if (!sheaf.isDropped || sheaf.users > 0) return;
+  function closeUnused(cacheFile: CacheFile): void {
+    if (!cacheFile.isDropped || cacheFile.users > 0) return;
     // Callers that waited for a part already have the error.
-    const closing = sheaf.opened
+    const closing = cacheFile.opened
       .then((parts) => parts.close())
       .catch(() => undefined)
       .finally(() => closings.delete(closing));
     closings.add(closing);
   }
-  function drop(sheaf: Sheaf): void {
-    if (sheaf.isDropped) return;
-    sheaf.isDropped = true;
-    sheaves = sheaves.filter((other) => other !== sheaf);
-    closeUnused(sheaf);
+  function drop(cacheFile: CacheFile): void {
+    if (cacheFile.isDropped) return;
+    cacheFile.isDropped = true;
+    cacheFiles = cacheFiles.filter((other) => other !== cacheFile);
+    closeUnused(cacheFile);
   }
   function sweep(): void {
     cancelSweep?.();
     const nowMs = clock.nowMs();
-    let keptBytes = sheaves.reduce((sum, { byteLength }) => sum + byteLength, 0);
-    let idle = sheaves.filter(({ users }) => users === 0);
-    for (const sheaf of idle) {
-      if (nowMs - sheaf.usedAtMs < KEPT_MS && keptBytes <= MAX_KEPT_BYTES && idle.length <= MAX_IDLE)
-        continue;
-      keptBytes -= sheaf.byteLength;
-      idle = idle.slice(1);
-      drop(sheaf);
+    let keptBytes = cacheFiles.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    const idle = cacheFiles.filter(({ users }) => users === 0);
+    let idleCount = idle.length;
+    for (const cacheFile of idle) {
+      const isRecent = nowMs - cacheFile.usedAtMs < KEPT_MS;
+      if (isRecent && keptBytes <= MAX_KEPT_BYTES && idleCount <= MAX_IDLE) continue;
+      keptBytes -= cacheFile.byteLength;
+      idleCount--;
+      drop(cacheFile);
     }
-    cancelSweep = sheaves.length > 0 ? clock.schedule(KEPT_MS, sweep) : undefined;
+    cancelSweep = cacheFiles.length > 0 ? clock.schedule(KEPT_MS, sweep) : undefined;
   }
-  function use(sheaf: Sheaf): void {
-    sheaf.users++;
-    sheaf.usedAtMs = clock.nowMs();
-    sheaves = [...sheaves.filter((other) => other !== sheaf), sheaf];
+  function use(cacheFile: CacheFile): void {
+    cacheFile.users++;
+    cacheFile.usedAtMs = clock.nowMs();
+    cacheFiles = [...cacheFiles.filter((other) => other !== cacheFile), cacheFile];
   }
-  function leave(sheaf: Sheaf): void {
-    sheaf.users--;
-    closeUnused(sheaf);
+  function leave(cacheFile: CacheFile): void {
+    cacheFile.users--;
+    closeUnused(cacheFile);
   }
-  function sheafFor(diffId: string, { compression }: SentPart, range: string): Sheaf {
+  function cacheFileFor(diffId: string, { compression }: LayerPart, range: string): CacheFile {
     const layer = `${diffId} ${compression}`;
-    const known = sheaves.filter((sheaf) => sheaf.layer === layer);
+    const sameLayer = cacheFiles.filter((cacheFile) => cacheFile.layer === layer);
     const found =
-      known.find(({ places }) => places.has(range)) ??
-      known.find(({ byteLength }) => byteLength < MAX_SHEAF_BYTES);
+      sameLayer.find(({ places }) => places.has(range)) ??
+      sameLayer.find(({ byteLength }) => byteLength < MAX_CACHE_FILE_BYTES);
     if (found !== undefined) return found;
     const opened = open(diffId, compression, stop.signal);
     // Callers that wait for a part receive the error.
     opened.catch(() => undefined);
     return { layer, opened, places: new Map(), byteLength: 0, users: 0, usedAtMs: 0, isDropped: false };
   }
-  async function make(sheaf: Sheaf, { fromByte, toByte }: SentPart): Promise<PartPlace> {
+  async function make(cacheFile: CacheFile, { fromByte, toByte }: LayerPart): Promise<PartPlace> {
     try {
-      const place = await slots.run(async () => (await sheaf.opened).make(fromByte, toByte), stop.signal);
-      sheaf.byteLength += place.byteLength;
+      const place = await slots.run(async () => (await cacheFile.opened).make(fromByte, toByte), stop.signal);
+      cacheFile.byteLength += place.byteLength;
       return place;
     } catch (error) {
-      drop(sheaf);
+      drop(cacheFile);
       throw error;
     }
   }
@@ -130,27 +121,27 @@ export function createPartCache(options: {
     async get(diffId, part) {
       stop.signal.throwIfAborted();
       const range = `${part.fromByte} ${part.toByte}`;
-      const sheaf = sheafFor(diffId, part, range);
-      use(sheaf);
+      const cacheFile = cacheFileFor(diffId, part, range);
+      use(cacheFile);
       try {
-        const making = sheaf.places.get(range) ?? make(sheaf, part);
-        sheaf.places.set(range, making);
+        const making = cacheFile.places.get(range) ?? make(cacheFile, part);
+        cacheFile.places.set(range, making);
         const { position, byteLength } = await making;
-        const parts = await sheaf.opened;
+        const parts = await cacheFile.opened;
         sweep();
         return {
           byteLength,
           read: (into, offset) => parts.read(into, position + offset),
-          release: () => leave(sheaf),
+          release: () => leave(cacheFile),
         };
       } catch (error) {
-        leave(sheaf);
+        leave(cacheFile);
         throw error;
       }
     },
     async close() {
       stop.abort();
-      for (const sheaf of sheaves) drop(sheaf);
+      for (const cacheFile of cacheFiles) drop(cacheFile);
       cancelSweep?.();
       await Promise.all(closings);
     },
@@ -169,7 +160,7 @@ const MAX_FREE = 12;
 export interface PartBuffers {
   /** Returns a buffer of exactly this length with undefined content. */
   take(byteLength: number): Buffer;
-  /** Returns a buffer that nobody reads any more. */
+  /** Takes back a buffer that nobody reads any more. */
   giveBack(bytes: Uint8Array): void;
   /** Frees unused buffers. */
   forget(): void;
@@ -177,19 +168,19 @@ export interface PartBuffers {
 
 export function createPartBuffers(): PartBuffers {
   const free: Buffer[] = [];
-  const whole = new WeakMap<Uint8Array, Buffer>();
+  const buffers = new WeakMap<Uint8Array, Buffer>();
   return {
     take: (byteLength) => {
-      const place = free.findIndex((buffer) => buffer.length >= byteLength);
-      const [found] = place < 0 ? [] : free.splice(place, 1);
+      const index = free.findIndex((buffer) => buffer.length >= byteLength);
+      const [found] = index < 0 ? [] : free.splice(index, 1);
       const buffer = found ?? Buffer.allocUnsafeSlow(Math.ceil(byteLength / STEP_BYTES) * STEP_BYTES);
       const bytes = buffer.subarray(0, byteLength);
-      whole.set(bytes, buffer);
+      buffers.set(bytes, buffer);
       return bytes;
     },
     giveBack: (bytes) => {
-      const buffer = whole.get(bytes);
-      whole.delete(bytes);
+      const buffer = buffers.get(bytes);
+      buffers.delete(bytes);
       if (buffer !== undefined && buffer.length > 0 && free.length < MAX_FREE) free.push(buffer);
     },
     forget: () => {

@@ -27,7 +27,6 @@ const MAX_RETRY_AFTER_MS = 10_000;
 export interface BusySource {
   readonly kind: 'busy';
   readonly retryAfterMs: number;
-  /** The node's error text. */
   readonly reason: SkepError;
 }
 
@@ -62,7 +61,7 @@ export interface PeerClient {
 
 export type PeerClientOptions = ConnectionPoolOptions;
 
-interface Question {
+interface BoundedRequest {
   readonly source: ImageSource;
   readonly path: string;
   /** The limit for a successful answer. */
@@ -72,31 +71,30 @@ interface Question {
   readonly signal: AbortSignal;
 }
 
-/** New buffers that are used once. */
-const FRESH: PartBuffers = {
+/** Allocates a new buffer each time. */
+const NEW_BUFFERS: PartBuffers = {
   take: (byteLength) => Buffer.allocUnsafe(byteLength),
   giveBack: () => undefined,
   forget: () => undefined,
 };
 
 function retryAfterMs({ headers }: AnswerHead): number {
-  const asked = Number(headers.get(RETRY_AFTER_HEADER) ?? Number.NaN);
-  return Number.isFinite(asked) ? Math.min(Math.max(asked, 0), MAX_RETRY_AFTER_MS) : MAX_RETRY_AFTER_MS;
+  const delayMs = Number(headers.get(RETRY_AFTER_HEADER) ?? Number.NaN);
+  return Number.isFinite(delayMs) ? Math.min(Math.max(delayMs, 0), MAX_RETRY_AFTER_MS) : MAX_RETRY_AFTER_MS;
 }
 
 /** Sends a request and returns a successful answer. All failures become errors with a code. */
-async function exchange(pool: ConnectionPool, question: Question): Promise<Answer | BusySource> {
-  const { source, path, maxBytes, buffers, signal } = question;
-  const kindOf = ({ status }: AnswerHead) =>
-    status === 200 ? { limit: maxBytes, from: buffers } : { limit: MAX_ERROR_BYTES, from: FRESH };
-  const take = (head: AnswerHead): Uint8Array => {
-    const { limit, from } = kindOf(head);
-    if (head.bodyBytes <= limit) return from.take(head.bodyBytes);
-    throw new SkepError('DATA_LOSS', 'the response is larger than requested');
+async function exchange(pool: ConnectionPool, request: BoundedRequest): Promise<Answer | BusySource> {
+  const { source, path, maxBytes, buffers, signal } = request;
+  const allocate = ({ status, bodyBytes }: AnswerHead): Uint8Array => {
+    const isSuccess = status === 200;
+    if (bodyBytes > (isSuccess ? maxBytes : MAX_ERROR_BYTES))
+      throw new SkepError('DATA_LOSS', 'the response is larger than requested');
+    return (isSuccess ? buffers : NEW_BUFFERS).take(bodyBytes);
   };
   try {
-    // Returning new buffers has no effect.
-    const answer = await pool.ask(source, { path, take, dropped: buffers.giveBack, signal });
+    // `giveBack` ignores the buffer of an error answer.
+    const answer = await pool.ask(source, { path, allocate, release: buffers.giveBack, signal });
     const { status } = answer.head;
     if (status === 200) return answer;
     const reason = readError(status, new TextDecoder().decode(answer.body));
@@ -115,8 +113,8 @@ export function createPeerClient(options: PeerClientOptions): PeerClient {
   return {
     async image(source, reference, signal) {
       const path = imagePath(reference);
-      const question = { source, path, maxBytes: MAX_DOCUMENT_BYTES, buffers: FRESH, signal };
-      const answer = await exchange(pool, question);
+      const request = { source, path, maxBytes: MAX_DOCUMENT_BYTES, buffers: NEW_BUFFERS, signal };
+      const answer = await exchange(pool, request);
       if ('body' in answer) return answer.body;
       throw answer.reason;
     },
@@ -130,11 +128,17 @@ export function createPeerClient(options: PeerClientOptions): PeerClient {
       return { kind: 'part', bytes: answer.body, tarBytes };
     },
     async leave(source, signal) {
-      await exchange(pool, { source, path: LEAVE_PATH, maxBytes: 0, buffers: FRESH, signal });
+      await exchange(pool, { source, path: LEAVE_PATH, maxBytes: 0, buffers: NEW_BUFFERS, signal });
     },
     async reach(source, ports, signal) {
-      const question = { source, path: reachPath(ports), maxBytes: MAX_ERROR_BYTES, buffers: FRESH, signal };
-      const answer = await exchange(pool, question);
+      const request = {
+        source,
+        path: reachPath(ports),
+        maxBytes: MAX_ERROR_BYTES,
+        buffers: NEW_BUFFERS,
+        signal,
+      };
+      const answer = await exchange(pool, request);
       if ('body' in answer) return readReachAnswer(answer.body);
       throw answer.reason;
     },

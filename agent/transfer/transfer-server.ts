@@ -25,7 +25,6 @@ const MAX_REQUESTS_PER_CONNECTION = 10_000;
 const MAX_HEADER_BYTES = 8 * 1024;
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** Connections without traffic are closed after this time. */
 const IDLE_TIMEOUT_MS = 60_000;
 /** The size of one write to a connection. */
 const WRITE_BYTES = 512 * 1024;
@@ -50,7 +49,6 @@ export interface TransferServerOptions {
   readonly exchange: ImageExchange;
   readonly images: Pick<ImageStore, 'inspect'>;
   readonly tls: () => TransferTls;
-  /** Calls the listener when `tls` changes. Returns a function that removes it. */
   readonly onTlsChange: (listener: () => void) => () => void;
   /** Returns the owner of a certificate (DER). Throws UNAUTHENTICATED unless it is a current node of this cluster. */
   readonly authenticate: (certificate: Uint8Array | null) => { readonly nodeId: string };
@@ -142,11 +140,11 @@ async function send(serving: Serving, part: CachedPart, response: ServerResponse
     serving.sentBytes += piece.byteLength;
   }
   response.end();
-  // The buffer of a failed write is not reused.
+  // After a failed write, the buffer may still be in use, so it is not reused.
   if (freeBuffers.length < MAX_FREE_BUFFERS) freeBuffers.push(buffer);
 }
 
-const NOTHING: CachedPart = { byteLength: 0, read: async () => undefined, release: () => undefined };
+const EMPTY_PART: CachedPart = { byteLength: 0, read: async () => undefined, release: () => undefined };
 
 async function sendPart(
   serving: Serving,
@@ -161,9 +159,9 @@ async function sendPart(
   if (slots === null) throw busy();
   serving.slots = slots;
   try {
-    const inside = part.toByte <= layer.tarBytes;
-    // A client that expected another size learns the correct one, and asks again.
-    const sent = inside ? await serving.parts.get(diffId, part) : NOTHING;
+    // A client that expected a larger layer gets an empty part with the correct size, and asks again.
+    const isInLayer = part.toByte <= layer.tarBytes;
+    const sent = isInLayer ? await serving.parts.get(diffId, part) : EMPTY_PART;
     try {
       response.writeHead(200, {
         'content-type': 'application/octet-stream',
@@ -195,7 +193,7 @@ async function sendReach(
   response.end(body);
 }
 
-/** Parsing certificates for each part would take a large share of the time. */
+/** Returns the ID of the connected node. Its certificate is not parsed for each part, because that is slow. */
 function callerOf({ authenticate, callers, clock }: Serving, socket: Socket): string {
   const nowMs = clock.nowMs();
   const known = callers.get(socket);
@@ -206,17 +204,17 @@ function callerOf({ authenticate, callers, clock }: Serving, socket: Socket): st
   return nodeId;
 }
 
-async function answer(serving: Serving, request: IncomingMessage, response: ServerResponse): Promise<void> {
-  const nodeId = callerOf(serving, request.socket);
-  if (request.method !== 'GET') throw new SkepError('INVALID_ARGUMENT', 'only GET is supported');
-  const wanted = parsePath(request.url ?? '');
-  switch (wanted.kind) {
+async function answer(serving: Serving, message: IncomingMessage, response: ServerResponse): Promise<void> {
+  const nodeId = callerOf(serving, message.socket);
+  if (message.method !== 'GET') throw new SkepError('INVALID_ARGUMENT', 'only GET is supported');
+  const request = parsePath(message.url ?? '');
+  switch (request.kind) {
     case 'image':
-      return sendImage(serving, wanted.reference, response);
+      return sendImage(serving, request.reference, response);
     case 'part':
-      return sendPart(serving, wanted, nodeId, response);
+      return sendPart(serving, request, nodeId, response);
     case 'reach':
-      return sendReach(serving, wanted.ports, request.socket, response);
+      return sendReach(serving, request.ports, message.socket, response);
     case 'leave':
       serving.slots = leavePlace(serving.slots, nodeId);
       response.writeHead(200, { 'content-length': 0 });
@@ -224,7 +222,7 @@ async function answer(serving: Serving, request: IncomingMessage, response: Serv
   }
 }
 
-/** Volumes use connections of their own, in both directions. */
+/** Sends a volume. The connection is then used for nothing else, in both directions. */
 async function sendVolume(
   { authenticate, sendVolume: send }: TransferServerOptions,
   request: IncomingMessage,
@@ -247,9 +245,9 @@ function refuse(thrown: unknown, response: ServerResponse, log: Log): void {
   if (status === 500 || status === 401) {
     log('warn', 'Refused to send an image to another node.', { error: describeError(error) });
   }
-  const isBusy = error.code === 'RESOURCE_EXHAUSTED';
   const body = writeError(error);
-  if (isBusy) response.setHeader('retry-after', 1).setHeader(RETRY_AFTER_HEADER, RETRY_AFTER_MS);
+  if (error.code === 'RESOURCE_EXHAUSTED')
+    response.setHeader('retry-after', 1).setHeader(RETRY_AFTER_HEADER, RETRY_AFTER_MS);
   response.writeHead(status, {
     'content-type': 'application/json',
     'content-length': Buffer.byteLength(body),
@@ -278,10 +276,7 @@ function listen(server: Server, { host, port }: TransferServerOptions['listen'])
   });
 }
 
-/**
- * Serves this node's images to other nodes over TLS 1.3 with certificates on both sides. Throws FAILED_PRECONDITION
- * when the port is unavailable.
- */
+/** Uses TLS 1.3 with certificates on both sides. Throws FAILED_PRECONDITION when the port is unavailable. */
 export async function startTransferServer(options: TransferServerOptions): Promise<TransferServer> {
   const { exchange, clock, log } = options;
   const parts = createPartCache({ open: exchange.openParts, clock });
@@ -345,15 +340,14 @@ export async function startTransferServer(options: TransferServerOptions): Promi
 /** The burst after a pause, in milliseconds of the rate. */
 const BURST_MS = 100;
 
-/** A shared limit for bytes per second. */
 interface RateLimit {
   /** 0 means no limit. */
   readonly bytesPerSecond: number;
-  /** The time until which the granted bytes last. */
+  /** The time until which the bytes granted so far use up the rate. */
   readonly paidUntilMs: number;
 }
 
-/** Grants `bytes`, which may be sent after `delayMs`. */
+/** Returns the delay after which `bytes` may be sent. */
 export function grant(
   limit: RateLimit,
   bytes: number,
@@ -369,9 +363,7 @@ export function grant(
 export const PEERS_AT_ONCE = 4;
 /** A node keeps its place for this long after its last request, unless it says that it has finished. */
 export const PLACE_KEPT_MS = 1_000;
-/** Concurrent parts for one node. */
 export const UPLOADS_PER_PEER = 6;
-/** The delay after which a refused node may ask again. */
 const RETRY_AFTER_MS = 100;
 
 interface Place {
@@ -382,34 +374,32 @@ interface Place {
   readonly isLeaving: boolean;
 }
 
-/** The served nodes by ID. */
 export type UploadSlots = ReadonlyMap<string, Place>;
 
 /** Adds an upload; null when there is no place for it. */
 export function beginUpload(slots: UploadSlots, nodeId: string, nowMs: number): UploadSlots | null {
-  const kept = new Map(
+  const places = new Map(
     [...slots].filter(([, { uploads, endedAtMs }]) => uploads > 0 || nowMs - endedAtMs < PLACE_KEPT_MS),
   );
-  const own = kept.get(nodeId);
-  if (own === undefined && kept.size >= PEERS_AT_ONCE) return null;
-  if (own !== undefined && own.uploads >= UPLOADS_PER_PEER) return null;
-  return kept.set(nodeId, { uploads: (own?.uploads ?? 0) + 1, endedAtMs: nowMs, isLeaving: false });
+  const place = places.get(nodeId);
+  if (place === undefined && places.size >= PEERS_AT_ONCE) return null;
+  if (place !== undefined && place.uploads >= UPLOADS_PER_PEER) return null;
+  return places.set(nodeId, { uploads: (place?.uploads ?? 0) + 1, endedAtMs: nowMs, isLeaving: false });
 }
 
-/** Removes an upload. */
 export function endUpload(slots: UploadSlots, nodeId: string, nowMs: number): UploadSlots {
-  const own = slots.get(nodeId);
-  if (own === undefined) return slots;
-  return withPlace(slots, nodeId, { ...own, uploads: Math.max(0, own.uploads - 1), endedAtMs: nowMs });
+  const place = slots.get(nodeId);
+  if (place === undefined) return slots;
+  return updatePlace(slots, nodeId, { ...place, uploads: Math.max(0, place.uploads - 1), endedAtMs: nowMs });
 }
 
 /** Frees the place of a node that has finished, when its last upload ends. */
 export function leavePlace(slots: UploadSlots, nodeId: string): UploadSlots {
-  const own = slots.get(nodeId);
-  return own === undefined ? slots : withPlace(slots, nodeId, { ...own, isLeaving: true });
+  const place = slots.get(nodeId);
+  return place === undefined ? slots : updatePlace(slots, nodeId, { ...place, isLeaving: true });
 }
 
-function withPlace(slots: UploadSlots, nodeId: string, place: Place): UploadSlots {
+function updatePlace(slots: UploadSlots, nodeId: string, place: Place): UploadSlots {
   const changed = new Map(slots);
   if (place.isLeaving && place.uploads === 0) changed.delete(nodeId);
   else changed.set(nodeId, place);

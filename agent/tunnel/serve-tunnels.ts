@@ -20,10 +20,7 @@ export interface TunnelService<Table extends MethodTable> {
 
 type Answer = (requests: AsyncIterable<Uint8Array>, call: Call) => AsyncIterable<Uint8Array>;
 
-/**
- * Accepts tunnels from the leader, and answers the calls in them until the signal aborts. Throws when the leader ends
- * the stream, after all calls have ended.
- */
+/** Serves until the signal aborts. Throws when the leader ends the stream, after all calls have ended. */
 export async function serveTunnels<Table extends MethodTable>(
   client: Client,
   sessionId: string,
@@ -85,13 +82,11 @@ function refuse(): never {
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
     `too many calls from other nodes: ${MAX_CALLS} are already in progress`,
-    {
-      help: 'end one of them first, or run the command on the node itself',
-    },
+    { help: 'end one of them first, or run the command on the node itself' },
   );
 }
 
-/** Answers one call. Errors are sent to the caller. */
+/** Errors are sent to the caller. */
 async function serveOne(client: Client, id: string, answer: Answer, abort: AbortController): Promise<void> {
   const { signal } = abort;
   // Frames are read one ahead of the handler, so that the end of the stream is noticed even while the handler reads

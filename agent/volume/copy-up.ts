@@ -1,8 +1,8 @@
-import { chmod, mkdir } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../platform/run-program.ts';
 import { planOverlay } from '../executor/core/mount-plan.ts';
-import { DATA_MODE } from './volume-folder.ts';
+import { makeEmpty } from './volume-folder.ts';
 
 /** The first copy may be many gigabytes on a slow disk. */
 const COPY_TIMEOUT_MS = 30 * 60_000;
@@ -23,10 +23,9 @@ export async function copyUp(
   for (const path of [overlay, ...['upper', 'work', 'root'].map((name) => join(overlay, name))]) {
     await mkdir(path, { mode: 0o700 });
   }
+  // The mode is for a target that the image does not have.
+  await makeEmpty(folder);
   const data = join(folder, 'data');
-  await mkdir(data);
-  // For a target that the image does not have. The umask may have removed bits.
-  await chmod(data, DATA_MODE);
   await runProgram(
     copyBinaryPath,
     ['--copy', mountStep.text ?? '', mountStep.other ?? '/', mountStep.path ?? '', image.target, data],

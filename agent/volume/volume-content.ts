@@ -3,9 +3,9 @@ import { SkepError } from '../../lib/errors.ts';
 import type { VolumeRecord } from './core/volume-record.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
 
-/** Volumes with content from elsewhere. They appear with all of it, or not at all. */
+/** Creates volumes with content. A volume appears only when its content is complete. */
 export interface VolumeContent {
-  /** Creates a volume with content. Throws ALREADY_EXISTS. */
+  /** Throws ALREADY_EXISTS. */
   createWith(name: string, labels: Labels, make: MakeContent): Promise<void>;
   /** Gives an unused volume other content. The former content becomes the volume `former`. */
   replaceWith(
@@ -31,7 +31,7 @@ interface ContentContext {
 function requireFree({ find }: ContentContext, name: string): void {
   if (find(name) === undefined) return;
   throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
-    help: 'choose another name, or remove that one first',
+    help: 'choose another name, or first remove the existing volume',
   });
 }
 
@@ -48,23 +48,27 @@ export function volumeContent(context: ContentContext): VolumeContent {
       inTurn(name, async () => {
         const record = find(name);
         if (record === undefined) throw new SkepError('NOT_FOUND', `no such volume: ${name}`);
-        if (isUsed(name)) throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use`);
+        if (isUsed(name)) {
+          throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is in use`, {
+            help: 'first stop the containers that use it',
+          });
+        }
         requireFree(context, former.name);
-        const snapshot = { ...record, ...former, createdAtMs: nowMs() };
+        const formerRecord = { ...record, ...former, createdAtMs: nowMs() };
         await disk.withTemporary(async (temporary) => {
           await make(temporary);
           // From here on, a crash leaves a record that says how to continue.
           await disk.replace(name, { ...record, returnsTo: name });
           await disk.replace(name, { ...record, name: former.name, returnsTo: name });
           await disk.create(record, (folder) => disk.moveContent(temporary, folder));
-          await disk.replace(former.name, snapshot);
+          await disk.replace(former.name, formerRecord);
         });
-        add(snapshot);
+        add(formerRecord);
       }),
   };
 }
 
-/** Gives volumes their name back whose restore a crash interrupted, and returns all records. */
+/** Returns all records. If a crash interrupted a restore, the volume gets its name back. */
 export async function finishRestores(
   disk: VolumeFolder,
   records: readonly VolumeRecord[],

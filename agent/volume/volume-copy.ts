@@ -26,17 +26,14 @@ const TAR_OPTIONS = [
   '--sparse',
 ];
 const RSYNC_OPTIONS = [
-  ...['--archive', '--hard-links', '--acls', '--xattrs', '--numeric-ids', '--one-file-system'],
+  ...'--archive --hard-links --acls --xattrs --numeric-ids --one-file-system'.split(' '),
   // Modification times are compared with their nanoseconds.
-  ...['--modify-window=-1', '--sparse', '--inplace', '--delete', '--blocking-io'],
+  ...'--modify-window=-1 --sparse --inplace --delete --blocking-io'.split(' '),
 ];
-/** Connects rsync to file descriptor 3 instead of a remote shell. It must end when the other side does. */
+/** Connects rsync to file descriptor 3 instead of a remote shell. The command must end when the other side does. */
 const REMOTE_SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
 
-/**
- * Writes all changes of a volume to its disk. Afterwards, a program that writes through memory sets a new modification
- * time.
- */
+/** After the sync, a program that writes through memory sets a new modification time. */
 export async function syncVolume(folder: string): Promise<void> {
   await runProgram('sync', ['--file-system', folder], { timeoutMs: SYNC_TIMEOUT_MS });
 }
@@ -68,7 +65,7 @@ function failure({ code, errors }: Ended, program: string): SkepError {
     ? new SkepError('RESOURCE_EXHAUSTED', 'the disk of the new node is full', {
         help: 'free some space there',
       })
-    : new SkepError('UNAVAILABLE', `the copy broke off: ${reason}`);
+    : new SkepError('UNAVAILABLE', `the copy was interrupted: ${reason}`);
 }
 
 /** Sends a volume to another node over a connection, which is closed at the end. */
@@ -80,8 +77,8 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
   socket.once('close', stop).on('error', stop);
   try {
     if (kind === 'everything') {
-      const words = ['--create', '--file=-', ...TAR_OPTIONS, '--one-file-system', '--directory', folder, '.'];
-      child = spawn('tar', words, { stdio: ['ignore', 'pipe', 'pipe'] });
+      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--one-file-system', '--directory', folder, '.'];
+      child = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
         'use chroot = yes',
@@ -117,13 +114,16 @@ function openCopy(source: VolumeSource, path: string, signal: AbortSignal): Prom
   const { nodeId, address, clusterId, tls } = source;
   const split = address.lastIndexOf(':');
   return new Promise((resolve, reject) => {
-    const asking = request({
+    const httpRequest = request({
       host: address.slice(0, split).replace(/^\[(.*)\]$/, '$1'),
       port: Number(address.slice(split + 1)),
       path,
       headers: { connection: 'Upgrade', upgrade: 'skep-volume' },
       agent: false,
-      ...{ ca: tls.rootCertificatePem, cert: tls.certificatePem, key: tls.keyPem, minVersion: 'TLSv1.3' },
+      ca: tls.rootCertificatePem,
+      cert: tls.certificatePem,
+      key: tls.keyPem,
+      minVersion: 'TLSv1.3',
       servername: 'skep-node',
       checkServerIdentity: (_name: string, { subject }: PeerCertificate) =>
         subject.O === clusterId && subject.CN === nodeId
@@ -133,22 +133,24 @@ function openCopy(source: VolumeSource, path: string, signal: AbortSignal): Prom
       signal,
     });
     const fail = (cause: unknown): void => {
-      const why = ensureError(cause).message;
-      reject(new SkepError('UNAVAILABLE', `the node with the volume cannot be reached: ${why}`, { cause }));
+      const reason = ensureError(cause).message;
+      reject(
+        new SkepError('UNAVAILABLE', `the node with the volume cannot be reached: ${reason}`, { cause }),
+      );
     };
-    asking.once('timeout', () => asking.destroy(new Error('it does not answer')));
-    asking.once('error', fail);
-    asking.once('response', (answer) => {
+    httpRequest.once('timeout', () => httpRequest.destroy(new Error('it does not answer')));
+    httpRequest.once('error', fail);
+    httpRequest.once('response', (answer) => {
       answer.resume();
       fail(new Error(`it refuses the copy (status ${answer.statusCode})`));
     });
-    asking.once('upgrade', (_answer, socket, head) => {
+    httpRequest.once('upgrade', (_answer, socket, head) => {
       if (head.length > 0) socket.unshift(head);
       socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy());
       signal.addEventListener('abort', () => socket.destroy(), { once: true });
       resolve(socket);
     });
-    asking.end();
+    httpRequest.end();
   });
 }
 
@@ -166,7 +168,8 @@ async function receive(
   copy: VolumeCopy,
   kind: CopyKind,
   child: ChildProcess,
-  ends: readonly [Writable, Readable?],
+  input: Writable,
+  output?: Readable,
 ) {
   const { source, path, signal, onBytes } = copy;
   const program = kind === 'everything' ? 'tar' : 'rsync';
@@ -178,9 +181,8 @@ async function receive(
   let socket: Duplex | undefined;
   try {
     socket = await openCopy(source, `${path}&kind=${kind}`, signal);
-    const [input, output] = ends;
     socket.on('error', stop).on('data', (piece: Uint8Array) => onBytes(piece.byteLength));
-    for (const end of ends) end?.on('error', () => undefined);
+    for (const stream of [input, output]) stream?.on('error', () => undefined);
     socket.pipe(input);
     output?.pipe(socket);
     return await ended;
@@ -196,28 +198,29 @@ async function receive(
 
 /** Fills an empty folder. Files that change meanwhile are copied again later, so their warnings do not matter. */
 export async function copyEverything(copy: VolumeCopy): Promise<void> {
-  const words = [
+  const args = [
     '--extract',
     '--file=-',
+    // All but `--sparse`, which is only for the creation of an archive.
     ...TAR_OPTIONS.slice(0, -1),
     '--preserve-permissions',
     '--same-owner',
   ];
-  const child = spawn('tar', [...words, '--directory', copy.folder], { stdio: ['pipe', 'ignore', 'pipe'] });
-  const end = await receive(copy, 'everything', child, [child.stdin]);
+  const child = spawn('tar', [...args, '--directory', copy.folder], { stdio: ['pipe', 'ignore', 'pipe'] });
+  const end = await receive(copy, 'everything', child, child.stdin);
   if (end.code !== 0) throw failure(end, 'tar');
 }
 
-/** Copies what differs, and returns the paths that did. With `isDry`, nothing is copied. */
+/** Copies what differs, and returns a line of rsync for each difference. With `isDry`, nothing is copied. */
 export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<readonly string[]> {
-  const words = [
+  const args = [
     ...RSYNC_OPTIONS,
     '--itemize-changes',
     ...(isDry ? ['--dry-run'] : []),
     '--rsh',
     REMOTE_SHELL,
   ];
-  const child = spawn('rsync', [...words, 'node::volume/', `${copy.folder}/`], {
+  const child = spawn('rsync', [...args, 'node::volume/', `${copy.folder}/`], {
     stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
   });
   let listed = '';
@@ -225,7 +228,7 @@ export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<read
     listed = (listed + text).slice(0, 64_000);
   });
   const connection = child.stdio[3] as Duplex;
-  const end = await receive(copy, 'changes', child, [connection, connection]);
+  const end = await receive(copy, 'changes', child, connection, connection);
   // Files that vanished during a copy are no failure (exit code 24).
   if (end.code !== 0 && end.code !== 24) throw failure(end, 'rsync');
   return listed.split('\n').filter((line) => line !== '');
@@ -237,6 +240,6 @@ export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<read
  */
 export async function forgetRecentChanges(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
-  const words = [folder, '-type', 'f', '-newermt', since, '-exec', 'touch', '--date=@0', '{}', '+'];
-  await runProgram('find', words, { timeoutMs: SYNC_TIMEOUT_MS });
+  const args = [folder, '-type', 'f', '-newermt', since, '-exec', 'touch', '--date=@0', '{}', '+'];
+  await runProgram('find', args, { timeoutMs: SYNC_TIMEOUT_MS });
 }

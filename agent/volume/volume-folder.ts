@@ -15,7 +15,7 @@ import { isMountPoint, mountVolume, unmountVolume } from './volume-mount.ts';
  * removed at every start. Volumes appear and disappear with one rename, so that a crash leaves a whole volume or none.
  */
 export interface VolumeFolder {
-  /** Returns the existing volumes. Unreadable ones are logged and left alone. */
+  /** Unreadable volumes are logged and left alone. */
   load(): Promise<readonly VolumeRecord[]>;
   /** Creates a volume durably: an empty one, or with the folder `data` that `make` creates in a temporary folder. */
   create(record: VolumeRecord, make?: MakeContent): Promise<void>;
@@ -26,7 +26,7 @@ export interface VolumeFolder {
   /** Replaces the record of a volume, which may get another name. */
   replace(name: string, record: VolumeRecord): Promise<void>;
   /** Removes the volume, and returns the path of its content until it is discarded. */
-  takeAway(name: string): Promise<string>;
+  detach(name: string): Promise<string>;
   /** Deletes removed content. After a failure the next start does it. */
   discard(path: string): Promise<void>;
   dataFolder(name: string): string;
@@ -46,11 +46,11 @@ export type MakeContent = (temporary: string) => Promise<void>;
 /** Only root may enter, because users' data may contain set-user-ID programs. */
 const FOLDER_MODE = 0o700;
 /** The mode of a new volume, as in Docker. */
-export const DATA_MODE = 0o755;
+const DATA_MODE = 0o755;
 /** The timeout for removing or measuring a volume, which may have millions of files. */
 const DISK_WORK_TIMEOUT_MS = 30 * 60_000;
-/** For the answer of a server. */
-const LOOK_TIMEOUT_MS = 30_000;
+/** The timeout for listing mounted storage, which may be on a server. */
+const LIST_TIMEOUT_MS = 30_000;
 const REMOVE_ATTEMPTS = 5;
 const REMOVE_PAUSE_MS = 50;
 
@@ -62,7 +62,7 @@ async function removeTree(path: string): Promise<void> {
   await runProgram('rm', ['-rf', '--one-file-system', '--', path], { timeoutMs: DISK_WORK_TIMEOUT_MS });
 }
 
-/** A process of a killed daemon may still write there for a moment. */
+/** Tries several times, because a process of a killed daemon may still write in the folder for a moment. */
 async function removeLeftover(path: string, log: Log): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -81,7 +81,8 @@ async function removeLeftover(path: string, log: Log): Promise<void> {
   }
 }
 
-async function makeEmpty(temporary: string): Promise<void> {
+/** Creates the folder `data` of an empty volume. */
+export async function makeEmpty(temporary: string): Promise<void> {
   const data = join(temporary, 'data');
   await mkdir(data);
   // The umask may have removed bits.
@@ -89,12 +90,12 @@ async function makeEmpty(temporary: string): Promise<void> {
 }
 
 /**
- * Reports whether mounted storage is empty but for what a new file system has. A program looks, because a server that does
- * not answer would block a thread of this process.
+ * Reports whether mounted storage is empty, except for the folder lost+found of a new file system. A program lists it,
+ * because a server that does not answer would block a thread of this process.
  */
 async function isStorageEmpty(path: string): Promise<boolean> {
-  const words = [path, '-mindepth', '1', '-maxdepth', '1', '!', '-name', 'lost+found', '-print', '-quit'];
-  return (await runProgram('find', words, { timeoutMs: LOOK_TIMEOUT_MS })) === '';
+  const args = [path, '-mindepth', '1', '-maxdepth', '1', '!', '-name', 'lost+found', '-print', '-quit'];
+  return (await runProgram('find', args, { timeoutMs: LIST_TIMEOUT_MS })) === '';
 }
 
 async function hasNoEntries(path: string): Promise<boolean> {
@@ -114,7 +115,7 @@ async function loadAll(folder: string, log: Log): Promise<readonly VolumeRecord[
       const text = await readFile(join(folder, entry.name, 'volume.json'), 'utf8');
       records.push(parseVolumeRecord(entry.name, text));
     } catch (thrown) {
-      log('warn', 'A volume cannot be read and is left alone.', {
+      log('warn', 'A volume cannot be read and is ignored.', {
         volume: entry.name,
         error: describeError(thrown),
       });
@@ -171,13 +172,13 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
       }
       await replaceFile(join(folder, record.name, 'volume.json'), encodeVolumeRecord(record));
     },
-    takeAway: async (name) => {
+    detach: async (name) => {
       // Storage that is still mounted would be deleted with the folder.
       await unmountVolume(dataFolder(name));
-      const doomed = await newTemporary();
-      await rename(join(folder, name), join(doomed, 'volume'));
+      const removed = await newTemporary();
+      await rename(join(folder, name), join(removed, 'volume'));
       await syncFolder(folder);
-      return doomed;
+      return removed;
     },
     discard: removeTree,
     mount: async (name, options) => {
@@ -194,8 +195,8 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
       try {
         await make(temporary);
         if (await isMountPoint(dataFolder(name))) {
-          const words = ['--archive', '--', `${join(temporary, 'data')}/.`, dataFolder(name)];
-          await runProgram('cp', words, { timeoutMs: DISK_WORK_TIMEOUT_MS });
+          const args = ['--archive', '--', `${join(temporary, 'data')}/.`, dataFolder(name)];
+          await runProgram('cp', args, { timeoutMs: DISK_WORK_TIMEOUT_MS });
           return;
         }
         // rename(2) replaces a folder only if it is empty.
@@ -206,8 +207,8 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
       }
     },
     usedBytes: async (name) => {
-      const words = ['--summarize', '--one-file-system', '--block-size=1', '--', dataFolder(name)];
-      const output = await runProgram('du', words, { timeoutMs: DISK_WORK_TIMEOUT_MS });
+      const args = ['--summarize', '--one-file-system', '--block-size=1', '--', dataFolder(name)];
+      const output = await runProgram('du', args, { timeoutMs: DISK_WORK_TIMEOUT_MS });
       return Number.parseInt(output, 10) || 0;
     },
   };

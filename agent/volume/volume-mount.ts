@@ -1,22 +1,26 @@
 import { lookup } from 'node:dns/promises';
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFile, realpath, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { volumeMountOf } from '../../lib/validation/volume-driver.ts';
-import { runToEnd } from '../../platform/run-program.ts';
+import { nullIfMissing } from '../../platform/files.ts';
+import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
 
 /** A server that does not answer within this time fails the start of the container. */
 const MOUNT_TIMEOUT_MS = 30_000;
 const UNMOUNT_TIMEOUT_MS = 10_000;
 
-/** Writes a field of a mount table, fstab(5). */
+/** Escapes a field of a mount table, fstab(5). */
 function escapeField(text: string): string {
   return text.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }
 
-/** Reports whether something is mounted on a folder. */
 export async function isMountPoint(path: string): Promise<boolean> {
+  // The table contains no symbolic links. The folder itself is not resolved, because a silent server would block that.
+  const parent = await nullIfMissing(realpath(dirname(path)));
+  if (parent === null) return false;
   const table = await readFile('/proc/self/mountinfo', 'utf8');
-  const field = escapeField(path);
+  const field = escapeField(join(parent, basename(path)));
   return table.split('\n').some((line) => line.split(' ')[4] === field);
 }
 
@@ -41,10 +45,12 @@ export async function mountVolume(
   folder: string,
   table: string,
 ): Promise<void> {
-  const { type, device, options: words, address } = volumeMountOf(options);
-  const found = address && [`${address.option}=${await addressOf(volume, address.host)}`];
-  const all = [...words, ...(found ?? [])].join(',') || 'defaults';
-  const line = [device, folder, type, all, '0', '0'].map(escapeField).join(' ');
+  const { type, device, options: mountOptions, address } = volumeMountOf(options);
+  const allOptions = [...mountOptions];
+  if (address !== undefined) allOptions.push(`${address.option}=${await addressOf(volume, address.host)}`);
+  const line = [device, folder, type, allOptions.join(',') || 'defaults', '0', '0']
+    .map(escapeField)
+    .join(' ');
   await writeFile(table, `${line}\n`, { mode: 0o600 });
   // The kernel gets the options as they are: programs such as mount.nfs may not be installed.
   const command = ['--internal-only', '--no-canonicalize', '--fstab', table, folder];
@@ -57,12 +63,11 @@ export async function mountVolume(
       `volume ${volume}: ${where} did not answer within ${MOUNT_TIMEOUT_MS / 1_000} s`,
     );
   }
-  const reason = (end.stderr.trim().split('\n')[0] ?? '').replace(/^mount: (?:\S+: )?/, '');
-  throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: cannot mount ${where}: ${reason}`, {
+  throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: cannot mount ${where}: ${reasonOf(end)}`, {
     help:
       address === undefined
         ? `check the options of the volume, and that the kernel supports ${type}`
-        : `check the options of the volume, and that the server gives ${device} to this node`,
+        : `check the options of the volume, and that the server exports ${device} to this node`,
   });
 }
 
@@ -72,8 +77,11 @@ export async function bindFolder(volume: string, source: string, folder: string)
     timeoutMs: MOUNT_TIMEOUT_MS,
   });
   if (end.code === 0) return;
-  const reason = (end.stderr.trim().split('\n')[0] ?? '').replace(/^mount: (?:\S+: )?/, '');
-  throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: cannot mount ${source}: ${reason}`);
+  throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: cannot mount ${source}: ${reasonOf(end)}`);
+}
+
+function reasonOf({ stderr }: ProgramEnd): string {
+  return (stderr.trim().split('\n')[0] ?? '').replace(/^mount: (?:\S+: )?/, '');
 }
 
 /** Unmounts a volume's storage if it is mounted. Containers that still use it keep their own mount. */

@@ -1,7 +1,8 @@
 import type { Duplex } from 'node:stream';
-import { describeError, SkepError, toCancellation } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { formatByteSize } from '../../lib/text/units.ts';
+import { timeStamp } from '../../lib/time/stamp.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import type {
   MovedVolume,
@@ -14,6 +15,7 @@ import type { Call, Handlers } from '../../proto/method.ts';
 import type { volumeMovesMethods } from '../../proto/services.ts';
 import { diskSpaceOf } from '../image/upkeep.ts';
 import type { TransferTls } from '../transfer/transfer-server.ts';
+import { lockWhenReleased } from './backup/volume-users.ts';
 import { hasStorage, isArriving } from './core/volume-record.ts';
 import {
   copyChanges,
@@ -25,9 +27,6 @@ import {
 } from './volume-copy.ts';
 import type { VolumeStore } from './volume-store.ts';
 
-/** How long the tasks of a volume may take to release it after they have ended. */
-const MAX_RELEASE_MS = 20_000;
-const LOOK_AGAIN_MS = 20;
 const PROGRESS_PERIOD_MS = 500;
 /** An unfinished copy is removed after this time: longer than tasks may take to change nodes. */
 const MAX_UNFINISHED_MS = 15 * 60_000;
@@ -41,7 +40,6 @@ export interface VolumeMovesOptions {
   readonly log: Log;
 }
 
-/** The part of a node in moves of volumes. */
 export interface VolumeMoves {
   readonly handlers: Handlers<typeof volumeMovesMethods>;
   /** Sends an offered volume to the node that it is offered to. */
@@ -54,29 +52,23 @@ interface Offer {
   readonly toNodeId: string;
 }
 
-/** Returns the name of a volume that has moved to another node: `data_moved_20261221-143000`. */
-export function nameOfMoved(name: string, nowMs: number): string {
-  const [date = '', time = ''] = new Date(nowMs).toISOString().split('T');
-  return `${name.slice(0, 200)}_moved_${date.replaceAll('-', '')}-${time.slice(0, 8).replaceAll(':', '')}`;
-}
-
 function pathOf(name: string, moveId: string): string {
   return `/v1/volumes/${name}?move=${moveId}`;
 }
 
-/** Removes unfinished copies whose moves do not continue. The leader may not have reached this node to say so. */
-function createClearing({ volumes, clock, log }: Pick<VolumeMovesOptions, 'volumes' | 'clock' | 'log'>) {
-  const clearing = new Map<string, () => void>();
-  const clearLater = ({ name, moveId }: MovedVolume): void => {
-    clearing.get(name)?.();
+/** Removes unfinished copies whose moves do not continue, because the leader may not reach this node to request it. */
+function createCopyRemoval({ volumes, clock, log }: Pick<VolumeMovesOptions, 'volumes' | 'clock' | 'log'>) {
+  const scheduled = new Map<string, () => void>();
+  const removeLater = ({ name, moveId }: MovedVolume): void => {
+    scheduled.get(name)?.();
     const clear = async (): Promise<void> => {
       const volume = volumes.list().find((one) => one.name === name);
       if (volume === undefined || volume.moveId !== moveId || !isArriving(volume)) return;
       if (volume.users.length === 0) await volumes.drop(name, moveId);
-      else clearLater({ name, moveId });
+      else removeLater({ name, moveId });
     };
     const cancelOne = clock.schedule(MAX_UNFINISHED_MS, () => {
-      clearing.delete(name);
+      scheduled.delete(name);
       clear().catch((thrown: unknown) => {
         log('warn', 'An unfinished copy of a volume cannot be removed.', {
           name,
@@ -84,51 +76,50 @@ function createClearing({ volumes, clock, log }: Pick<VolumeMovesOptions, 'volum
         });
       });
     });
-    clearing.set(name, cancelOne);
+    scheduled.set(name, cancelOne);
   };
-  for (const { name, moveId } of volumes.list()) if (moveId !== undefined) clearLater({ name, moveId });
+  for (const { name, moveId } of volumes.list()) if (moveId !== undefined) removeLater({ name, moveId });
   return {
-    clearLater,
-    cancel: (name: string) => clearing.get(name)?.(),
+    removeLater,
+    cancel: (name: string) => scheduled.get(name)?.(),
     close() {
-      for (const cancelOne of clearing.values()) cancelOne();
+      for (const cancelOne of scheduled.values()) cancelOne();
     },
   };
 }
 
+async function requireSpace(name: string, folder: string, usedBytes: number): Promise<void> {
+  const neededBytes = usedBytes + SPARE_BYTES;
+  const { freeBytes } = await diskSpaceOf(folder);
+  if (freeBytes >= neededBytes) return;
+  throw new SkepError(
+    'RESOURCE_EXHAUSTED',
+    `volume ${name} needs ${formatByteSize(neededBytes)} including a reserve, but the new node has ${formatByteSize(freeBytes)} free`,
+  );
+}
+
 export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMovesOptions): VolumeMoves {
-  /** By the path that the other node asks for, because one move may include several volumes. */
+  /** Offers by the path that the other node requests, because one move may include several volumes. */
   const offers = new Map<string, Offer>();
 
-  /** The copies, by the same path, whose last round was complete. Any file of another one may be out of date. */
-  const wholeCopies = new Set<string>();
-  const { clearLater, cancel, close } = createClearing({ volumes, clock, log });
-
-  /** Locks the volume once its last task has released it. */
-  const lock = async (name: string, signal: AbortSignal): Promise<() => void> => {
-    const untilMs = clock.nowMs() + MAX_RELEASE_MS;
-    for (;;) {
-      try {
-        return volumes.lock(name, 'is being moved to another node');
-      } catch (thrown) {
-        if (clock.nowMs() >= untilMs || signal.aborted) throw thrown;
-        await pause(clock, LOOK_AGAIN_MS, signal);
-      }
-    }
-  };
+  /** The paths of copies whose last round was complete. In all other copies, any file may be out of date. */
+  const completeRounds = new Set<string>();
+  const { removeLater, cancel, close } = createCopyRemoval({ volumes, clock, log });
 
   async function* offer(request: OfferVolumeRequest, { signal }: Call): AsyncGenerator<OfferedVolume> {
     const { name, moveId, toNodeId, exclusive } = request;
     const { mountpoint, labels, ...volume } = volumes.inspect(name);
     if (hasStorage(volume)) {
-      throw new SkepError('FAILED_PRECONDITION', `volume ${name} is on storage that does not move`, {
+      throw new SkepError('FAILED_PRECONDITION', `volume ${name} uses external storage and cannot be moved`, {
         help: 'create it with the same options on the other node',
       });
     }
-    const unlock = exclusive ? await lock(name, signal) : () => undefined;
+    const reason = 'is being moved to another node';
+    const unlock = exclusive ? await lockWhenReleased(volumes, name, reason, clock, signal) : () => undefined;
     try {
       const sinceMs = clock.nowMs();
       if (!exclusive) await syncVolume(mountpoint);
+      // The space is only checked before the first copy, when containers still use the volume.
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
       yield { usedBytes, sinceMs, labels };
@@ -149,30 +140,24 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     const tls = identity();
     const source = { nodeId, address, clusterId: tls.clusterId, tls };
     const path = pathOf(name, moveId);
-    const whole = { source, path, folder, ...parts };
-    const wasWhole = wholeCopies.delete(path);
+    const volumeCopy: VolumeCopy = { source, path, folder, ...parts };
+    const wasComplete = completeRounds.delete(path);
     if (!final && (await volumes.isEmpty(name))) {
-      const { freeBytes } = await diskSpaceOf(folder);
-      if (freeBytes < usedBytes + SPARE_BYTES) {
-        throw new SkepError(
-          'RESOURCE_EXHAUSTED',
-          `volume ${name} needs ${formatByteSize(usedBytes + SPARE_BYTES)} with a reserve, and the new node has ${formatByteSize(freeBytes)} free`,
-        );
-      }
-      await copyEverything(whole);
+      await requireSpace(name, folder, usedBytes);
+      await copyEverything(volumeCopy);
     } else {
-      if (!wasWhole) await forgetRecentChanges(folder, 0);
-      await copyChanges(whole);
+      if (!wasComplete) await forgetRecentChanges(folder, 0);
+      await copyChanges(volumeCopy);
     }
     if (!final) {
       await forgetRecentChanges(folder, sinceMs);
-      wholeCopies.add(path);
-      // The last copy then has little left to write.
+      completeRounds.add(path);
+      // Sync now, so that the last copy is fast.
       return syncVolume(folder);
     }
-    const different = await copyChanges(whole, true);
-    if (different.length > 0) {
-      throw new SkepError('DATA_LOSS', `the copy of volume ${name} differs: ${different[0]}`);
+    const [difference] = await copyChanges(volumeCopy, true);
+    if (difference !== undefined) {
+      throw new SkepError('DATA_LOSS', `the copy of volume ${name} differs from the original: ${difference}`);
     }
     await syncVolume(folder);
     return volumes.complete(name, moveId);
@@ -183,13 +168,11 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     cancel(name);
     const { mountpoint } = await volumes.receive(name, moveId, offered?.labels ?? {});
     let copiedBytes = 0;
-    const abort = new AbortController();
-    const onAbort = (): void => abort.abort(toCancellation(signal));
-    signal.addEventListener('abort', onAbort, { once: true });
+    const end = new AbortController();
     const onBytes = (count: number): void => {
       copiedBytes += count;
     };
-    const copying = copy(request, mountpoint, { signal: abort.signal, onBytes });
+    const copying = copy(request, mountpoint, { signal: AbortSignal.any([signal, end.signal]), onBytes });
     let isDone = false;
     const done = copying.finally(() => {
       isDone = true;
@@ -201,11 +184,10 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
         yield { copiedBytes, done: isDone };
       }
     } finally {
-      signal.removeEventListener('abort', onAbort);
-      abort.abort();
+      end.abort();
       // The folder may be removed next.
       await copying.catch(() => undefined);
-      clearLater({ name, moveId });
+      removeLater({ name, moveId });
     }
   }
 
@@ -218,7 +200,8 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
         return {};
       },
       retireVolume: async ({ name }: MovedVolume) => {
-        await volumes.rename(name, nameOfMoved(name, clock.nowMs()));
+        // A volume name has at most 255 characters.
+        await volumes.rename(name, `${name.slice(0, 200)}_moved_${timeStamp(clock.nowMs())}`);
         return {};
       },
     },

@@ -1,26 +1,35 @@
-import { secretsWanted, withoutSecrets, withSecrets } from '../../lib/containers/volume-secrets.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { constants } from 'node:fs';
+import { access } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { secretsInOptions, withoutSecrets, withSecrets } from '../../lib/containers/volume-secrets.ts';
+import { describeError, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { requireAnswer } from '../../platform/remote-storage.ts';
-import type { DriverOperation } from './core/driver-call.ts';
+import { runToEnd } from '../../platform/run-program.ts';
+import {
+  type DriverAnswer,
+  type DriverOperation,
+  type DriverRequest,
+  driverEnvironment,
+  readDriverAnswer,
+} from './core/driver-call.ts';
 import type { VolumeRecord } from './core/volume-record.ts';
-import type { VolumeDrivers } from './volume-driver.ts';
 import type { VolumeFolder } from './volume-folder.ts';
 import { bindFolder, isMountPoint, unmountVolume } from './volume-mount.ts';
 
 /**
- * The storage behind the folders of volumes: the folder itself, what the options say, or what a driver provides. Before
- * each call of a driver the record says what begins, so that the next start of the daemon can undo it.
+ * The storage of volumes: a folder of the node, a file system that the options describe, or the storage of a driver.
+ * Each call of a driver is recorded before it begins, so that the next start of the daemon can undo it.
  */
 export interface VolumeStorage {
   /** Throws when the node lacks the driver. */
   require(record: Pick<VolumeRecord, 'name' | 'driver'>): Promise<void>;
-  /** Creates the storage of a volume whose record says so. */
+  /** Lets the driver of a volume create its storage. */
   create(record: VolumeRecord, secretOf?: SecretOf): Promise<void>;
   /** Mounts the storage unless it is mounted. */
   mount(record: VolumeRecord, secretOf?: SecretOf): Promise<void>;
   unmount(record: VolumeRecord): Promise<void>;
-  /** Deletes what the driver has created. `force`: also succeeds when the driver fails. */
+  /** Lets the driver delete the storage. `force`: also succeeds when the driver fails. */
   delete(record: VolumeRecord, force: boolean): Promise<void>;
 }
 
@@ -32,16 +41,14 @@ export interface VolumeStorageOptions {
   readonly log: Log;
 }
 
-/** Returns the content of a secret. */
 export type SecretOf = (name: string) => Promise<string>;
 
-/** Returns the contents of the secrets that the options name. */
 async function readSecrets(
   { name, options = {} }: VolumeRecord,
   secretOf: SecretOf | undefined,
 ): Promise<ReadonlyMap<string, string>> {
   const contents = new Map<string, string>();
-  for (const secret of secretsWanted(options)) {
+  for (const secret of secretsInOptions(options)) {
     if (secretOf === undefined) {
       throw new SkepError('FAILED_PRECONDITION', `volume ${name} needs the secret ${secret}`, {
         help: 'only tasks of services have secrets; let a service create and mount the volume',
@@ -73,12 +80,12 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
     throw new SkepError('FAILED_PRECONDITION', message);
   };
   const begin = (record: VolumeRecord, begun: 'mount' | 'delete') => save({ ...record, begun });
-  const settle = ({ begun: _, ...record }: VolumeRecord) => save(record);
+  const saveReady = ({ begun: _, ...record }: VolumeRecord) => save(record);
 
   const unmountDriver = async (record: VolumeRecord): Promise<void> => {
     await unmountVolume(disk.dataFolder(record.name));
     await call(record, 'unmount');
-    await settle(record);
+    await saveReady(record);
   };
   const mountDriver = async (record: VolumeRecord, secretOf?: SecretOf): Promise<void> => {
     const folder = disk.dataFolder(record.name);
@@ -88,12 +95,12 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
     try {
       const { path } = await call(record, 'mount', secrets);
       if (path !== undefined) await bindFolder(record.name, path, folder);
-      // Containers would write to the disk of the node instead.
+      // Without a mount, containers would write to the disk of the node.
       if (await isMountPoint(folder)) return;
       throw new SkepError(
         'FAILED_PRECONDITION',
         `volume ${record.name}: driver ${record.driver} has mounted nothing on ${folder}`,
-        { help: 'it has to mount the storage there, or to answer with a path' },
+        { help: 'the driver has to mount the storage there, or return another path' },
       );
     } catch (thrown) {
       await unmountDriver(record).catch((cause: unknown) => {
@@ -118,7 +125,7 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
     create: async (record, secretOf) => {
       if (record.driver === undefined) return;
       await call(record, 'create', await readSecrets(record, secretOf));
-      await settle(record);
+      await saveReady(record);
     },
     mount: (record, secretOf) =>
       record.driver === undefined ? mountLocal(record, secretOf) : mountDriver(record, secretOf),
@@ -139,4 +146,50 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
       }
     },
   };
+}
+
+export const DRIVER_FOLDER = '/etc/skep/volume-drivers';
+const DRIVER_TIMEOUT_MS = 60_000;
+/** After this time a driver that ignores SIGTERM is killed. */
+const KILL_AFTER_S = 5;
+/** Twice the time of a call, which may have to wait for one that a killed daemon has begun. */
+const TIMEOUT_MS = 2 * (DRIVER_TIMEOUT_MS + KILL_AFTER_S * 1_000);
+
+interface VolumeDrivers {
+  /** Throws FAILED_PRECONDITION, with the path, when the node has no such driver. */
+  require(volume: string, driver: string): Promise<void>;
+  /** A failure is in the answer, with its reason in one line. */
+  call(driver: string, request: DriverRequest): Promise<DriverAnswer>;
+}
+
+async function requireExecutable(volume: string, driver: string, path: string): Promise<void> {
+  try {
+    await access(path, constants.X_OK);
+  } catch (thrown) {
+    const problem = systemCodeOf(thrown) === 'ENOENT' ? 'does not exist' : 'is not executable';
+    throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: no driver ${driver}: ${path} ${problem}`, {
+      help: 'install the driver on each node that runs tasks with the volume',
+    });
+  }
+}
+
+/** Calls the drivers of a folder, for each volume one call at a time. */
+export function createVolumeDrivers(folder: string, timeoutMs = DRIVER_TIMEOUT_MS): VolumeDrivers {
+  const require = (volume: string, driver: string) => requireExecutable(volume, driver, join(folder, driver));
+  const call: VolumeDrivers['call'] = async (driver, request) => {
+    const path = join(folder, driver);
+    await require(request.name, driver);
+    // timeout(1) also ends the processes that the driver has started, and works without this daemon.
+    const limit = ['timeout', `--kill-after=${KILL_AFTER_S}`, String(timeoutMs / 1_000)];
+    const command = ['--close', dirname(request.folder), ...limit, path, request.operation];
+    const end = await runToEnd('flock', command, {
+      env: { PATH: process.env.PATH, LC_ALL: 'C', ...driverEnvironment(request) },
+      cwd: '/',
+      input: `${JSON.stringify(request)}\n`,
+      timeoutMs: TIMEOUT_MS,
+      mayLeaveProcesses: true,
+    });
+    return readDriverAnswer(path, { ...end, exitCode: end.code }, timeoutMs);
+  };
+  return { require, call };
 }

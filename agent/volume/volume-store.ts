@@ -1,5 +1,6 @@
 import type { Labels } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { createListeners, type Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/seams.ts';
 import { requireLabels, requireVolumeName } from '../../lib/validation/name.ts';
 import { LOCAL_DRIVER, validateVolumeDriver } from '../../lib/validation/volume-driver.ts';
@@ -13,11 +14,15 @@ import {
 } from './core/volume-record.ts';
 import type { VolumeUser, WantedVolume } from './core/wanted-volume.ts';
 import { finishRestores, type VolumeContent, volumeContent } from './volume-content.ts';
-import { createVolumeDrivers, DRIVER_FOLDER } from './volume-driver.ts';
 import { type MakeContent, openVolumeFolder, type VolumeFolder } from './volume-folder.ts';
-import { createVolumeStorage, type SecretOf, type VolumeStorage } from './volume-storage.ts';
+import {
+  createVolumeDrivers,
+  createVolumeStorage,
+  DRIVER_FOLDER,
+  type SecretOf,
+  type VolumeStorage,
+} from './volume-storage.ts';
 
-/** A volume as users see it. */
 export interface Volume extends VolumeRecord {
   /** The absolute path of the folder that containers mount. */
   readonly mountpoint: string;
@@ -31,7 +36,7 @@ export interface PrunedVolumes {
 }
 
 export interface VolumeStore extends VolumeContent {
-  /** Makes a volume; one of that name that is there already is the answer, as in Docker. */
+  /** Creates a volume, or returns the existing one with this name, as in Docker. */
   create(request: {
     readonly name: string;
     readonly driver: string;
@@ -39,22 +44,19 @@ export interface VolumeStore extends VolumeContent {
     readonly options?: Labels;
   }): Promise<Volume>;
   list(): readonly Volume[];
-  /** NOT_FOUND when there is none of that name. */
+  /** Throws NOT_FOUND for an unknown name. */
   inspect(name: string): Volume;
   isEmpty(name: string): Promise<boolean>;
-  /** What its content takes on disk; 0 when there is none of that name. */
+  /** Returns the disk usage of the content; 0 for an unknown name. */
   usedBytes(name: string): Promise<number>;
-  /** FAILED_PRECONDITION, with the tasks' names, while it is used. `force`: a missing one is no error. */
+  /** Throws FAILED_PRECONDITION with the users of a volume in use. `force`: also succeeds for an unknown name. */
   remove(name: string, options: { readonly force: boolean }): Promise<void>;
-  /** Removes the unused anonymous volumes, with `all` every unused one, that `matches` holds for. */
+  /** Removes unused volumes for which `matches` returns true: only anonymous ones, or all with `all`. */
   prune(options: {
     readonly all: boolean;
     readonly matches: (volume: Volume) => boolean;
   }): Promise<PrunedVolumes>;
-  /**
-   * Makes what a task wants ready for it and counts it as used by the task until `releaseAndPrune`. Answers with the data
-   * folder for each target.
-   */
+  /** The volumes count as in use until `releaseAndPrune`. Returns the data folder for each target. */
   hold(
     user: VolumeUser,
     wanted: readonly WantedVolume[],
@@ -62,13 +64,13 @@ export interface VolumeStore extends VolumeContent {
   ): Promise<ReadonlyMap<string, string>>;
   /** Counts the volumes as used by a task that an earlier daemon started. */
   adopt(user: VolumeUser, wanted: readonly WantedVolume[]): void;
-  /** The task has ended: its named volumes are free, its anonymous ones are removed. Idempotent. */
+  /** Releases the named volumes of an ended task, and removes its anonymous ones. Idempotent. */
   releaseAndPrune(taskId: string): Promise<void>;
   /** Releases the volumes of a user without removing any. Idempotent. */
   release(taskId: string): void;
   /** Removes anonymous volumes of unknown tasks, and unmounts storage without users. */
   dropOrphans(isKnown: (taskId: string) => boolean): Promise<void>;
-  /** Creates a volume that a move fills, or returns the one of that move. Throws when the node has another one. */
+  /** Creates the target volume of a move, or returns the existing one. Throws when another volume has this name. */
   receive(name: string, moveId: string, labels: Labels): Promise<Volume>;
   /** Completes a received volume, so that containers can start with it. */
   complete(name: string, moveId: string): Promise<void>;
@@ -81,11 +83,11 @@ export interface VolumeStore extends VolumeContent {
   lock(name: string, reason: string, options?: { readonly usersContinue: boolean }): () => void;
   /** Gives an unused volume another name. */
   rename(name: string, newName: string): Promise<void>;
-  /** Calls the listener for each created or removed volume. Returns a function that removes it. */
+  /** Calls the listener for each created or removed volume. */
   onChange(listener: VolumeListener): () => void;
 }
 
-export type VolumeListener = (name: string, isThere: boolean) => void;
+export type VolumeListener = (name: string, exists: boolean) => void;
 
 export interface VolumeStoreOptions {
   /** An absolute path, which is created if missing. One store for each folder at a time. */
@@ -97,8 +99,6 @@ export interface VolumeStoreOptions {
   readonly nowMs: () => number;
   readonly log: Log;
 }
-
-/** The number of volumes on a node. */
 export const MAX_VOLUMES = 10_000;
 const SUBJECT = 'volume';
 
@@ -111,7 +111,7 @@ interface StoreContext extends VolumeStoreOptions {
   readonly users: Map<string, Map<string, VolumeUser>>;
   /** Operations by volume name, one at a time. */
   readonly turns: Map<string, Promise<unknown>>;
-  readonly listeners: Set<VolumeListener>;
+  readonly listeners: Listeners<Parameters<VolumeListener>>;
   /** Why a volume accepts no new users, by name. */
   readonly locks: Map<string, string>;
 }
@@ -131,9 +131,15 @@ function usersOf(context: StoreContext, name: string): readonly VolumeUser[] {
   return [...(context.users.get(name)?.values() ?? [])];
 }
 
+function userNames(context: StoreContext, name: string): readonly string[] {
+  return usersOf(context, name)
+    .map((user) => user.name)
+    .sort();
+}
+
 function show(context: StoreContext, record: VolumeRecord): Volume {
-  const users = usersOf(context, record.name).map((user) => user.name);
-  return { ...record, mountpoint: context.disk.dataFolder(record.name), users: users.sort() };
+  const mountpoint = context.disk.dataFolder(record.name);
+  return { ...record, mountpoint, users: userNames(context, record.name) };
 }
 
 function find(context: StoreContext, name: string): VolumeRecord {
@@ -147,9 +153,9 @@ async function createMissing(
   record: Omit<VolumeRecord, 'createdAtMs'>,
   { make, secretOf }: { readonly make?: MakeContent; readonly secretOf?: SecretOf | undefined } = {},
 ): Promise<VolumeRecord> {
-  const present = context.records.get(record.name);
-  if (present !== undefined && !isUnfinished(present)) return present;
-  if (present !== undefined) await removeVolume(context, present.name);
+  const existing = context.records.get(record.name);
+  if (existing !== undefined && !isUnfinished(existing)) return existing;
+  if (existing !== undefined) await removeVolume(context, existing.name);
   if (context.records.size >= MAX_VOLUMES) {
     throw new SkepError('RESOURCE_EXHAUSTED', `the node has ${MAX_VOLUMES} volumes, no more are allowed`, {
       help: 'remove unused ones with skep volume prune',
@@ -162,44 +168,45 @@ async function createMissing(
   context.records.set(fresh.name, fresh);
   try {
     await context.disk.create(fresh, make);
-  } catch (cause) {
+  } catch (thrown) {
     context.records.delete(fresh.name);
-    if (make !== undefined) throw cause;
-    const isFull = (cause as NodeJS.ErrnoException).code === 'ENOSPC';
-    throw isFull
-      ? new SkepError(
-          'RESOURCE_EXHAUSTED',
-          `cannot create volume ${fresh.name}: the disk of the node is full`,
-        )
-      : new SkepError('INTERNAL', `cannot create volume ${fresh.name}`, { cause });
+    throw make === undefined ? creationError(fresh.name, thrown) : thrown;
   }
   await context.storage.create(fresh, secretOf).catch(async (thrown: unknown) => {
-    await removeVolume(context, fresh.name).catch((cause: unknown) => warnOf(context, fresh.name, cause));
+    await removeVolume(context, fresh.name).catch((cause: unknown) =>
+      logLeftover(context, fresh.name, cause),
+    );
     throw thrown;
   });
   context.log('info', 'A volume was created.', { volume: fresh.name });
-  for (const listener of context.listeners) listener(fresh.name, true);
+  context.listeners.call(fresh.name, true);
   return find(context, fresh.name);
 }
 
+function creationError(name: string, cause: unknown): SkepError {
+  if (systemCodeOf(cause) !== 'ENOSPC')
+    return new SkepError('INTERNAL', `cannot create volume ${name}`, { cause });
+  return new SkepError('RESOURCE_EXHAUSTED', `cannot create volume ${name}: the disk of the node is full`, {
+    help: 'free space on the node, for example with skep volume prune',
+  });
+}
+
 /** The next start of the daemon tries again. */
-function warnOf({ log }: StoreContext, volume: string, thrown: unknown): void {
+function logLeftover({ log }: StoreContext, volume: string, thrown: unknown): void {
   log('warn', 'An unfinished volume cannot be removed.', { volume, error: describeError(thrown) });
 }
 
 async function removeVolume(context: StoreContext, name: string, force = false): Promise<void> {
-  const users = usersOf(context, name)
-    .map((user) => user.name)
-    .sort();
+  const users = userNames(context, name);
   if (users.length > 0) {
     throw new SkepError('FAILED_PRECONDITION', `remove ${name}: volume is in use - [${users.join(', ')}]`);
   }
   await context.storage.delete(find(context, name), force);
-  const doomed = await context.disk.takeAway(name);
+  const removed = await context.disk.detach(name);
   context.records.delete(name);
   context.log('info', 'A volume was removed.', { volume: name });
-  for (const listener of context.listeners) listener(name, false);
-  await context.disk.discard(doomed);
+  context.listeners.call(name, false);
+  await context.disk.discard(removed);
 }
 
 function addUser(context: StoreContext, name: string, user: VolumeUser): void {
@@ -222,20 +229,28 @@ async function holdOne(
   layerFolders: readonly string[],
 ): Promise<string> {
   const { name, target, anonymous } = wanted;
-  const locked = context.locks.get(name);
-  if (locked !== undefined) throw new SkepError('FAILED_PRECONDITION', `volume ${name} ${locked}`);
+  const lockReason = context.locks.get(name);
+  if (lockReason !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} ${lockReason}`, {
+      help: 'try again when the volume is free',
+    });
+  }
   const taskId = anonymous ? user.taskId : '';
   const record = await createMissing(
     context,
     { name, labels: {}, taskId, ...driverOf(wanted) },
     { secretOf: user.secretOf },
   );
-  if (record.taskId !== taskId && wanted.mayBeOthers !== true) {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} belongs to another task`);
+  if (record.taskId !== taskId && wanted.mayBelongToAnother !== true) {
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} belongs to another task or container`, {
+      help: 'use a volume with another name',
+    });
   }
   const arrives = isArriving(record);
   if (arrives && wanted.mayArrive !== true) {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is still being copied to this node`);
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is still being copied to this node`, {
+      help: 'try again when the copy is complete',
+    });
   }
   await context.storage.mount(record, user.secretOf);
   const isShared = usersOf(context, name).some((other) => other.taskId !== user.taskId);
@@ -281,7 +296,7 @@ function release(context: StoreContext, taskId: string): void {
 }
 
 async function releaseAndPrune(context: StoreContext, taskId: string): Promise<void> {
-  // One of them may belong to a removed container without other users.
+  // The anonymous volume of a removed container may have lost its last user.
   const used = new Set([...context.users].flatMap(([name, users]) => (users.has(taskId) ? [name] : [])));
   release(context, taskId);
   await removeAnonymous(context, (record) => record.taskId === taskId || used.has(record.name));
@@ -289,9 +304,9 @@ async function releaseAndPrune(context: StoreContext, taskId: string): Promise<v
 
 async function removeAnonymous(
   context: StoreContext,
-  isDoomed: (record: VolumeRecord) => boolean,
+  isSelected: (record: VolumeRecord) => boolean,
 ): Promise<void> {
-  for (const { name, taskId, driver } of [...context.records.values()].filter(isDoomed)) {
+  for (const { name, taskId, driver } of [...context.records.values()].filter(isSelected)) {
     if (taskId === '') continue;
     await inTurn(context, name, async () => {
       // Another container may use it through --volumes-from.
@@ -299,7 +314,7 @@ async function removeAnonymous(
       await removeVolume(context, name).catch((thrown: unknown) => {
         // A driver that fails must not hold up the end of the task.
         if (driver === undefined) throw thrown;
-        warnOf(context, name, thrown);
+        logLeftover(context, name, thrown);
       });
     });
   }
@@ -354,6 +369,7 @@ function methods(context: StoreContext): VolumeStore {
       const folders = new Map<string, string>();
       for (const volume of wanted) {
         requireVolumeName(SUBJECT, volume.name);
+        // After a failure, the storage may be mounted without a user.
         const hold = () =>
           holdOne(context, user, volume, layerFolders).finally(() => unmountUnused(context, volume.name));
         folders.set(volume.target, await inTurn(context, volume.name, hold));
@@ -375,10 +391,7 @@ function methods(context: StoreContext): VolumeStore {
       );
     },
     ...movesOf(context),
-    onChange: (listener) => {
-      context.listeners.add(listener);
-      return () => context.listeners.delete(listener);
-    },
+    onChange: context.listeners.add,
   };
 }
 
@@ -386,15 +399,12 @@ type Moves = Pick<VolumeStore, 'receive' | 'complete' | 'drop' | 'lock' | 'renam
 
 /** Returns what is needed to move volumes between nodes, and to replace their content. */
 function movesOf(context: StoreContext): Moves {
-  const changed = (name: string, isThere: boolean): void => {
-    for (const listener of context.listeners) listener(name, isThere);
-  };
   const replace = async (name: string, record: VolumeRecord): Promise<void> => {
     await context.disk.replace(name, record);
     context.records.delete(name);
     context.records.set(record.name, record);
-    changed(name, name === record.name);
-    if (name !== record.name) changed(record.name, true);
+    context.listeners.call(name, name === record.name);
+    if (name !== record.name) context.listeners.call(record.name, true);
   };
   const content = volumeContent({
     disk: context.disk,
@@ -405,25 +415,28 @@ function movesOf(context: StoreContext): Moves {
     create: async (record, make) => void (await createMissing(context, record, { make })),
     add: (record) => {
       context.records.set(record.name, record);
-      changed(record.name, true);
+      context.listeners.call(record.name, true);
     },
   });
+  /** Removes an unused volume that is empty, or that an earlier move has not completed. Throws for any other. */
+  const removeLeftover = async (existing: VolumeRecord): Promise<void> => {
+    const { name } = existing;
+    // Storage that is not mounted looks empty.
+    const isEmpty = !hasStorage(existing) && (await context.disk.isEmpty(name));
+    const isLeftover = isArriving(existing) || isEmpty;
+    if (!isLeftover || usersOf(context, name).length > 0) {
+      throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
+        help: 'first remove or rename the existing volume',
+      });
+    }
+    await removeVolume(context, name);
+  };
   return {
     ...content,
     receive: (name, moveId, labels) =>
       inTurn(context, name, async () => {
-        const present = context.records.get(name);
-        if (present !== undefined && present.moveId !== moveId) {
-          // Storage that is not mounted looks empty.
-          const isEmpty = !hasStorage(present) && (await context.disk.isEmpty(name));
-          const isLeftover = isArriving(present) || isEmpty;
-          if (!isLeftover || usersOf(context, name).length > 0) {
-            throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
-              help: 'remove or rename that one first',
-            });
-          }
-          await removeVolume(context, name);
-        }
+        const existing = context.records.get(name);
+        if (existing !== undefined && existing.moveId !== moveId) await removeLeftover(existing);
         return show(context, await createMissing(context, { name, labels, taskId: '', moveId }));
       }),
     complete: (name, moveId) =>
@@ -436,7 +449,7 @@ function movesOf(context: StoreContext): Moves {
         if (context.records.get(name)?.moveId === moveId) await removeVolume(context, name);
       }),
     lock(name, reason, { usersContinue } = { usersContinue: false }) {
-      const users = usersOf(context, name).map((user) => user.name);
+      const users = userNames(context, name);
       if (users.length > 0 && !usersContinue) {
         throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use by ${users.join(', ')}`);
       }
@@ -447,7 +460,7 @@ function movesOf(context: StoreContext): Moves {
       inTurn(context, name, async () => {
         const record = find(context, name);
         if (usersOf(context, name).length > 0) {
-          throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use`);
+          throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
         }
         await replace(name, { ...record, name: newName });
       }),
@@ -470,12 +483,12 @@ export async function createVolumeStore(options: VolumeStoreOptions): Promise<Vo
     records,
     users: new Map(),
     turns: new Map(),
-    listeners: new Set(),
+    listeners: createListeners(),
     locks: new Map(),
   };
   for (const { name } of [...records.values()].filter(isUnfinished)) {
     inTurn(context, name, () => removeVolume(context, name)).catch((cause: unknown) =>
-      warnOf(context, name, cause),
+      logLeftover(context, name, cause),
     );
   }
   return methods(context);

@@ -1,18 +1,25 @@
 import { mkdir, rm } from 'node:fs/promises';
 import type { ImageProgress } from '../../lib/domain/image.ts';
-import { isTerminal, type TaskStatus } from '../../lib/domain/objects.ts';
+import { isTerminal, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
 import { describeError, SkepError, unreachable } from '../../lib/errors.ts';
 import type { ContainerBind } from '../executor/executor.ts';
 import { ignoreGone, startOrFind } from '../executor/executor-calls.ts';
 import type { ResolvedImage } from '../image/image-store.ts';
 import { containerRequest } from '../request/container-request.ts';
-import { changedFiles, signalsOf, versionsWanted } from '../secret/core/held-files.ts';
+import { changedFiles, signalsOf, versionsWanted } from '../secret/held-files.ts';
 import { parseSignal } from '../supervisor/core/stop-step.ts';
 import { afterProgress, NO_PROGRESS, progressText } from '../supply/core/progress-text.ts';
 import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
-import { imageOf, isWanted, type TaskRecord, volumesOf, volumeUser } from './core/task-record.ts';
-import type { TaskStep } from './core/task-step.ts';
-import { lookAtSockets } from './open-connections.ts';
+import {
+  imageOf,
+  isWanted,
+  type SidecarStep,
+  type TaskRecord,
+  volumesOf,
+  volumeUser,
+} from './core/task-record.ts';
+import { readListeningPorts, readOpenSockets } from './open-connections.ts';
+import { networkOf, startAgain } from './sidecars.ts';
 import {
   healthCheckOf,
   stopSignalOf,
@@ -27,6 +34,16 @@ function save(context: WorkerContext, record: TaskRecord): Promise<void> {
   return context.files.save({ task, status, startedBy, imageId, fileVersions });
 }
 
+/** Reports the status to the managers, which do not know sidecars. */
+function report(context: WorkerContext, { task, status, sidecar }: TaskRecord): void {
+  if (sidecar === undefined) context.report(task.id, status);
+}
+
+/** Returns the task as the managers know it. */
+function assignedTask({ task, sidecar }: TaskRecord): Task {
+  return sidecar === undefined ? task : { ...task, id: sidecar.main.task.id };
+}
+
 async function setStatus(context: WorkerContext, record: TaskRecord, status: TaskStatus): Promise<void> {
   record.status = status;
   context.log('debug', 'A task changed its state.', {
@@ -37,9 +54,9 @@ async function setStatus(context: WorkerContext, record: TaskRecord, status: Tas
   try {
     await save(context, record);
   } finally {
-    // Also when the disk is full, because no later step would report the state.
-    context.report(record.task.id, status);
-    // Otherwise its container is removed first.
+    // Report the state even if the disk is full, because no later step would.
+    report(context, record);
+    // If the container still exists, its image and volumes are released after its removal.
     if (isTerminal(status.state) && record.container === undefined) {
       record.releaseImage();
       await context.volumes.releaseAndPrune(record.task.id);
@@ -54,12 +71,13 @@ async function holdVolumes(
   image: ResolvedImage,
 ): Promise<ReadonlyMap<string, string>> {
   const { task } = record;
-  // The managers start a task only when its volumes are complete.
+  // Volumes may still be copied from another node: the managers start the task only when they are complete.
   const wanted = volumesOf(task, context.facts.hostname, image.image.config).map((volume) => ({
     ...volume,
     mayArrive: true,
   }));
-  const user = { ...volumeUser(task), secretOf: (name: string) => context.secrets.read(task, name) };
+  const secretOf = (name: string) => context.secrets.read(assignedTask(record), name);
+  const user = { ...volumeUser(task), secretOf };
   record.volumeFolders ??= await context.volumes.hold(user, wanted, image.layerFolders);
   return record.volumeFolders;
 }
@@ -91,9 +109,10 @@ async function startContainer(
   const volumeFolders = await holdVolumes(context, record, image);
   const logPath = taskLogPath(context.folder, task.id);
   const facts = { ...context.facts, logPath, volumeFolders, secretFiles };
-  // Before the start counts as tried, because the network may not be ready yet.
-  const request = containerRequest(task, image, context.networkFor(task), facts);
+  // This can fail while the network is not ready yet, so it comes before `startTried`.
+  const request = containerRequest(task, image, networkOf(context, record), facts);
   record.startTried = true;
+  if (record.sidecar !== undefined) record.sidecar.startedAtMs = context.clock.nowMs();
   const logFolder = taskLogFolder(context.folder, task.id);
   await Promise.all([save(context, record), mkdir(logFolder, { recursive: true, mode: 0o700 })]);
   record.container = await startOrFind(context.executor, request);
@@ -103,7 +122,7 @@ async function start(context: WorkerContext, record: TaskRecord): Promise<void> 
   try {
     const { task } = record;
     record.fileVersions = versionsWanted(task);
-    await context.secrets.lend(task, (files) => startContainer(context, record, files));
+    await context.secrets.lend(assignedTask(record), (files) => startContainer(context, record, files));
     watchHealth(context, record, false);
   } catch (thrown) {
     // The network or the keeper is unavailable, so the result is unknown.
@@ -119,14 +138,14 @@ async function replaceFiles(context: WorkerContext, record: TaskRecord): Promise
   const { task } = record;
   const { executor, secrets, log } = context;
   const changed = changedFiles(task, record.fileVersions);
-  await secrets.lend(task, (files) => executor.replaceFiles(task.id, files), changed);
+  await secrets.lend(assignedTask(record), (files) => executor.replaceFiles(task.id, files), changed);
   for (const signal of signalsOf(changed)) {
     await executor.signal(task.id, parseSignal(signal)).catch(ignoreGone);
   }
   record.fileVersions = versionsWanted(task);
   await save(context, record);
   const names = changed.map(({ reference }) => reference.name).join(', ');
-  log('info', 'A task got another content of secrets or configs.', { taskId: task.id, names });
+  log('info', 'A task got new versions of secrets or configs.', { taskId: task.id, names });
 }
 
 async function forget(context: WorkerContext, record: TaskRecord): Promise<void> {
@@ -138,7 +157,7 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   context.records.delete(id);
 }
 
-/** Starts the health checks of a task. `wasHealthy` is the result of an earlier agent. */
+/** `wasHealthy` is the result of an earlier agent. */
 export function watchHealth(context: WorkerContext, record: TaskRecord, wasHealthy: boolean): void {
   const check = healthCheckOf(context.images, record);
   record.staysUnhealthy = check?.onUnhealthy === 'drop';
@@ -154,16 +173,21 @@ function noteWithdrawn({ clock, log }: WorkerContext, record: TaskRecord, isConf
   });
 }
 
-async function lookAtConnections({ clock }: WorkerContext, record: TaskRecord): Promise<void> {
+async function checkConnections({ clock }: WorkerContext, record: TaskRecord): Promise<void> {
   const pid = record.container?.pid;
-  const found = pid === undefined ? { isConnected: false, isWaiting: false } : await lookAtSockets(pid);
-  if (record.stop !== null) record.stop = { ...record.stop, looked: { atMs: clock.nowMs(), ...found } };
+  const sockets = pid === undefined ? { isConnected: false, isWaiting: false } : await readOpenSockets(pid);
+  if (record.stop !== null) record.stop = { ...record.stop, lastCheck: { atMs: clock.nowMs(), ...sockets } };
 }
 
-/** A step that performs an action. */
-export type PerformedStep = Exclude<TaskStep, { kind: 'wait' }>;
+async function checkPorts({ clock }: WorkerContext, record: TaskRecord): Promise<void> {
+  const open = await readListeningPorts(record.container?.pid ?? 0);
+  const closedPorts = record.webPorts.filter((port) => !open.has(port));
+  record.portsCheck = { atMs: clock.nowMs(), closedPorts };
+}
 
-/** Performs one step of a task. Rejects when it must be retried. */
+export type PerformedStep = Exclude<SidecarStep, { kind: 'wait' }>;
+
+/** Rejects when the step must be retried. */
 export async function perform(
   context: WorkerContext,
   record: TaskRecord,
@@ -177,6 +201,8 @@ export async function perform(
       return prepare(context, record);
     case 'start':
       return start(context, record);
+    case 'checkPorts':
+      return checkPorts(context, record);
     case 'replaceFiles':
       return replaceFiles(context, record);
     case 'beginStop':
@@ -184,8 +210,8 @@ export async function perform(
       return;
     case 'noteWithdrawn':
       return noteWithdrawn(context, record, step.isConfirmed);
-    case 'lookAtConnections':
-      return lookAtConnections(context, record);
+    case 'checkConnections':
+      return checkConnections(context, record);
     case 'signal':
       if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
       return context.executor.signal(id, step.signal).catch(ignoreGone);
@@ -199,6 +225,8 @@ export async function perform(
       return context.volumes.releaseAndPrune(id);
     case 'forget':
       return forget(context, record);
+    case 'startAgain':
+      return setStatus(context, record, startAgain(context, record));
     default:
       return unreachable(step);
   }
@@ -206,37 +234,37 @@ export async function perform(
 
 /** The time limit for getting an image. After it the restart policy applies. */
 const IMAGE_TIMEOUT_MS = 60 * 60_000;
-/** The interval of progress reports to the managers. */
 const PROGRESS_PERIOD_MS = 1_000;
 
-/** Reports the progress of the image from time to time. */
+/** Reports the progress of the image to the managers, at most once per period. */
 function progressReporter(context: WorkerContext, record: TaskRecord) {
   const { clock } = context;
   let progress = NO_PROGRESS;
   let reportedAtMs = Number.NEGATIVE_INFINITY;
   let cancel: (() => void) | null = null;
 
-  const report = (): void => {
+  const reportProgress = (): void => {
     cancel = null;
     const message = progressText(progress);
     if (message === '' || message === record.status.message || record.status.state !== 'PREPARING') return;
     reportedAtMs = clock.nowMs();
     // Not written to disk, because a restarted agent begins again.
     record.status = { ...record.status, message };
-    context.report(record.task.id, record.status);
+    report(context, record);
   };
   return {
     onProgress: (event: ImageProgress): void => {
       progress = afterProgress(progress, event);
-      cancel ??= clock.schedule(Math.max(0, reportedAtMs + PROGRESS_PERIOD_MS - clock.nowMs()), report);
+      cancel ??= clock.schedule(
+        Math.max(0, reportedAtMs + PROGRESS_PERIOD_MS - clock.nowMs()),
+        reportProgress,
+      );
     },
     end: () => cancel?.(),
   };
 }
 
-/**
- * Gets the image of a task and reserves it. Rejects after a failure or timeout, or when the task is no longer wanted.
- */
+/** Reserves the image. Rejects after a failure or timeout, or when the task is no longer wanted. */
 async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<void> {
   const { image, imageId, imagePolicy } = record.task.spec.container;
   const abort = new AbortController();
@@ -252,7 +280,7 @@ async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<
     const request = {
       reference: image,
       policy: imagePolicy ?? 'pinned',
-      taskId: record.task.id,
+      taskId: assignedTask(record).id,
       ...(imageId === undefined ? {} : { imageId }),
     } as const;
     const obtained = await context.supply.obtain(request, {

@@ -1,24 +1,26 @@
+import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import type { Task, TaskStatus } from '../../lib/domain/objects.ts';
+import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { readRecordFolder, recordPath, replaceFile } from '../../platform/files.ts';
 import type { ContainerNetwork, Executor, ProgramSetting } from '../executor/executor.ts';
 import type { ImageStore } from '../image/image-store.ts';
 import { type NodeFacts, programSetting } from '../request/container-request.ts';
 import type { TaskSecrets } from '../secret/task-secrets.ts';
 import { configOf, effectiveStopSignal } from '../supervisor/core/image-defaults.ts';
+import { createRecordWriter } from '../supervisor/record-files.ts';
 import type { Supervisor } from '../supervisor/supervisor.ts';
 import type { ImageSupply } from '../supply/image-supply.ts';
 import type { VolumeStore } from '../volume/volume-store.ts';
-import { imageOf, type TaskRecord } from './core/task-record.ts';
-import type { TaskFiles } from './task-files.ts';
+import { imageOf, type StoredTask, type TaskRecord } from './core/task-record.ts';
 
 export interface WorkerDependencies {
   readonly executor: Executor;
   /** Identifies the running keeper. It changes with a reboot. */
   readonly keeperInstance: string;
   readonly images: ImageStore;
-  /** Provides the images of tasks. */
   readonly supply: ImageSupply;
   /** Protects an image from removal until the returned function is called. */
   readonly holdImage: (imageId: string) => () => void;
@@ -30,7 +32,6 @@ export interface WorkerDependencies {
   readonly folder: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** Reports a status to the managers. */
   readonly report: (taskId: string, status: TaskStatus) => void;
 }
 
@@ -41,7 +42,6 @@ export interface WorkerContext extends WorkerDependencies {
   readonly supervisor: Supervisor<TaskRecord>;
 }
 
-/** Returns the path of a task's json-file log. */
 export function taskLogPath(folder: string, taskId: string): string {
   return join(folder, 'logs', taskId, `${taskId}-json.log`);
 }
@@ -52,12 +52,10 @@ export function taskLogFolder(folder: string, taskId: string): string {
 
 export type PreparedTask = Pick<TaskRecord, 'task' | 'imageId'>;
 
-/** Returns the health check of the specification, or else of the image. */
 export function healthCheckOf(images: ImageStore, prepared: PreparedTask): HealthCheck | undefined {
   return prepared.task.spec.container.health ?? configOf(images, imageOf(prepared)).health;
 }
 
-/** Returns the environment of the health check, which is that of the task's program. */
 export function healthSetting(
   { images, facts }: Pick<WorkerDependencies, 'images' | 'facts'>,
   prepared: PreparedTask,
@@ -74,4 +72,32 @@ export function stopSignalOf(
   return effectiveStopSignal(spec.container, configOf(images, imageOf(prepared)), (error) =>
     log('warn', 'The stop signal of a task is unknown; SIGTERM is used.', { taskId, error }),
   );
+}
+
+interface TaskFiles {
+  /** Writes for one task are in order. Only the latest pending one is written. */
+  save(stored: StoredTask): Promise<void>;
+  remove(taskId: string): Promise<void>;
+  loadAll(): Promise<readonly StoredTask[]>;
+}
+
+/**
+ * Stores the agent's tasks, one file for each, so that a restarted agent knows its containers. An unreadable file is
+ * logged and set aside; its task arrives again with the next assignments.
+ */
+export function createTaskFiles(folder: string, log: Log): TaskFiles {
+  const writer = createRecordWriter(async (taskId, content: StoredTask | 'remove') => {
+    const path = recordPath(folder, taskId);
+    if (content === 'remove') await rm(path, { force: true });
+    else await replaceFile(path, JSON.stringify(content), { durably: false });
+  });
+  const setAside = (path: string, thrown: unknown): Promise<void> => {
+    log('warn', 'A stored task cannot be read and is set aside.', { path, error: describeError(thrown) });
+    return rename(path, `${path}.unreadable`);
+  };
+  return {
+    save: (stored) => writer.write(stored.task.id, stored),
+    remove: (taskId) => writer.write(taskId, 'remove'),
+    loadAll: () => readRecordFolder(folder, setAside),
+  };
 }

@@ -13,15 +13,17 @@ import {
   imageOf,
   isWanted,
   newRecord,
+  nextSidecarStep,
   observe,
   type TaskRecord,
   volumesOf,
   volumeUser,
 } from './core/task-record.ts';
 import { nextStep } from './core/task-step.ts';
+import { addSidecars, connectSidecars, restartAtMs, wakeOthers } from './sidecars.ts';
 import { type PerformedStep, perform, watchHealth } from './task-effects.ts';
-import { createTaskFiles } from './task-files.ts';
 import {
+  createTaskFiles,
   healthSetting,
   stopSignalOf,
   taskLogPath,
@@ -29,11 +31,10 @@ import {
   type WorkerDependencies,
 } from './worker-context.ts';
 
-/** The container of a task, for `ps` and `inspect`. */
 export interface TaskContainer {
   readonly task: Task;
   readonly container: ContainerState;
-  /** The image that it was prepared with; empty when an older version did that. */
+  /** The image that the task was prepared with; empty when an older version prepared it. */
   readonly imageId: string;
   readonly health: Health | null;
   readonly healthLog: readonly HealthProbe[];
@@ -46,7 +47,6 @@ export interface TaskContainer {
 export interface Worker {
   /** Replaces the assigned tasks: starts new ones, updates changed ones, and ends missing ones. */
   assign(assigned: AssignedTasks): void;
-  /** Returns the latest status of every task, for a new session. */
   statuses(): ReadonlyMap<string, TaskStatus>;
   tasks(): readonly Task[];
   /** Reports whether an unfinished task or an existing container uses the image. */
@@ -54,7 +54,6 @@ export interface Worker {
   logPath(taskId: string): string;
   /** Returns false when the task's log is complete. */
   isLive(taskId: string): boolean;
-  /** Returns the number of running containers. */
   runningCount(): number;
   /** Returns the containers of all tasks that the managers keep, including ended ones. */
   containers(): readonly TaskContainer[];
@@ -64,7 +63,7 @@ export interface Worker {
   close(): void;
 }
 
-/** Standalone containers and those of builds have other owners. */
+/** Reports whether the container belongs to a task, not to a user or a build. */
 function isTaskId(containerId: string): boolean {
   return !isLocalContainerId(containerId) && !isBuildContainerId(containerId);
 }
@@ -77,10 +76,17 @@ function superviseTasks(
   const { clock } = dependencies;
   const supervisor = createSupervisor<TaskRecord, PerformedStep>(dependencies, {
     records,
-    recordWord: 'task',
+    recordNoun: 'task',
     isOwnId: isTaskId,
     load: (containers) => loadTasks(contextOf(), containers),
-    next: (record) => (records.has(record.task.id) ? nextStep(observe(record, clock.nowMs())) : null),
+    next: (record) => {
+      if (!records.has(record.task.id)) return null;
+      const observation = observe(record, clock.nowMs());
+      return record.sidecar === undefined
+        ? nextStep(observation)
+        : nextSidecarStep(observation, restartAtMs(record));
+    },
+    onWait: (record) => wakeOthers(contextOf(), record),
     perform: (record, step) => perform(contextOf(), record, step),
     describe: ({ task, status }) => ({
       message: 'A step of a task failed; retrying.',
@@ -88,7 +94,7 @@ function superviseTasks(
     }),
     settingOf: (record) => healthSetting(dependencies, record),
     healthChanged: (record) => void supervisor.drive(record),
-    isOver: ({ status }) => isTerminal(status.state),
+    mustNotRun: ({ status }) => isTerminal(status.state),
   });
   return supervisor;
 }
@@ -98,11 +104,12 @@ function drive({ supervisor }: WorkerContext, record: TaskRecord): void {
   void supervisor.drive(record);
 }
 
-function follow(context: WorkerContext, task: Task): void {
+function applyTask(context: WorkerContext, task: Task): void {
   const existing = context.records.get(task.id);
   if (existing === undefined) {
     const record = newRecord(task, task.status, false, stopSignalOf(context, { task, imageId: '' }));
     context.records.set(task.id, record);
+    addSidecars(context, record);
     drive(context, record);
     return;
   }
@@ -111,31 +118,32 @@ function follow(context: WorkerContext, task: Task): void {
   if (compareTaskStates(task.status.state, existing.status.state) > 0) existing.status = task.status;
   if (existing.task.version === task.version) return;
   existing.task = task;
-  abandonUnwanted(existing);
+  cancelUnwantedImage(existing);
   drive(context, existing);
 }
 
-/** Cancels the wait for images of tasks that must stop. */
-function abandonUnwanted(record: TaskRecord): void {
+function cancelUnwantedImage(record: TaskRecord): void {
   if (!isWanted(record)) record.cancelImage?.();
 }
 
-function followWithdrawal(context: WorkerContext, taskId: string, withdrawn: boolean): void {
+function applyWithdrawal(context: WorkerContext, taskId: string, withdrawn: boolean): void {
   const record = context.records.get(taskId);
   if (record === undefined || record.withdrawn === withdrawn) return;
   record.withdrawn = withdrawn;
   drive(context, record);
 }
 
-function assign(context: WorkerContext, { tasks, withdrawn }: AssignedTasks): void {
+function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: AssignedTasks): void {
   for (const task of tasks.values()) {
-    follow(context, task);
-    followWithdrawal(context, task.id, withdrawn.has(task.id));
+    applyTask(context, task);
+    const record = context.records.get(task.id);
+    if (record !== undefined) record.webPorts = webPorts.get(task.id) ?? [];
+    applyWithdrawal(context, task.id, withdrawn.has(task.id));
   }
   for (const record of context.records.values()) {
-    if (tasks.has(record.task.id) || record.removed) continue;
+    if (tasks.has(record.task.id) || record.removed || record.sidecar !== undefined) continue;
     record.removed = true;
-    abandonUnwanted(record);
+    cancelUnwantedImage(record);
     drive(context, record);
   }
 }
@@ -147,8 +155,8 @@ async function loadTasks(
   for (const stored of await context.files.loadAll()) {
     const { task, status, startedBy, imageId = '', fileVersions } = stored;
     const container = containers.get(task.id);
-    // If the keeper is the same and has no such container, it never started it. A new keeper knows nothing of earlier
-    // containers.
+    // If the keeper is the same and has no such container, it never got the request to start it. If another keeper runs
+    // now, this is unknown.
     const startTried = startedBy !== '' && (container !== undefined || startedBy !== context.keeperInstance);
     const record = newRecord(task, status, startTried, stopSignalOf(context, { task, imageId }));
     record.container = container;
@@ -164,15 +172,16 @@ async function loadTasks(
       watchHealth(context, record, status.state === 'RUNNING' && status.health !== 'unhealthy');
     }
   }
+  connectSidecars(context);
 }
 
-/** Volumes of an earlier agent may be mounted, so they count as used. */
+/** Marks the volumes of a task as used, because an earlier agent may have mounted them. */
 function adoptVolumes({ volumes, images, facts, log }: WorkerContext, record: TaskRecord): void {
   const { task } = record;
   try {
     volumes.adopt(volumeUser(task), volumesOf(task, facts.hostname, configOf(images, imageOf(record))));
   } catch (thrown) {
-    // Such a task never had volumes.
+    // The name of a volume is an invalid template, so the task never had volumes.
     log('debug', 'A stored task has volumes without a name.', {
       taskId: task.id,
       error: describeError(thrown),
@@ -180,7 +189,7 @@ function adoptVolumes({ volumes, images, facts, log }: WorkerContext, record: Ta
   }
 }
 
-/** Returns how a container ended that the keeper has forgotten; undefined when it never ran. */
+/** Returns the state of an ended container that was removed from the keeper; undefined when it never ran. */
 function endedContainer({ task, status }: TaskRecord): ContainerState | undefined {
   const { container: last, timestampMs } = status;
   if (last?.exitCode === undefined || !isTerminal(status.state)) return undefined;
@@ -193,8 +202,18 @@ function taskContainers({ records }: WorkerContext): readonly TaskContainer[] {
     const container = record.container ?? endedContainer(record);
     if (container === undefined) return [];
     const { task, imageId, health, healthLog, stopSignal, volumeFolders } = record;
-    const seen = { task, container, imageId, health, healthLog, stopSignal };
-    return [{ ...seen, volumeFolders: volumeFolders ?? new Map(), isGone: record.container === undefined }];
+    return [
+      {
+        task,
+        container,
+        imageId,
+        health,
+        healthLog,
+        stopSignal,
+        volumeFolders: volumeFolders ?? new Map(),
+        isGone: record.container === undefined,
+      },
+    ];
   });
 }
 
@@ -211,12 +230,9 @@ function isRunning(record: TaskRecord): boolean {
   return record.container?.exit === null && !isTerminal(record.status.state);
 }
 
-/**
- * Reports the task as unhealthy, so that it gets no traffic. The status is not stored, because the container will be
- * gone.
- */
+/** Reports the task as unhealthy, but does not store this status, because the container will be gone. */
 function leaveTraffic({ clock, report }: WorkerContext, record: TaskRecord): void {
-  if (record.status.state !== 'RUNNING') return;
+  if (record.status.state !== 'RUNNING' || record.sidecar !== undefined) return;
   record.status = {
     ...record.status,
     timestampMs: clock.nowMs(),
@@ -226,22 +242,19 @@ function leaveTraffic({ clock, report }: WorkerContext, record: TaskRecord): voi
   report(record.task.id, record.status);
 }
 
-/** In files of older versions a task does not know the ID of its image, but the store does. */
-function isUserOf(record: TaskRecord, { images }: WorkerContext, imageId: string): boolean {
+/** Tasks that older versions stored have no image ID, so the store finds it. */
+function usesImage(record: TaskRecord, { images }: WorkerContext, imageId: string): boolean {
   if (record.container === undefined && isTerminal(record.status.state)) return false;
-  const wanted = imageOf(record);
-  if (wanted === imageId) return true;
+  const image = imageOf(record);
+  if (image === imageId) return true;
   try {
-    return record.imageId === '' && images.inspect(wanted).id === imageId;
+    return record.imageId === '' && images.inspect(image).id === imageId;
   } catch {
     return false;
   }
 }
 
-/**
- * Runs the tasks of this node: finds the files and containers of an earlier agent, then performs one step after another
- * for each task.
- */
+/** Finds the files and containers of an earlier agent, then performs one step after another for each task. */
 export async function createWorker(dependencies: WorkerDependencies): Promise<Worker> {
   const records = new Map<string, TaskRecord>();
   const supervisor = superviseTasks(dependencies, records, () => context);
@@ -261,9 +274,12 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
   supervisor.begin();
   return {
     assign: (assigned) => assign(context, assigned),
-    statuses: () => new Map([...records].map(([id, record]) => [id, record.status])),
+    statuses: () =>
+      new Map(
+        [...records].flatMap(([id, { status, sidecar }]) => (sidecar === undefined ? [[id, status]] : [])),
+      ),
     tasks: () => [...records.values()].map((record) => record.task),
-    usesImage: (imageId) => [...records.values()].some((record) => isUserOf(record, context, imageId)),
+    usesImage: (imageId) => [...records.values()].some((record) => usesImage(record, context, imageId)),
     logPath: (taskId) => taskLogPath(context.folder, taskId),
     isLive: (taskId) => isLive(records.get(taskId)),
     containers: () => taskContainers(context),

@@ -1,4 +1,4 @@
-// Many agents in one process: their sessions and reports are the real ones, and whatever they are assigned runs at once.
+// Many agents in one process, with real sessions and reports. They report assigned tasks as running immediately.
 
 import { type AssignedTasks, openSession } from '../../agent/session/session.ts';
 import { createStatusReporter } from '../../agent/session/status-reporter.ts';
@@ -20,7 +20,7 @@ import { serveQuestions } from '../raft/child.ts';
 
 const EXPIRY_MS = 3_600_000;
 
-/** Begins the agents of these nodes, which exist in the store already. */
+/** Starts the agents of these nodes, which are already in the store. */
 export interface AgentsQuestion {
   readonly authority: RootAuthority;
   readonly clusterId: string;
@@ -28,11 +28,12 @@ export interface AgentsQuestion {
   readonly nodes: readonly { readonly id: string; readonly description: NodeDescription }[];
 }
 
-/** What the agents of a process have cost since its start, and how often they spoke with the managers of their tasks. */
+/** The processor time and messages of all agents of a process since its start. */
 export interface AgentsFigures {
   readonly processorMs: number;
-  /** Assignments that came, and calls that reported. */
+  /** The number of received assignments. */
   readonly messages: number;
+  /** The number of requests with task states. */
   readonly reports: number;
 }
 
@@ -53,7 +54,7 @@ function countReports({ call, close }: DispatcherConnection): DispatcherConnecti
   return { call: { ...call, updateTaskStatus }, close };
 }
 
-/** All agents of a process have one key: making a thousand is not what is measured. */
+/** All agents of a process share a key, because creating a thousand keys would take too long. */
 async function identityOf(
   { authority, clusterId }: AgentsQuestion,
   nodeId: string,
@@ -100,9 +101,14 @@ function startAgent(
       apply: () => undefined,
       applied: async () => undefined,
       serviceConnections: async () => new Map(),
-      askers: { setTasks: () => undefined },
+      resolvers: { setTasks: () => undefined },
     },
-    ingress: { apply: () => undefined, applied: async () => undefined },
+    ingress: {
+      apply: () => undefined,
+      applied: async () => undefined,
+      onNeeded: () => () => undefined,
+    },
+    readLoad: async () => [],
     onSession: () => undefined,
     whileOpen: (_address, _sessionId, signal) =>
       new Promise((resolve) => signal.addEventListener('abort', () => resolve())),
@@ -112,9 +118,9 @@ function startAgent(
 
 serveQuestions(async () => {
   const key = await createSigningRequest();
-  return async (asked) => {
-    if (asked === 'figures') return figures();
-    const question = asked as AgentsQuestion;
+  return async (message) => {
+    if (message === 'figures') return figures();
+    const question = message as AgentsQuestion;
     for (const { id, description } of question.nodes) {
       startAgent(await identityOf(question, id, key), description, question.managers);
     }

@@ -14,7 +14,7 @@ import { threadMs } from './thread-time.ts';
 const META = { version: 0, createdAtMs: 0, updatedAtMs: 0 };
 let lastId = 0;
 
-/** An id as long as real ones. */
+/** Returns a unique ID with the usual length. */
 export function nextId(): string {
   lastId += 1;
   return lastId.toString(36).padStart(25, '0');
@@ -58,22 +58,22 @@ export function puts(objects: readonly StoreObject[]): readonly Change[] {
   return objects.map((object) => ({ kind: 'put', object }));
 }
 
-/** A leader without a disk: its store, and the control loop that works on it. */
+/** The store and the control loop of a leader, without a disk. */
 export interface ClusterInMemory {
   readonly store: Store;
   readonly nodes: readonly Node[];
-  /** Resolves once the condition holds; it is asked after each entry. */
+  /** Waits until the condition is true, which is checked after each entry. */
   until(condition: () => boolean): Promise<void>;
   close(): void;
 }
 
-/** A manager that runs no tasks. */
+/** Returns a manager that does not run tasks. */
 export function sampleManager(place: number): Node {
   const node = sampleNode(place);
   return { ...node, spec: { ...node.spec, role: 'manager', availability: 'drain' } };
 }
 
-/** A cluster with so many nodes and nothing on them. */
+/** Starts a cluster with idle nodes. */
 export async function startCluster(nodeCount: number): Promise<ClusterInMemory> {
   const store = createReplicaStore();
   const nodes = Array.from({ length: nodeCount }, (_, place) => sampleNode(place));
@@ -110,7 +110,7 @@ export async function startCluster(nodeCount: number): Promise<ClusterInMemory> 
   };
 }
 
-/** Counts tasks that have reached a node, as entries are applied. */
+/** Counts tasks that the scheduler assigns to nodes. */
 export function countPlaced(store: Store): { readonly count: () => number; readonly stop: () => void } {
   let placed = 0;
   const stop = store.watch((changes) => {
@@ -122,22 +122,22 @@ export function countPlaced(store: Store): { readonly count: () => number; reado
 }
 
 function isNewlyPlaced(object: StoreObject): object is Task {
-  // Lost tasks are written once more as well, to be told to stop.
+  // Tasks of a lost node are also written again, with another desired state.
   return object.kind === 'task' && object.status.state === 'ASSIGNED' && object.desiredState === 'RUNNING';
 }
 
-/** Turns shorter than this are only the looks themselves. */
+/** Shorter turns only contain the measurement itself. */
 const IDLE_TURN_MS = 0.1;
 
-/** Of processor time, so that what else runs on the machine does not count. */
+/** Processor times, which do not depend on other programs. */
 export interface Effort {
   readonly processorMs: number;
-  /** Of the main thread alone. */
+  /** Only of the main thread. */
   readonly longestTurnMs: number;
   readonly wallMs: number;
 }
 
-/** What some work costs this process, turn by turn of its loop. */
+/** Measures the processor time of `work` in each turn of the event loop. */
 export async function effortOf(work: () => Promise<unknown>): Promise<Effort> {
   const startedAt = performance.now();
   let processorMs = 0;
@@ -145,18 +145,18 @@ export async function effortOf(work: () => Promise<unknown>): Promise<Effort> {
   let isOver = false;
   let before = process.cpuUsage();
   let threadBefore = threadMs();
-  const look = (): void => {
+  const measureTurn = (): void => {
     const { user, system } = process.cpuUsage(before);
     const turnMs = (user + system) / 1_000;
     if (turnMs > IDLE_TURN_MS) processorMs += turnMs;
     longestTurnMs = Math.max(longestTurnMs, threadMs() - threadBefore);
     threadBefore = threadMs();
     before = process.cpuUsage();
-    if (!isOver) setImmediate(look);
+    if (!isOver) setImmediate(measureTurn);
   };
-  setImmediate(look);
+  setImmediate(measureTurn);
   await work();
   isOver = true;
-  look();
+  measureTurn();
   return { processorMs, longestTurnMs, wallMs: performance.now() - startedAt };
 }

@@ -1,5 +1,5 @@
-// A manager as a daemon runs it, without the rest of the daemon: log on the disk, consensus in its thread, control loops,
-// and the port that agents call.
+// A complete manager without the rest of the daemon: its log on disk, the consensus in a separate thread, control loops, and
+// the port for agents.
 import { mkdir } from 'node:fs/promises';
 import {
   type ManagerRole,
@@ -27,9 +27,9 @@ export interface ManagerSettings {
   readonly identity: NodeIdentity;
   readonly host: string;
   readonly port: number;
-  /** `host:port` of the manager that lets this one in; empty for the first, which makes the cluster. */
+  /** The address of a manager to join, `host:port`; empty for the first one, which creates the cluster. */
   readonly joinAt: string;
-  /** What the cluster begins with. */
+  /** The initial objects of the cluster. */
   readonly objects: readonly StoreObject[];
 }
 
@@ -37,13 +37,12 @@ export type ManagerQuestion =
   | { readonly kind: 'put'; readonly objects: readonly StoreObject[] }
   | { readonly kind: 'figures' };
 
-/** What a manager has, and what that has cost since the last question. */
 export interface ManagerFigures {
   readonly isLeader: boolean;
   readonly readyNodes: number;
   readonly runningTasks: number;
   readonly longestTurnMs: number;
-  /** Since the start, of all threads. */
+  /** Of all threads, since the start. */
   readonly processorMs: number;
   readonly peakMb: number;
 }
@@ -52,7 +51,7 @@ function log(level: string, message: string, fields: LogFields = {}): void {
   if (level === 'error') console.error(message, fields);
 }
 
-async function askToBeLetIn({
+async function joinManagers({
   identity,
   host,
   port,
@@ -67,7 +66,7 @@ async function askToBeLetIn({
   }
 }
 
-/** The first manager's node says from the start that it is member 1. */
+/** Adds the manager data of member 1 to the node of the first manager. */
 function withManager(object: StoreObject, { identity, host, port }: ManagerSettings): StoreObject {
   if (object.kind !== 'node' || object.id !== identity.nodeId) return object;
   const raftAddress = `${host}:${port + RAFT_PORT_OFFSET}`;
@@ -78,18 +77,19 @@ function withManager(object: StoreObject, { identity, host, port }: ManagerSetti
 async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
   const { folder, identity, host, port, joinAt, objects } = settings;
   const isFirst = joinAt === '';
-  const { raftId, peers } = isFirst ? { raftId: 1, peers: [] } : await askToBeLetIn(settings);
+  const { raftId, peers } = isFirst ? { raftId: 1, peers: [] } : await joinManagers(settings);
   await mkdir(managerFolder(folder), { recursive: true });
   const secrets = newNodeSecrets(secretsPlace(folder));
   await secrets.save(identity);
   await secrets.addKeys(null);
-  // Asked by nobody: no service here has a tag that is to be followed.
+  // The registry client is not used, because no service follows a tag.
   const registry = createRegistryClient(
     { insecure: [], mirrors: [], certificateFolders: [] },
     { clock: systemClock, random: systemRandom, log },
   );
   return startManager({
     dataRoot: folder,
+    runRoot: folder,
     nodeId: identity.nodeId,
     raftId,
     storeAddress: '',
@@ -104,14 +104,14 @@ async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
     first: isFirst ? objects.map((object) => withManager(object, settings)) : null,
     onFailure: (error) => log('error', error.message),
     registry,
-    askAuthority: () => Promise.reject(new Error('nobody has a domain')),
+    askAuthority: () => Promise.reject(new Error('there are no domains')),
     clock: systemClock,
     random: systemRandom,
     log,
   });
 }
 
-/** Ids of the tasks that run, kept as entries are applied. */
+/** Returns the IDs of running tasks, which are updated with each entry. */
 function followRunning(store: Store): ReadonlySet<string> {
   const running = new Set<string>();
   store.watch((changes) => {
@@ -142,8 +142,8 @@ serveQuestions<ManagerSettings>(async (settings) => {
   const role = await startRole(settings);
   const running = followRunning(role.replica.store);
   const turns = watchTurns();
-  return async (asked) => {
-    const question = asked as ManagerQuestion;
+  return async (message) => {
+    const question = message as ManagerQuestion;
     if (question.kind === 'figures') return figuresOf(role, running, turns);
     return role.replica.store.update(() => question.objects.map((object) => ({ kind: 'put', object })));
   };

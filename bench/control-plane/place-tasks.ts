@@ -1,5 +1,5 @@
-// A process of its own, so that its memory is only what this takes: `node place-tasks.js NODES SERVICES REPLICAS` places
-// the tasks of the services by the scheduler, with the state of the store applying each pass. Prints JSON.
+// `node place-tasks.js NODES SERVICES REPLICAS` runs the scheduler for the tasks of these services, and applies each pass to
+// the state of a store. Prints JSON. A separate process, to measure its memory.
 import type { StoreObject } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { createAgenda } from '../../manager/agenda.ts';

@@ -1,6 +1,6 @@
 import { createStore, type ReplicatedStore } from '../../manager/store/memory-store.ts';
 
-/** The store of a leader whose log is durable at once. */
+/** Creates the store of a leader without a log on disk. */
 export function createReplicaStore(): ReplicatedStore {
   let index = 0;
   const store: ReplicatedStore = createStore({

@@ -3,19 +3,19 @@ import { readFileSync } from 'node:fs';
 const NS_PER_MS = 1e6;
 const TICK_MS = 5;
 
-/** Milliseconds of processor time that the calling thread has taken (proc_pid_schedstat: the first number, in ns). */
+/** Returns the processor time of the calling thread in milliseconds (the first number in proc_pid_schedstat). */
 export function threadMs(): number {
   return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10) / NS_PER_MS;
 }
 
-/** How long the main thread was busy without looking at its timers. */
+/** Measures how long the main thread is busy without running timers. */
 export interface TurnWatch {
-  /** The longest turn since the last call, in processor time: what else runs on the machine does not count. */
+  /** Returns the longest turn since the last call, in processor time. */
   takeLongestMs(): number;
   stop(): void;
 }
 
-/** Looks every few milliseconds: a turn may be told by that much too long. */
+/** Uses a timer, so that a turn can appear a few milliseconds too long. */
 export function watchTurns(): TurnWatch {
   let longestMs = 0;
   let before = threadMs();

@@ -1,5 +1,5 @@
-// The way of many tasks through a whole control plane: three managers as processes with their log on the disk, and agents
-// that speak the real protocol.
+// Starting many tasks with a complete control plane: three manager processes with their logs on disk, and agents with the
+// real protocol.
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -19,12 +19,12 @@ import type { ManagerFigures, ManagerQuestion, ManagerSettings } from './manager
 const MANAGERS = 3;
 const AGENT_PROCESSES = 2;
 const EXPIRY_MS = 3_600_000;
-const PATIENCE_MS = 5 * 60_000;
+const TIMEOUT_MS = 5 * 60_000;
 const REPLICAS = 1_000;
-/** Long, as a thousand agents and their managers share the processors of one machine. */
+/** Long, because a thousand agents and their managers share the processors of one machine. */
 const HEARTBEAT_PERIOD_MS = 20_000;
-/** Seldom enough that looking costs the managers nothing. */
-const LOOK_EVERY_MS = 100;
+/** Long enough that requests hardly affect the managers. */
+const POLL_MS = 100;
 
 interface Manager {
   readonly node: Node;
@@ -33,11 +33,11 @@ interface Manager {
   ask<Result>(question: ManagerQuestion): Promise<Result>;
 }
 
-/** What it took until all managers knew that all tasks run. */
-interface Way {
+/** The cost until all managers know that all tasks are running. */
+interface Result {
   readonly wallMs: number;
   readonly figures: readonly ManagerFigures[];
-  /** Of all agents together. */
+  /** The sum of all agents. */
   readonly agents: AgentsFigures;
 }
 
@@ -80,7 +80,7 @@ class WholeCluster {
 
   async start(agentCount: number): Promise<void> {
     const nodes = Array.from({ length: MANAGERS }, (_, place) => sampleManager(place));
-    // They load while the managers come up.
+    // The agent processes load their code while the managers start.
     const loading = Array.from({ length: AGENT_PROCESSES }, async () => {
       this.#agents.push(await startChild('../control-plane/agents-process', {}));
     });
@@ -93,7 +93,7 @@ class WholeCluster {
     await eventually(
       'all agents to have a session',
       async () => (await this.figures()).some(({ readyNodes }) => readyNodes >= agentCount),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   }
 
@@ -131,8 +131,8 @@ class WholeCluster {
     }));
   }
 
-  /** Adds services until there are `taskCount` tasks, and waits until every manager has heard that all of them run. */
-  async run(name: string, added: number, taskCount: number): Promise<Way> {
+  /** Adds services with `added` tasks, and waits until all managers know that `taskCount` tasks are running. */
+  async run(name: string, added: number, taskCount: number): Promise<Result> {
     const leader = await this.leader();
     const before = await this.figures();
     const agentsBefore = await this.agentsFigures();
@@ -145,14 +145,14 @@ class WholeCluster {
     const after = await eventually(
       `${taskCount} running tasks`,
       async () => {
-        await pause(LOOK_EVERY_MS);
+        await pause(POLL_MS);
         const figures = await this.figures();
         for (const [place, { longestTurnMs }] of figures.entries()) {
           longest[place] = Math.max(longest[place] ?? 0, longestTurnMs);
         }
         return figures.every(({ runningTasks }) => runningTasks >= taskCount) ? figures : undefined;
       },
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
     const wallMs = performance.now() - startedAt;
     const agents = await this.agentsFigures();
@@ -179,23 +179,23 @@ class WholeCluster {
   }
 }
 
-function show(taskCount: number, { wallMs, figures, agents }: Way): void {
+function show(taskCount: number, { wallMs, figures, agents }: Result): void {
   console.log(
-    `  ${taskCount} tasks: ${(wallMs / 1_000).toFixed(1)} s until every manager knows that all run`,
+    `  ${taskCount} tasks: ${(wallMs / 1_000).toFixed(1)} s until all managers know that all are running`,
   );
   for (const { isLeader, processorMs, longestTurnMs, peakMb } of figures) {
     console.log(
       `    ${isLeader ? 'leader  ' : 'follower'}: ${(processorMs / 1_000).toFixed(1)} s of processor time, ` +
-        `longest turn ${longestTurnMs.toFixed(0)} ms, at most ${peakMb.toFixed(0)} MB`,
+        `longest event loop turn ${longestTurnMs.toFixed(0)} ms, at most ${peakMb.toFixed(0)} MB`,
     );
   }
   console.log(
     `    agents  : ${(agents.processorMs / 1_000).toFixed(1)} s of processor time, ` +
-      `${agents.messages} messages of assignments, ${agents.reports} calls with reports`,
+      `${agents.messages} messages with assignments, ${agents.reports} requests with reports`,
   );
 }
 
-/** Has a tenth of the tasks run, and then all others, and prints what that took. */
+/** Starts a tenth of the tasks, then all others, and prints the cost of both. */
 export async function benchWholeCluster(agentCount: number, taskCount: number): Promise<void> {
   console.log(`${MANAGERS} managers with their logs, ${agentCount} agents, from services to running tasks`);
   const root = await mkdtemp(path.join(tmpdir(), 'skep-bench-plane-'));
@@ -208,7 +208,7 @@ export async function benchWholeCluster(agentCount: number, taskCount: number): 
     const more = await cluster.run('more', (taskCount * 9) / 10, taskCount);
     show(taskCount, more);
     console.log(
-      `  all of them take ${((few.wallMs + more.wallMs) / few.wallMs).toFixed(1)} times as long as a tenth`,
+      `  all tasks take ${((few.wallMs + more.wallMs) / few.wallMs).toFixed(1)} times as long as a tenth`,
     );
   } finally {
     await cluster.end();

@@ -1,4 +1,4 @@
-// From a task's health check passing for the first time to the first answer through its port on each of five nodes.
+// The time from the first successful health check of a task to the first response through its port on each of five nodes.
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { requireCommand } from '../../cli/playground/command.ts';
@@ -14,8 +14,8 @@ const NAME = 'web';
 const HEALTHY_FILE = 'healthy';
 
 /**
- * The server answers a while after its start, so that all nodes know of the task by then. The check writes down the
- * machine's uptime at its first success; nothing after that belongs to the task.
+ * The server has a delay after its start, so that all nodes already know the task. The health check stores the uptime of the
+ * machine at its first success, where the measurement starts.
  */
 const SERVER = 'sleep 0.7; exec httpd -f -p 0.0.0.0:8080 -h /www';
 const CHECK = `wget -q -O /dev/null http://127.0.0.1:8080/healthz && { [ -e /tmp/seen ] || { touch /tmp/seen; cat /proc/uptime >/out/${HEALTHY_FILE}; }; }`;
@@ -35,7 +35,7 @@ async function createService(folder: string): Promise<void> {
   ]);
 }
 
-/** Milliseconds from healthy to the first answer through each node. */
+/** Returns the milliseconds from healthy to the first response through each node. */
 async function round(folder: string, addresses: readonly string[]): Promise<readonly number[]> {
   const prober = join(import.meta.dirname, 'probe-ports.js');
   const argv = [process.execPath, prober, String(PORT), ...addresses];
@@ -43,30 +43,30 @@ async function round(folder: string, addresses: readonly string[]): Promise<read
   await skepIn('h1', ['service', 'scale', '-d', `${NAME}=1`]);
   const { stdout, stderr } = await probing;
   const answered: readonly number[] = JSON.parse(stdout === '' ? '[]' : stdout);
-  if (answered.length !== addresses.length) throw new Error(`not every node answered: ${stdout} ${stderr}`);
+  if (answered.length !== addresses.length) throw new Error(`not all nodes responded: ${stdout} ${stderr}`);
   const [uptimeSeconds = ''] = (await readFile(join(folder, HEALTHY_FILE), 'utf8')).split(' ');
   await skepIn('h1', ['service', 'scale', '--detach=false', `${NAME}=0`]);
   await rm(join(folder, HEALTHY_FILE));
   return answered.map((uptimeMs) => uptimeMs - Number(uptimeSeconds) * 1_000);
 }
 
-/** Prints median and worst of ten rounds over five nodes. Bar: under 300 ms on all. */
+/** Prints the median of all nodes, and durations until the last node responds. */
 export async function benchFirstAnswer(): Promise<void> {
   await withBenchCluster(3, 2, async (folder) => {
     await createService(folder);
     const { hosts } = await status(BENCH_PLAYGROUND);
     const nodes = hosts.filter(({ role }) => role !== 'client').map(({ address }) => address);
-    const lasts: number[] = [];
+    const slowest: number[] = [];
     const all: number[] = [];
     for (let count = 0; count < ROUNDS; count++) {
       const figures = await round(folder, nodes);
-      lasts.push(Math.max(...figures));
+      slowest.push(Math.max(...figures));
       all.push(...figures);
     }
     console.log(
-      `from healthy to the first answer, ${ROUNDS} tasks, ${nodes.length} nodes, ms (a clock of 10 ms)`,
+      `from healthy to the first response, ${ROUNDS} tasks, ${nodes.length} nodes, ms (resolution 10 ms)`,
     );
-    console.log(`  a node                ${median(all).toFixed(0)}`);
-    console.log(`  the last node         ${summarize(lasts, 0)}   bar: 300`);
+    console.log(`  all nodes, median     ${median(all).toFixed(0)}`);
+    console.log(`  the last node         ${summarize(slowest, 0)}   goal: 300`);
   });
 }

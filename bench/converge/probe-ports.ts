@@ -1,9 +1,9 @@
-// Asks a port of each address until it answers: `probe-ports.js PORT ADDRESS…`. Prints the machine's uptime at each first
-// answer, in milliseconds. A program of its own, since it runs on the client's test host.
+// Sends requests to a port of each address until it responds: `probe-ports.js PORT ADDRESS…`. Prints the uptime of the
+// machine at each first response, in milliseconds. A separate program, because it runs on the test host of the client.
 import { readFileSync } from 'node:fs';
 import { get } from 'node:http';
 
-const TRY_EVERY_MS = 5;
+const RETRY_MS = 5;
 const TIMEOUT_MS = 1_000;
 
 const [port = '', ...addresses] = process.argv.slice(2);
@@ -12,7 +12,7 @@ function uptimeMs(): number {
   return Number(readFileSync('/proc/uptime', 'utf8').split(' ')[0]) * 1_000;
 }
 
-function ask(address: string): Promise<boolean> {
+function isResponding(address: string): Promise<boolean> {
   return new Promise((resolve) => {
     const options = {
       host: address,
@@ -31,9 +31,9 @@ function ask(address: string): Promise<boolean> {
   });
 }
 
-async function untilAnswered(address: string): Promise<number> {
-  while (!(await ask(address))) await new Promise((resolve) => setTimeout(resolve, TRY_EVERY_MS));
+async function firstResponseMs(address: string): Promise<number> {
+  while (!(await isResponding(address))) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   return uptimeMs();
 }
 
-console.log(JSON.stringify(await Promise.all(addresses.map(untilAnswered))));
+console.log(JSON.stringify(await Promise.all(addresses.map(firstResponseMs))));

@@ -1,9 +1,9 @@
-// A manager's side of the page without the rest of the manager: its store, the pages, and the server that they come to.
+// The part of a manager that serves the dashboard: its store, the connections of pages, and the web server.
 import type { AddressInfo } from 'node:net';
 import { addLink, noSessions } from '../../daemon/dashboard/core/sessions.ts';
 import { createGate, newToken } from '../../daemon/dashboard/gate.ts';
-import { createGuests } from '../../daemon/dashboard/guests.ts';
 import type { PageServices } from '../../daemon/dashboard/page-calls.ts';
+import { createPageConnections } from '../../daemon/dashboard/page-connections.ts';
 import { createPageServer } from '../../daemon/dashboard/page-server.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import { systemClock, systemRandom } from '../../platform/system-clock.ts';
@@ -26,12 +26,12 @@ export interface ServerSettings {
 
 export type ServerQuestion =
   | { readonly kind: 'link' }
-  /** `watchesTurns`: from now on, which itself takes time. */
+  /** With `watchesTurns`, the next figures include the longest event loop turn. This takes processor time. */
   | { readonly kind: 'figures'; readonly watchesTurns: boolean }
-  /** So many tasks change each second from now on. */
+  /** Starts to change tasks at this rate. */
   | { readonly kind: 'change'; readonly perSecond: number };
 
-/** Since the last question, but for the memory. */
+/** The times are those since the last request. */
 export interface ServerFigures {
   readonly processorMs: number;
   readonly longestTurnMs: number;
@@ -39,7 +39,7 @@ export interface ServerFigures {
 }
 
 const MB = 1024 ** 2;
-/** Nobody calls anything here. */
+/** The pages of this benchmark make no calls. */
 const NO_SERVICES = {} as PageServices;
 
 async function fill({ services, replicas, nodes }: ServerSettings) {
@@ -70,15 +70,15 @@ serveQuestions(async (settings: ServerSettings) => {
   const sessions = noSessions();
   const seams = { clock: systemClock, random: systemRandom };
   const managerNow = () => ({ nodeId: 'bench', store });
-  const guests = createGuests({ managerNow, services: NO_SERVICES, clock: systemClock });
+  const pageConnections = createPageConnections({ managerNow, services: NO_SERVICES, clock: systemClock });
   const gate = createGate({
-    ...{ sessions, guests, ...seams },
+    ...{ sessions, pageConnections, ...seams },
     cookie: { name: () => 'skep', isSecure: false },
     hasManager: () => true,
     isKnown: () => true,
   });
-  const door = { scheme: 'http', isKnownName: () => false } as const;
-  const server = createPageServer({ door, gate, files: new Map(), log: () => undefined });
+  const pageAddress = { scheme: 'http', isKnownName: () => false } as const;
+  const server = createPageServer({ pageAddress, gate, files: new Map(), log: () => undefined });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
   let turns: TurnWatch | undefined;
@@ -91,8 +91,8 @@ serveQuestions(async (settings: ServerSettings) => {
     const status = { ...task.status, timestampMs: Date.now(), message: `change ${next}` };
     void store.update(() => puts([{ ...task, status }]));
   };
-  return async (asked) => {
-    const question = asked as ServerQuestion;
+  return async (message) => {
+    const question = message as ServerQuestion;
     if (question.kind === 'link') {
       const token = newToken(systemRandom);
       addLink(sessions, token, 'viewer', Date.now());

@@ -1,4 +1,4 @@
-// Docker's command line against a node of ours, beside the same against a Docker Engine, in turn.
+// Docker's command line with a Skep node and with a Docker Engine, in alternating rounds.
 import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,52 +13,60 @@ import { median, summarize, timed } from '../statistics.ts';
 const ROUNDS = 21;
 const WARM_UP = 3;
 const CONTAINERS = 500;
-const AT_ONCE = 10;
+const PARALLEL_CREATES = 10;
 const IMAGE = 'bench';
+/** The minimum duration of any command. */
+const ONE_REQUEST = ['version', '--format', '{{.Server.Version}}'];
 const run = promisify(execFile);
 
-/** The sockets of both sides. */
+/** The API sockets of Skep and Docker Engine. */
 interface Sockets {
   readonly skep: string;
   readonly docker: string;
 }
 
-/** Containers that were not started: each that runs costs Docker a shim of 13 MB. */
+/** Creates containers without starting them, because each running one needs a shim of 13 MB with Docker. */
 async function createMany(socket: string): Promise<void> {
   const call = callsOver(socket);
   const spec = { Image: IMAGE, Cmd: ['/bin/sleep', '1000'], Labels: { kind: 'bench' } };
-  for (let made = 0; made < CONTAINERS; made += AT_ONCE) {
-    await Promise.all(Array.from({ length: AT_ONCE }, () => call('POST', '/containers/create', spec)));
+  for (let made = 0; made < CONTAINERS; made += PARALLEL_CREATES) {
+    await Promise.all(
+      Array.from({ length: PARALLEL_CREATES }, () => call('POST', '/containers/create', spec)),
+    );
   }
 }
 
 async function compare(
   what: string,
-  bar: number,
+  goal: number,
   sockets: Sockets,
   folder: string,
   words: readonly string[],
 ): Promise<void> {
-  // Nobody's own settings and logins count here.
+  // The settings and logins of the user must not be used.
   const env = { ...process.env, DOCKER_CONFIG: folder };
-  const command = (socket: string) =>
-    timed(() => run('docker', ['--host', `unix://${socket}`, ...words], { env, maxBuffer: 1 << 24 }));
-  const figures = { skep: [] as number[], docker: [] as number[] };
+  const command = (socket: string, given = words) =>
+    timed(() => run('docker', ['--host', `unix://${socket}`, ...given], { env, maxBuffer: 1 << 24 }));
+  const figures = { skep: [] as number[], docker: [] as number[], client: [] as number[] };
   for (let round = -WARM_UP; round < ROUNDS; round++) {
     const [skep, docker] = [await command(sockets.skep), await command(sockets.docker)];
     if (round < 0) continue;
     figures.skep.push(skep);
     figures.docker.push(docker);
+    figures.client.push(await command(sockets.skep, ONE_REQUEST));
   }
-  console.log(`${what}, ${ROUNDS} rounds in turn, milliseconds, median (least–most)`);
+  console.log(`${what}, ${ROUNDS} alternating rounds, milliseconds, median (least–most)`);
   console.log(`  skep    ${summarize(figures.skep)}`);
   console.log(`  docker  ${summarize(figures.docker)}`);
   console.log(
-    `  ratio   ${(median(figures.skep) / median(figures.docker)).toFixed(3)}   bar: ${bar.toFixed(1)}`,
+    `  client  ${summarize(figures.client)}   (duration of the command line with a single request)`,
+  );
+  console.log(
+    `  ratio   ${(median(figures.skep) / median(figures.docker)).toFixed(3)}   goal: ${goal.toFixed(1)}`,
   );
 }
 
-/** Measures and prints; `folder` is empty and the caller's to remove. */
+/** `folder` must be empty. */
 export async function benchDockerCommands(folder: string): Promise<void> {
   if (!isInstalled('dockerd')) return console.log(DOCKER_HELP);
   const tar = packRootfs(await makeRootfs(folder));

@@ -1,24 +1,24 @@
-// Tools poll the list of services while others change them: how long both take.
+// The duration of service lists and of changes while tools poll the list of services.
 import { Agent, get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { callsOver, type DockerCall } from '../docker-calls.ts';
-import { spentBy } from '../memory/processes.ts';
+import { processorTimeOf } from '../memory/processes.ts';
 import { startSkepDaemon } from '../skep-daemon.ts';
 import { summarize, timed } from '../statistics.ts';
 
 const SERVICES = 1_000;
 const REPLICAS = 10;
-/** With its digest, so that no registry is asked what it is. */
+/** With a digest, so that Skep does not send a request to a registry. */
 const IMAGE = `none:1@sha256:${'0'.repeat(64)}`;
-const AT_ONCE = 20;
-const LISTS_A_SECOND = 20;
-const WRITES_A_SECOND = 10;
+const PARALLEL_CREATES = 20;
+const LISTS_PER_SECOND = 20;
+const WRITES_PER_SECOND = 10;
 const SECONDS = 20;
 const WARM_UP_SECONDS = 3;
-const ALONE = 200;
+const SEQUENTIAL_LISTS = 200;
 
-/** No node fits: what a list costs does not depend on where tasks run, and 10,000 containers would. */
+/** The constraint prevents starting 10,000 containers. It does not affect the cost of lists. */
 const specOf = (place: number, labels = {}) => ({
   Name: `service-${place}`,
   Labels: { 'com.docker.stack.namespace': `stack-${place % 50}`, ...labels },
@@ -30,8 +30,8 @@ const specOf = (place: number, labels = {}) => ({
 });
 
 async function fill(call: DockerCall): Promise<void> {
-  for (let first = 0; first < SERVICES; first += AT_ONCE) {
-    const places = Array.from({ length: AT_ONCE }, (_, index) => first + index);
+  for (let first = 0; first < SERVICES; first += PARALLEL_CREATES) {
+    const places = Array.from({ length: PARALLEL_CREATES }, (_, index) => first + index);
     await Promise.all(places.map((place) => call('POST', '/services/create', specOf(place))));
   }
   const wanted = SERVICES * REPLICAS;
@@ -42,26 +42,26 @@ async function fill(call: DockerCall): Promise<void> {
   }
 }
 
-/** Begins `work` so many times a second, whether the one before has ended or not; how long each took. */
+/** Starts `work` at a constant rate, without waiting for previous calls, and returns all durations. */
 async function atRate(
-  aSecond: number,
+  perSecond: number,
   seconds: number,
   work: (round: number) => Promise<unknown>,
 ): Promise<readonly number[]> {
   const startedAtMs = performance.now();
   const rounds: Promise<number>[] = [];
-  for (let round = 0; round < aSecond * seconds; round++) {
-    await pause(Math.max(0, startedAtMs + (round * 1_000) / aSecond - performance.now()));
+  for (let round = 0; round < perSecond * seconds; round++) {
+    await pause(Math.max(0, startedAtMs + (round * 1_000) / perSecond - performance.now()));
     const running = timed(() => work(round));
-    // Told by the caller, once all have begun.
+    // Promise.all reports errors after all calls have started.
     running.catch(() => undefined);
     rounds.push(running);
   }
   return Promise.all(rounds);
 }
 
-/** Reads an answer and keeps nothing of it: the client shares the processors. Resolves with its bytes. */
-function readAway(agent: Agent, socketPath: string, path: string): Promise<number> {
+/** Returns the size of a response, without parsing it, because the client shares the processors with the daemon. */
+function responseBytes(agent: Agent, socketPath: string, path: string): Promise<number> {
   return new Promise((resolve, reject) => {
     const receive = (response: IncomingMessage): void => {
       let bytes = 0;
@@ -87,7 +87,7 @@ async function changeLabels(call: DockerCall, round: number): Promise<void> {
   await call('POST', `/services/${service.ID}/update?version=${service.Version.Index}`, spec);
 }
 
-/** Measures and prints; `folder` is empty and the caller's to remove. */
+/** `folder` must be empty. */
 export async function benchPolledList(folder: string): Promise<void> {
   const daemon = await startSkepDaemon(folder, false);
   try {
@@ -96,29 +96,29 @@ export async function benchPolledList(folder: string): Promise<void> {
     const call = callsOver(socket);
     await fill(call);
     const agent = new Agent({ keepAlive: true });
-    const list = () => readAway(agent, socket, '/services?status=true');
+    const list = () => responseBytes(agent, socket, '/services?status=true');
     const both = (seconds: number) =>
       Promise.all([
-        atRate(LISTS_A_SECOND, seconds, list),
-        atRate(WRITES_A_SECOND, seconds, (round) => changeLabels(call, round)),
+        atRate(LISTS_PER_SECOND, seconds, list),
+        atRate(WRITES_PER_SECOND, seconds, (round) => changeLabels(call, round)),
       ]);
-    const quiet = await atRate(WRITES_A_SECOND, WARM_UP_SECONDS, (round) => changeLabels(call, round));
+    const quiet = await atRate(WRITES_PER_SECOND, WARM_UP_SECONDS, (round) => changeLabels(call, round));
     await both(WARM_UP_SECONDS);
     const [lists, writes] = await both(SECONDS);
-    const before = await spentBy(daemon.pid);
+    const before = await processorTimeOf(daemon.pid);
     let kilobytes = 0;
-    for (let round = 0; round < ALONE; round++) kilobytes = Math.round((await list()) / 1_000);
-    const spentMs = (((await spentBy(daemon.pid)).own - before.own) * 1_000) / ALONE;
+    for (let round = 0; round < SEQUENTIAL_LISTS; round++) kilobytes = Math.round((await list()) / 1_000);
+    const spentMs = (((await processorTimeOf(daemon.pid)).own - before.own) * 1_000) / SEQUENTIAL_LISTS;
     console.log(
       `GET /services?status=true with ${SERVICES} services and ${SERVICES * REPLICAS} tasks, ${kilobytes} KB, ` +
-        `${LISTS_A_SECOND} a second for ${SECONDS} s, and ${WRITES_A_SECOND} changes a second; milliseconds, median (least–most)`,
+        `${LISTS_PER_SECOND} per second for ${SECONDS} s, and ${WRITES_PER_SECOND} changes per second; milliseconds, median (least–most)`,
     );
-    console.log(`  lists    ${summarize(lists)}   p99 ${percentile(lists, 0.99).toFixed(1)}   bar: 50`);
+    console.log(`  lists    ${summarize(lists)}   p99 ${percentile(lists, 0.99).toFixed(1)}   goal: 50`);
     console.log(
-      `  processor time of the daemon for a list, ${ALONE} one after another: ${spentMs.toFixed(1)}`,
+      `  processor time of the daemon per list, average of ${SEQUENTIAL_LISTS} sequential lists: ${spentMs.toFixed(1)}`,
     );
-    console.log(`  changes  ${summarize(writes)}   bar of the slowest: 100`);
-    console.log(`  changes without lists beside them  ${summarize(quiet)}`);
+    console.log(`  changes  ${summarize(writes)}   goal for the slowest: 100`);
+    console.log(`  changes without lists  ${summarize(quiet)}`);
   } finally {
     await daemon.close();
   }

@@ -2,18 +2,18 @@ import { execFile, execFileSync } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { dropRunFolder, endChild, makeRunFolder, startHere, untilAnswers } from '../peer-programs.ts';
+import { dropRunFolder, endChild, makeRunFolder, startProgram, untilAnswers } from '../peer-programs.ts';
 
 const START_TIMEOUT_MS = 60_000;
 const run = promisify(execFile);
 
-/** A Docker Engine, driven by Docker's command line. */
+/** A Docker Engine that is used with Docker's command line. */
 export interface DockerDaemon {
   docker(...argv: readonly string[]): Promise<string>;
   close(): Promise<void>;
 }
 
-/** Starts an engine; `inNamespace`: a name under /run/netns, absent = this network namespace. */
+/** Starts an engine. `inNamespace` is the name of a network namespace; absent = the current one. */
 export async function startDockerDaemon(
   folder: string,
   insecureRegistry: string,
@@ -29,7 +29,7 @@ export async function startDockerDaemon(
     ...['--bridge', 'none', '--iptables=false'],
   ];
   const where = inNamespace === undefined ? [] : ['nsenter', `--net=/run/netns/${inNamespace}`, '--'];
-  const child = startHere([...where, ...argv], join(folder, 'docker.log'));
+  const child = startProgram([...where, ...argv], join(folder, 'docker.log'));
   const docker = async (...words: readonly string[]): Promise<string> => {
     const environment = { ...process.env, DOCKER_BUILDKIT: '0', DOCKER_CONFIG: folder };
     const { stdout } = await run('docker', ['--host', socket, ...words], { env: environment });
@@ -45,7 +45,7 @@ export async function startDockerDaemon(
   };
 }
 
-/** A network namespace `name` with `address`/24 on the bridge `bridge`, which lies in this one. */
+/** Creates a network namespace, and connects it with `address`/24 to a bridge in the current namespace. */
 export function makeNamespace(name: string, bridge: string, address: string): void {
   const ip = (line: string) => execFileSync('ip', line.split(' '));
   ip(`netns add ${name}`);

@@ -4,13 +4,13 @@ import { createReadStream } from 'node:fs';
 import { lstat, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** What servers mostly carry: programs, libraries and text, as they lie on this machine. */
+/** Folders of this machine with typical files of images. */
 const SOURCES = ['/usr/lib', '/usr/share', '/usr/bin', '/usr/include'];
 
 export interface ImageShape {
   readonly layers: number;
   readonly totalBytes: number;
-  /** Goes into the image, so that two images of the same shape share no layer. */
+  /** Changes all layers, so that two images of the same shape do not share any. */
   readonly salt: string;
 }
 
@@ -25,14 +25,14 @@ async function* filesBelow(
   }
 }
 
-/** Lists of files for each layer, as near to its share as the next file lets it. */
-async function shareOut({ layers, totalBytes }: ImageShape): Promise<readonly (readonly string[])[]> {
+/** Selects files for each layer, with about the same total size. */
+async function selectFiles({ layers, totalBytes }: ImageShape): Promise<readonly (readonly string[])[]> {
   const share = totalBytes / layers;
   const lists: string[][] = [[]];
   let bytes = 0;
   for (const source of SOURCES) {
     for await (const file of filesBelow(source)) {
-      // A file that alone is a layer would say nothing about entries.
+      // Layers must have many entries, so large files are skipped.
       if (file.bytes > share / 4) continue;
       if (bytes + file.bytes > share) {
         if (lists.length === layers) return lists;
@@ -52,7 +52,7 @@ async function digestOf(path: string): Promise<string> {
   return hash.digest('hex');
 }
 
-/** Writes a docker-archive with an image of that shape, made of this machine's own files. Returns the sum of its layers. */
+/** Writes a docker-archive with an image of this shape, from files of this machine. */
 export async function writeLayeredImage(
   folder: string,
   archive: string,
@@ -62,7 +62,7 @@ export async function writeLayeredImage(
   const parts = join(folder, 'parts');
   await mkdir(parts, { recursive: true });
   const diffIds: string[] = [];
-  for (const [index, files] of (await shareOut(shape)).entries()) {
+  for (const [index, files] of (await selectFiles(shape)).entries()) {
     const list = join(parts, 'list');
     await writeFile(list, `${files.map((path) => path.slice(1)).join('\n')}\n`);
     const tar = join(parts, 'layer.tar');
@@ -76,7 +76,7 @@ export async function writeLayeredImage(
   await mkdir(join(busybox, 'bin'), { recursive: true });
   execFileSync('cp', ['/bin/busybox', join(busybox, 'bin', 'sleep')]);
   const last = join(parts, 'last.tar');
-  // The last layer holds the program too: appended, so that the count of layers stays.
+  // The program is added to the last layer, to keep the number of layers.
   const hex = diffIds.pop() ?? '';
   await rename(join(parts, `${hex}.tar`), last);
   execFileSync('tar', ['--append', '--file', last, '--directory', busybox, 'bin']);

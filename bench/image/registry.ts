@@ -1,24 +1,24 @@
 import { execFileSync } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { endChild, isInstalled, startHere, untilAnswers } from '../peer-programs.ts';
+import { endChild, isInstalled, startProgram, untilAnswers } from '../peer-programs.ts';
 
 const START_TIMEOUT_MS = 10_000;
 
 export interface Registry {
   /** `host:port`, as in references. */
   readonly address: string;
-  /** Puts an image of a docker-archive there. */
+  /** Pushes an image from a docker-archive. */
   fill(archive: string, name: string): void;
   close(): Promise<void>;
 }
 
-/** Whether what a registry needs is installed. */
+/** True if the programs for a registry are installed. */
 export function canServeImages(): boolean {
   return isInstalled('docker-registry') && isInstalled('skopeo');
 }
 
-/** Debian's registry in this network namespace, without TLS. */
+/** Starts Debian's registry without TLS. */
 export async function startRegistry(folder: string, address: string): Promise<Registry> {
   await mkdir(join(folder, 'blobs'), { recursive: true });
   const config = join(folder, 'config.yml');
@@ -32,7 +32,7 @@ export async function startRegistry(folder: string, address: string): Promise<Re
       '',
     ].join('\n'),
   );
-  const child = startHere(['docker-registry', 'serve', config], join(folder, 'registry.log'));
+  const child = startProgram(['docker-registry', 'serve', config], join(folder, 'registry.log'));
   await untilAnswers(async () => {
     if (!(await fetch(`http://${address}/v2/`)).ok) throw new Error('the registry is not ready');
   }, START_TIMEOUT_MS);

@@ -18,7 +18,7 @@ export async function watchMemory(pid: number): Promise<{ stop(): Promise<number
     }
   })();
   return {
-    /** The highest sample above the first one, in bytes. */
+    /** Returns the difference between the highest and the first sample in bytes. */
     stop: async () => {
       ended = true;
       await sampling;

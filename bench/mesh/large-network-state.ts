@@ -10,7 +10,7 @@ import { SkepError } from '../../lib/errors.ts';
 const NODES = 20;
 const FIRST_PORT = 10_000;
 
-/** The address `offset` places after `10.<second>.0.0`. */
+/** Returns the address `10.<second>.0.0` plus `offset`. */
 function addressAt(second: number, offset: number): string {
   if (offset >= 2 ** 16) throw new SkepError('INTERNAL', `10.${second}.0.0/16 has no address ${offset}`);
   return `10.${second}.${offset >> 8}.${offset & 255}`;
@@ -62,7 +62,7 @@ function backend(service: number, place: number, each: number, services: number)
   };
 }
 
-/** What a node of twenty is told of so many services, each with `each` tasks, a VIP and a published port. */
+/** Creates the state of one of twenty nodes. Each service has `each` tasks, a VIP and a published port. */
 export function largeNetworkState(services: number, each: number): NetworkState {
   const all = Array.from({ length: services }, (_, index) => index);
   return {
@@ -75,7 +75,7 @@ export function largeNetworkState(services: number, each: number): NetworkState 
   };
 }
 
-/** The same with another readiness of one task. */
+/** Changes the readiness of one task. */
 export function withReadiness(networkState: NetworkState, place: number, ready: boolean): NetworkState {
   const backends = networkState.backends.map((item, index) => (index === place ? { ...item, ready } : item));
   return { ...networkState, backends };

@@ -2,10 +2,10 @@ import { execInHost } from '../../cli/playground/playground.ts';
 import { BENCH_PLAYGROUND } from '../playground-hosts.ts';
 
 const CONNECTIONS = '16';
-/** Of each measurement. */
+/** The duration of each measurement. */
 export const SECONDS = 3;
 
-/** Requests a second from a test host to a URL, by wrk; each by a connection of its own unless kept. */
+/** Measures requests per second from a test host with wrk. Each request has a new connection unless `keepsAlive` is true. */
 export async function requestRate(host: string, url: string, keepsAlive: boolean): Promise<number> {
   const header = keepsAlive ? [] : ['--header', 'Connection: close'];
   const argv = [
@@ -26,14 +26,14 @@ export async function requestRate(host: string, url: string, keepsAlive: boolean
   return rate;
 }
 
-/** Bits a second that iperf3 at `address` receives from a program that runs `argv` in front of it. */
+/** Measures the bits per second to `address` with iperf3. `argv` is the command that starts iperf3, such as `skep exec`. */
 export async function throughput(host: string, argv: readonly string[], address: string): Promise<number> {
   const client = ['iperf3', '--client', address, '--time', String(SECONDS), '--json'];
   const { stdout, stderr } = await execInHost(BENCH_PLAYGROUND, host, [...argv, ...client]);
   return receivedRate(stdout, stderr);
 }
 
-/** What iperf3 printed with `--json`, in bits a second. */
+/** Reads the bits per second from the JSON output of iperf3. */
 export function receivedRate(stdout: string, stderr: string): number {
   const rate = Number(JSON.parse(stdout === '' ? '{}' : stdout)?.end?.sum_received?.bits_per_second);
   if (!(rate > 0)) throw new Error(`iperf3: ${stdout.slice(0, 500)} ${stderr}`);

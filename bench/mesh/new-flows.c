@@ -1,7 +1,7 @@
 /*
- * new-flows ADDRESS PORT OTHER_PORT FLOWS: sends that many datagrams, each from a port of its own, so that each begins a
- * flow. A hundred go to one port, a hundred to the other, and so on. Prints which port and ns of processor time for each
- * flow of a hundred, a line each.
+ * new-flows ADDRESS PORT OTHER_PORT FLOWS: sends datagrams from different ports, so that each starts a new flow. Alternates
+ * between the two ports after each hundred datagrams. For each hundred, prints the number of the port (0 or 1) and the
+ * average processor time of a flow in ns.
  */
 #include <arpa/inet.h>
 #include <netinet/ip.h>
@@ -44,7 +44,7 @@ int main(int count, char **arguments) {
   };
   datagram.ip.daddr = to.sin_addr.s_addr;
   for (long flow = 0; flow < flows;) {
-    /* Whoever is first in a pair is second in the next. */
+    /* The order of the ports alternates, too: 0 1 1 0 0 1 1 … */
     long which = (flow / CHUNK + 1) / 2 % 2;
     datagram.udp.dest = htons((uint16_t)ports[which]);
     double begin = processor_ns();

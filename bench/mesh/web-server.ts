@@ -4,7 +4,7 @@ import { requireCommand } from '../../cli/playground/command.ts';
 import { projectRoot } from '../../cli/project.ts';
 import { skepIn } from '../playground-hosts.ts';
 
-/** Of nginx in tasks. */
+/** The image of nginx and iperf3. */
 export const WEB_IMAGE = 'web:1';
 
 function configuration(port: number): string {
@@ -15,7 +15,7 @@ http { access_log off; keepalive_requests 1000000000;
 `;
 }
 
-/** nginx out of Debian's packages as an image of the first host, which answers with three bytes. */
+/** Creates an image on the first host from Debian's packages. */
 export async function makeWebImage(folder: string): Promise<void> {
   const archive = join(folder, 'web.tar');
   const example = join(projectRoot(), 'cluster-examples');
@@ -29,7 +29,7 @@ export async function makeWebImage(folder: string): Promise<void> {
   await skepIn('h1', ['image', 'import', archive, WEB_IMAGE]);
 }
 
-/** Flags of a service of the image that listens on `port`, with its configuration out of `folder`. */
+/** Returns flags for a service that listens on `port`, and writes its configuration to `folder`. */
 export async function webFlags(folder: string, port: number): Promise<readonly string[]> {
   const path = join(folder, `nginx-${port}.conf`);
   await writeFile(path, configuration(port));

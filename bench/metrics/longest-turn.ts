@@ -1,5 +1,5 @@
-// Loaded into a daemon by NODE_OPTIONS: at SIGUSR2 it writes its main thread's longest turn since the last one, in
-// milliseconds of processor time, to the file that the environment names.
+// Loaded into a daemon with NODE_OPTIONS. After SIGUSR2, it writes the longest event loop turn of the main thread since the
+// last signal, in milliseconds of processor time, to the file in SKEP_BENCH_TURNS.
 import { writeFileSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
 import { watchTurns } from '../control-plane/thread-time.ts';

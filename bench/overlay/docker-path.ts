@@ -9,9 +9,9 @@ const FIRST_ADDRESS = '10.9.0.11';
 const CONTAINER = 'container';
 
 /**
- * What libnetwork's overlay driver makes for one container: a bridge with the VXLAN device in a namespace of its own, and
- * a veth pair to the container. Its name server is reached by address translation there, and its published ports and
- * masquerading by that on the host, so both track connections.
+ * Creates the same devices as Docker's overlay driver for one container: a bridge with a VXLAN device in a separate
+ * namespace, and a veth pair to the container. Both the container and the host track connections, because Docker uses
+ * address translation in both.
  */
 const SCRIPT = `set -e
 own=$1 other=$2 remote=$3
@@ -36,7 +36,7 @@ track ip netns exec ${CONTAINER}
 
 const inContainer = (argv: readonly string[]) => ['ip', 'netns', 'exec', CONTAINER, ...argv];
 
-/** Makes the path of packets between two containers on an overlay of Docker's by hand, for machines without Docker. */
+/** Replaces Docker's overlay network between two containers on machines without Docker. */
 export async function startDockerPath(): Promise<DockerSwarm> {
   await down(NAME);
   const { hosts } = await up({ name: NAME, managers: 1, workers: 1, daemon: ['sleep', 'infinity'] });

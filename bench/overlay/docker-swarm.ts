@@ -4,14 +4,14 @@ import { receivedRate, SECONDS } from '../mesh/load.ts';
 const NETWORK = 'bench';
 const IMAGE = 'bench:1';
 
-/** Two Docker Engines in swarm mode on test hosts as ours, with a container on an overlay network on each. */
+/** Two Docker Engines in swarm mode on test hosts, each with a container on an overlay network. */
 export interface DockerSwarm {
-  /** Bits a second from the container on one host to that on the other. */
+  /** Measures the bits per second between the containers. */
   throughput(): Promise<number>;
   close(): Promise<void>;
 }
 
-/** Starts it, with containers of the root file system in `archive`, which holds iperf3. */
+/** Starts the engines and containers. `archive` is a root file system with iperf3. */
 export async function startDockerSwarm(archive: string): Promise<DockerSwarm> {
   const { docker, hosts, close } = await startDockerHosts('bench-docker', 1);
   try {

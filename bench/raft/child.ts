@@ -1,8 +1,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { projectRoot } from '../../cli/project.ts';
 
-/** What a process of the benchmark is asked, and what it answers; plain data on both sides. */
+/** A request to a process of the benchmark. */
 export interface Question {
   readonly questionId: number;
   readonly question: unknown;
@@ -16,18 +18,27 @@ export interface Answer {
 export interface Child {
   readonly pid: number;
   ask<Result>(question: unknown): Promise<Result>;
-  /** SIGKILL without waiting for the end. */
+  /** Sends SIGKILL, and does not wait for the end. */
   kill(): void;
-  /** SIGKILL, and gone once it resolves. */
+  /** Sends SIGKILL, and waits for the end. */
   end(): Promise<void>;
   isGone(): boolean;
 }
 
-/** Starts a module of this folder as a process with `settings`; resolves once it answers. */
+/** Returns the flag for the size of the young generation with which the daemon runs. */
+async function daemonFlag(): Promise<string> {
+  const script = await readFile(path.join(projectRoot(), 'bin', 'skepd'), 'utf8');
+  const [flag] = /--max-semi-space-size=\d+/.exec(script) ?? [];
+  if (flag === undefined) throw new Error('bin/skepd does not set the size of the young generation');
+  return flag;
+}
+
+/** Starts a module of this folder as a process, and waits until it is ready. */
 export async function startChild(module: string, settings: object): Promise<Child> {
   const here = fileURLToPath(import.meta.url);
   const file = path.join(path.dirname(here), `${module}${path.extname(here)}`);
-  const child = fork(file, [JSON.stringify(settings)], { serialization: 'advanced' });
+  const execArgv = [await daemonFlag()];
+  const child = fork(file, [JSON.stringify(settings)], { serialization: 'advanced', execArgv });
   const waiting = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
   let nextId = 1;
   child.on('message', (message: Answer) => {
@@ -61,7 +72,7 @@ function isGone(child: ChildProcess): boolean {
   return child.exitCode !== null || child.signalCode !== null;
 }
 
-/** SIGKILL, and gone once it resolves. */
+/** Sends SIGKILL, and waits for the end. */
 export async function endProcess(child: ChildProcess): Promise<void> {
   if (isGone(child)) return;
   const gone = new Promise((resolve) => child.once('exit', resolve));
@@ -69,7 +80,7 @@ export async function endProcess(child: ChildProcess): Promise<void> {
   await gone;
 }
 
-/** The other side: answers in a child process. Settings are what `startChild` was given. */
+/** Answers questions in a child process. `start` gets the settings of {@link startChild}. */
 export function serveQuestions<Settings>(
   start: (settings: Settings) => Promise<(question: unknown) => Promise<unknown>>,
 ): void {
@@ -82,6 +93,6 @@ export function serveQuestions<Settings>(
         (thrown: unknown) => process.send?.({ questionId, error: String(thrown) } satisfies Answer),
       );
   });
-  // Whoever started it is gone.
+  // The parent process has ended.
   process.on('disconnect', () => process.exit());
 }

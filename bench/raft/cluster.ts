@@ -18,11 +18,11 @@ export interface BenchMember {
   ask<Result>(question: MemberQuestion | ManagerQuestion): Promise<Result>;
 }
 
-/** Members as processes of their own on the loopback, with data in a temporary folder. */
+/** Members in separate processes, connected over the loopback device, with data in a temporary folder. */
 export interface BenchCluster {
   readonly members: Map<number, BenchMember>;
   addressOf(id: number): string;
-  /** Starts a founder, again if it was there before, or a member that joins. */
+  /** Starts or restarts an initial member, or starts a new one. */
   start(id: number): Promise<BenchMember>;
   leader(): Promise<BenchMember>;
 }
@@ -31,11 +31,11 @@ export interface ClusterShape {
   readonly voters: readonly number[];
   /** Members that join later. */
   readonly others?: readonly number[];
-  /** What runs in each process; the key-value service unless given. */
+  /** The module of each process, by default the key-value service. */
   readonly module?: 'member-process' | 'manager-process';
 }
 
-/** Runs `body` with a cluster of `voters`; all processes and files are gone afterwards. */
+/** Runs `body` with a cluster, and removes all processes and files afterwards. */
 export async function withCluster<Result>(
   { voters, others = [], module = 'member-process' }: ClusterShape,
   body: (cluster: BenchCluster) => Promise<Result>,

@@ -11,11 +11,11 @@ import { connectEtcd } from './etcd-client.ts';
 const runFile = promisify(execFile);
 
 export interface EtcdCluster {
-  /** `host:port` of the leader's clients. */
+  /** Returns the client address of the leader, `host:port`. */
   leader(): Promise<string>;
 }
 
-/** The version of the etcd that is installed; undefined without one, or without the package that speaks to it. */
+/** Returns the version of etcd, or undefined if etcd or its client package is not installed. */
 export async function etcdVersion(): Promise<string | undefined> {
   try {
     (await connectEtcd('127.0.0.1:1')).close();
@@ -26,7 +26,7 @@ export async function etcdVersion(): Promise<string | undefined> {
   }
 }
 
-/** Runs `body` with three etcd members as they come, on the loopback; all is gone afterwards. */
+/** Runs `body` with three etcd members with default settings, and removes them afterwards. */
 export async function withEtcd<Result>(body: (cluster: EtcdCluster) => Promise<Result>): Promise<Result> {
   const root = await mkdtemp(path.join(tmpdir(), 'skep-bench-etcd-'));
   const names = ['m1', 'm2', 'm3'];
@@ -46,14 +46,14 @@ export async function withEtcd<Result>(body: (cluster: EtcdCluster) => Promise<R
     return spawn('etcd', argv, { stdio: 'ignore' });
   });
   const leader = (): Promise<string> =>
-    eventually('an etcd that leads', async () => {
+    eventually('a leader of etcd', async () => {
       for (const { client: port } of ports.values()) {
         const client = await connectEtcd(`127.0.0.1:${port}`);
         try {
           const status = await client.maintenance.status();
           if (status.header.member_id === status.leader) return `127.0.0.1:${port}`;
         } catch {
-          // Not up yet.
+          // This member has not started yet.
         } finally {
           client.close();
         }

@@ -1,4 +1,4 @@
-// A service as small as etcd's put and get, over the real consensus: what is compared is the way to a quorum and back.
+// A service with only put and get, like those of etcd, to compare the consensus alone.
 import type { Codec } from '../../proto/codec.ts';
 import { emptyCodec } from '../../proto/messages.ts';
 import { unary } from '../../proto/rpc.ts';
@@ -8,7 +8,7 @@ export interface KeyValue {
   readonly value: Uint8Array;
 }
 
-/** Length of the key in two bytes, the key, and the rest is the value. */
+/** Two bytes with the length of the key, the key, and the value. */
 export const keyValueCodec: Codec<KeyValue> = {
   encode: ({ key, value }) => {
     const keyBytes = Buffer.byteLength(key);
@@ -27,6 +27,6 @@ export const keyValueCodec: Codec<KeyValue> = {
 
 export const keyValueMethods = {
   put: unary('/skep.bench.KeyValue/Put', keyValueCodec, emptyCodec),
-  /** Linearizable; the value is empty where the request's is. */
+  /** Linearizable. The value in the request is ignored. */
   get: unary('/skep.bench.KeyValue/Get', keyValueCodec, keyValueCodec),
 } as const;

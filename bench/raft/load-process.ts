@@ -1,4 +1,4 @@
-// The clients of both sides: as many closed loops as asked for, each with one call on its way.
+// Clients of Skep or etcd. Each sends its next request after the previous response.
 import { randomBytes } from 'node:crypto';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import { connect } from '../../proto/rpc.ts';
@@ -8,22 +8,22 @@ import { keyValueMethods } from './key-value.ts';
 
 export interface LoadSettings {
   readonly side: 'skep' | 'etcd';
-  /** `host:port` of the leader. */
+  /** The address of the leader, `host:port`. */
   readonly address: string;
 }
 
-/** The question `stop` ends the run before its time. */
+/** The question `stop` ends a run early. */
 export interface LoadQuestion {
   readonly kind: 'put' | 'get';
   readonly clients: number;
   readonly forMs: number;
-  /** 256 unless given. */
+  /** The default is 256. */
   readonly valueBytes?: number;
-  /** Of all `clients` together; without it the loops go on as fast as they can. */
+  /** The total rate of all clients; absent = no limit. */
   readonly perSecond?: number;
-  /** Keys beyond which they repeat; 10,000 unless given. */
+  /** The number of different keys. The default is 10,000. */
   readonly keys?: number;
-  /** Ends after so many calls, if that is before the time is up. */
+  /** The maximum number of calls. */
   readonly calls?: number;
 }
 
@@ -39,9 +39,9 @@ type Call = (kind: LoadQuestion['kind'], key: string, value: Uint8Array) => Prom
 
 serveQuestions<LoadSettings>(async (settings) => {
   const call = settings.side === 'skep' ? callSkep(settings.address) : await callEtcd(settings.address);
-  const stop = { isWanted: false };
+  const stop = { isRequested: false };
   return async (question) => {
-    stop.isWanted = question === 'stop';
+    stop.isRequested = question === 'stop';
     return question === 'stop' ? undefined : run(call, question as LoadQuestion, stop);
   };
 });
@@ -61,7 +61,7 @@ async function callEtcd(address: string): Promise<Call> {
 async function run(
   call: Call,
   question: LoadQuestion,
-  stop: { readonly isWanted: boolean },
+  stop: { readonly isRequested: boolean },
 ): Promise<LoadResult> {
   const { kind, clients, forMs, valueBytes = 256, keys = 10_000, calls = Infinity, perSecond } = question;
   const value = randomBytes(valueBytes);
@@ -72,7 +72,7 @@ async function run(
   const startedAtMs = performance.now();
   const untilMs = startedAtMs + forMs;
   const loop = async (): Promise<void> => {
-    while (performance.now() < untilMs && !stop.isWanted && nextKey < calls) {
+    while (performance.now() < untilMs && !stop.isRequested && nextKey < calls) {
       const calledAtMs = performance.now();
       try {
         await call(kind, `key-${nextKey++ % keys}`, value);

@@ -1,5 +1,5 @@
-// The deciding half of a manager: store and controllers in the main thread, over the real consensus. Nodes are objects
-// without anything behind them.
+// A part of a manager: the store and the controllers in the main thread, with the real consensus. Nodes only exist as
+// objects.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { newId } from '../../lib/identifiers.ts';
 import { type ControlLoop, startControlLoop } from '../../manager/control-loop.ts';
@@ -11,17 +11,17 @@ import { cluster, node, service } from '../../test/manager/api/cluster-samples.t
 import { serveQuestions } from './child.ts';
 import type { MemberSettings } from './member-process.ts';
 
-/** `seed`: nodes and services come into the store, and the controllers begin with them. */
+/** `seed` adds nodes and services to the store, for which the controllers create tasks. */
 export type ManagerQuestion =
   | { readonly kind: 'seed'; readonly nodes: number; readonly services: number; readonly replicas: number }
   | { readonly kind: 'scheduled' };
 
 export interface ScheduledAnswer {
-  /** Tasks that have a node. */
+  /** The number of tasks with a node. */
   readonly placed: number;
-  /** Delay of the main thread's turns so far. */
+  /** The longest event loop delay of the main thread since the start. */
   readonly mainDelayMaxMs: number;
-  /** How often this member has heard of another leader or term. */
+  /** The number of changes of the leader or term. */
   readonly leaderships: number;
 }
 
@@ -69,12 +69,12 @@ serveQuestions<MemberSettings>(async ({ front: _front, ...options }) => {
     for (const task of store.view().tasks.values()) if (task.nodeId !== '') placed++;
     return { placed, mainDelayMaxMs: delay.max / 1e6, leaderships };
   };
-  return async (asked) => {
-    const question = asked as ManagerQuestion | { readonly kind: 'leadership' | 'status' };
+  return async (message) => {
+    const question = message as ManagerQuestion | { readonly kind: 'leadership' | 'status' };
     if (question.kind === 'leadership') return member.leadership();
     if (question.kind === 'status') return member.status();
     if (question.kind === 'scheduled') return scheduled();
     if (question.kind === 'seed') return seed(question.nodes, question.services, question.replicas);
-    throw new Error(`nothing answers ${question.kind}`);
+    throw new Error(`unknown question ${question.kind}`);
   };
 });

@@ -1,5 +1,5 @@
-// One member of the consensus with a key-value service in front, the way a manager serves its API: gRPC in the main
-// thread, consensus in its own.
+// A member of the consensus with a key-value service, which has the same structure as the API of a manager: gRPC in the
+// main thread, and the consensus in a separate thread.
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { type MemberOptions, startMember } from '../../manager/raft/member/member.ts';
 import { MAX_MESSAGE_BYTES, serve } from '../../proto/rpc.ts';
@@ -10,7 +10,7 @@ export type MemberSettings = Pick<
   MemberOptions,
   'folder' | 'id' | 'peers' | 'bootstrapVoters' | 'transport'
 > & {
-  /** `host:port` of the service. */
+  /** The address of the key-value service, `host:port`. */
   readonly front: string;
 };
 
@@ -62,8 +62,8 @@ serveQuestions<MemberSettings>(async ({ front, ...options }) => {
       error === null ? resolve() : reject(error),
     );
   });
-  return async (asked) => {
-    const question = asked as MemberQuestion;
+  return async (message) => {
+    const question = message as MemberQuestion;
     if (question.kind === 'leadership') return member.leadership();
     if (question.kind === 'status') return member.status();
     if (question.kind === 'keys') return values.size;

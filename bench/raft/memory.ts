@@ -1,4 +1,4 @@
-// What a manager with nothing to do holds in memory: the daemon as it is, on a test host.
+// The memory of the daemon of an idle manager on a test host.
 import { readdir, readFile } from 'node:fs/promises';
 import { down, up } from '../../cli/playground/playground.ts';
 
@@ -7,7 +7,7 @@ const MANAGERS = 3;
 const IDLE_MS = 20_000;
 const KIB = 1_024;
 
-/** Brings up three managers, waits, and prints what each of them holds. */
+/** Starts three managers, and prints the memory of each. */
 export async function benchMemory(): Promise<void> {
   console.log(`an idle manager, one of ${MANAGERS}, ${IDLE_MS / 1_000} s after the swarm was formed`);
   await down(PLAYGROUND);
@@ -20,14 +20,14 @@ export async function benchMemory(): Promise<void> {
       const [rss, pss, own] = await Promise.all(
         ['Rss', 'Pss', 'Private'].map((name) => memoryOf(daemon, name)),
       );
-      console.log(`  ${host}: resident ${rss} MB, proportional ${pss} MB, private ${own} MB   bar: 120`);
+      console.log(`  ${host}: resident ${rss} MB, proportional ${pss} MB, private ${own} MB   goal: 120`);
     }
   } finally {
     await down(PLAYGROUND);
   }
 }
 
-/** The process of the daemon below the init of a test host. */
+/** Finds the daemon among the child processes of the init process of a test host. */
 async function findDaemon(init: number): Promise<number | undefined> {
   for (const name of await readdir('/proc')) {
     const status = await readFile(`/proc/${name}/stat`, 'utf8').catch(() => '');
@@ -39,7 +39,7 @@ async function findDaemon(init: number): Promise<number | undefined> {
   return undefined;
 }
 
-/** Megabytes of the lines with that name, whether clean or dirty pages. */
+/** Returns the megabytes of a kind of memory, as the sum of clean and dirty pages. */
 async function memoryOf(pid: number, name: string): Promise<string> {
   let kibibytes = 0;
   for (const line of (await readFile(`/proc/${pid}/smaps_rollup`, 'utf8')).split('\n')) {

@@ -1,4 +1,4 @@
-// Whether a manager that is busy with scheduling still has time for its consensus.
+// The delay of the consensus while a manager is busy with scheduling.
 
 import { eventually } from '../../test/harness/eventually.ts';
 import { type BenchMember, withCluster } from './cluster.ts';
@@ -9,10 +9,10 @@ const SERVICES = 10;
 const REPLICAS = Number(process.env.SKEP_BENCH_REPLICAS ?? 10_000);
 const TIMEOUT_MS = 10 * 60_000;
 
-/** Has 100,000 tasks made and placed by three managers, and prints how late the turns of their threads were. */
+/** Creates and places 100,000 tasks with three managers, and prints the delays of their threads. */
 export async function benchScheduling(): Promise<void> {
   const tasks = SERVICES * REPLICAS;
-  console.log(`${tasks} tasks for ${NODES} nodes that do not exist, three managers`);
+  console.log(`${tasks} tasks for ${NODES} simulated nodes, three managers`);
   await withCluster({ voters: [1, 2, 3], module: 'manager-process' }, async (cluster) => {
     const leader = await cluster.leader();
     const before = await leader.status();
@@ -27,11 +27,13 @@ export async function benchScheduling(): Promise<void> {
       TIMEOUT_MS,
     );
     const seconds = (performance.now() - startedAtMs) / 1_000;
-    console.log(`  placed after ${seconds.toFixed(1)} s; longest turn of the leader's main thread`);
+    console.log(
+      `  placed after ${seconds.toFixed(1)} s; longest event loop delay of the leader's main thread`,
+    );
     console.log(`  ${answer.mainDelayMaxMs.toFixed(0)} ms`);
     for (const member of cluster.members.values()) await printDelay(member, leader);
     const elections = (await leader.status()).term - before.term;
-    console.log(`  elections meanwhile: ${elections}`);
+    console.log(`  elections during this time: ${elections}`);
   });
 }
 
@@ -40,6 +42,6 @@ async function printDelay(member: BenchMember, leader: BenchMember): Promise<voi
   const figures = [p50, p99, p999, max].map((one) => one.toFixed(1)).join(' / ');
   const who = member === leader ? 'leader  ' : 'follower';
   console.log(
-    `  delay of the consensus thread, ${who} p50 / p99 / p99.9 / most: ${figures} ms   bar: p99.9 20`,
+    `  delay of the consensus thread, ${who} p50 / p99 / p99.9 / maximum: ${figures} ms   goal: p99.9 20`,
   );
 }

@@ -1,4 +1,4 @@
-// A member joins that needs everything: what the others' writers notice of it.
+// The latency of writes while a new member gets a large snapshot.
 
 import { eventually } from '../../test/harness/eventually.ts';
 import { startChild } from './child.ts';
@@ -11,12 +11,10 @@ const NEW_MEMBER = 4;
 const WRITES_PER_SECOND = 100;
 const TIMEOUT_MS = 5 * 60_000;
 
-/** Fills three members with 100 MB, lets a fourth join under a steady load, and prints the slowest write. */
+/** Adds a fourth member to a cluster with 100 MB under constant load, and prints the latency of writes. */
 export async function benchSnapshot(): Promise<void> {
   const megabytes = Math.round((KEYS * VALUE_BYTES) / 1e6);
-  console.log(
-    `a new member for a cluster with ${megabytes} MB, ${WRITES_PER_SECOND} writes a second meanwhile`,
-  );
+  console.log(`a new member in a cluster with ${megabytes} MB and ${WRITES_PER_SECOND} writes per second`);
   await withCluster({ voters: [1, 2, 3], others: [NEW_MEMBER] }, async (cluster) => {
     const leader = await cluster.leader();
     const load = await startChild('load-process', { side: 'skep', address: leader.front });
@@ -43,19 +41,21 @@ export async function benchSnapshot(): Promise<void> {
   });
 }
 
-/** Seconds until the new member has a vote, and everything. */
+/** Returns the seconds until the new member has all data and a vote. */
 async function join(cluster: BenchCluster, leader: BenchMember): Promise<number> {
   const startedAtMs = performance.now();
   const added = await cluster.start(NEW_MEMBER);
   await leader.ask({ kind: 'add', id: NEW_MEMBER, address: cluster.addressOf(NEW_MEMBER) });
-  const isThere = async (): Promise<true | undefined> =>
+  const hasAllKeys = async (): Promise<true | undefined> =>
     (await added.ask<number>({ kind: 'keys' })) >= KEYS ? true : undefined;
-  await eventually('a new member with everything', isThere, TIMEOUT_MS);
+  await eventually('the new member to have all data', hasAllKeys, TIMEOUT_MS);
   await leader.ask({ kind: 'promote', id: NEW_MEMBER });
   return (performance.now() - startedAtMs) / 1_000;
 }
 
 function print(when: string, { medianMs, p99Ms, slowestMs, failed }: LoadResult): void {
   const figures = [medianMs, p99Ms, slowestMs].map((one) => one.toFixed(1)).join(' / ');
-  console.log(`  ${when.padEnd(16)} median / p99 / slowest write ${figures} ms, ${failed} failed   bar: 500`);
+  console.log(
+    `  ${when.padEnd(16)} median / p99 / slowest write ${figures} ms, ${failed} failed   goal: 500`,
+  );
 }

@@ -1,4 +1,4 @@
-// Writes and linearizable reads a second, beside etcd, in turns.
+// Writes and linearizable reads per second, compared with etcd in alternating rounds.
 import { median, summarize } from '../statistics.ts';
 import { type Child, startChild } from './child.ts';
 import { withCluster } from './cluster.ts';
@@ -10,7 +10,7 @@ const READERS = 64;
 const ROUNDS = Number(process.env.SKEP_BENCH_ROUNDS ?? 5);
 const ROUND_MS = 4_000;
 const WARM_UP_MS = 1_000;
-/** Compilers of the language take their time: what is measured is a manager that has been up for a while. */
+/** Long enough for the JavaScript compiler to optimise the code, as in a manager that has run for a while. */
 const FIRST_WARM_UP_MS = 10_000;
 
 type Side = 'skep' | 'etcd';
@@ -20,12 +20,12 @@ interface Measured {
   readonly etcd: LoadResult[];
 }
 
-/** Measures both clusters with the same clients and prints figures and ratios; without etcd only our own. */
+/** Measures Skep and etcd with the same clients, or only Skep without etcd. */
 export async function compareThroughput(hasEtcd: boolean): Promise<void> {
   console.log(
-    `three members on one machine, 256-byte values, synced to disk, ${ROUNDS} rounds of ${ROUND_MS / 1_000} s in turns`,
+    `three members on one machine, 256-byte values, synced to disk, ${ROUNDS} rounds of ${ROUND_MS / 1_000} s, alternating`,
   );
-  console.log('operations a second, median (least–most), and milliseconds of the median call');
+  console.log('operations per second, median (least–most), and median latency in ms');
   await withCluster({ voters: [1, 2, 3] }, async (cluster) => {
     const ours = await startChild('load-process', { side: 'skep', address: (await cluster.leader()).front });
     try {
@@ -68,7 +68,7 @@ async function measure(loads: Loads, question: LoadQuestion): Promise<Measured> 
   const sides: Side[] = loads.etcd === undefined ? ['skep'] : ['skep', 'etcd'];
   for (const side of sides) await loads[side]?.ask({ ...question, forMs: WARM_UP_MS });
   for (let round = 0; round < ROUNDS; round++) {
-    // Whoever comes first changes: neither always follows the other's last writes to the disk.
+    // The order alternates, so that remaining disk writes of one side do not always affect the other.
     for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
       const result = await loads[side]?.ask<LoadResult>(question);
       if (result !== undefined) measured[side].push(result);

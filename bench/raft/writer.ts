@@ -4,19 +4,18 @@ import type { BenchMember } from './cluster.ts';
 import { keyValueMethods } from './key-value.ts';
 
 const VALUE = new Uint8Array(256).fill(5);
-/** A member that was killed with a call on its way does not answer it. */
+/** Limits calls to a member that is killed during the call. */
 const CALL_TIMEOUT_MS = 500;
 const PAUSE_MS = 2;
 const TIMEOUT_MS = 30_000;
 
-/** A client that knows all members and takes whichever accepts its write, as a command line does. */
+/** A client that tries all members until one accepts its write, like the command line. */
 export interface Writer {
-  /** Resolves once any of these members has taken a write. */
+  /** Waits until one of these members accepts a write. */
   untilAccepted(members: readonly BenchMember[]): Promise<void>;
   close(): void;
 }
 
-/** Connects when it is needed. */
 export function createWriter(): Writer {
   const connections = new Map<string, Connection<typeof keyValueMethods>>();
   let writes = 0;

@@ -4,23 +4,23 @@ import { controlMethods } from '../../proto/services.ts';
 import type { DesiredStack } from '../../stack/desired/objects.ts';
 import { readStack } from '../../stack/read-stack.ts';
 
-/** Services that share a network, as the parts of one application do. */
+/** The number of services that share a network, like the parts of an application. */
 const SERVICES_IN_NETWORK = 10;
-/** One file holds no more than some thirty thousand words and marks. */
+/** Keeps files below the maximum number of tokens. */
 const SERVICES_IN_FILE = 250;
 
 export interface SampleStack {
   readonly services: number;
   readonly configs: number;
-  /** Of the first service, so that two files can differ by it. */
+  /** The replicas of the first service, which can change between two deploys. */
   readonly replicas?: number;
   readonly otherReplicas?: number;
   readonly image?: string;
 }
 
 /**
- * Stack files as people write them: networks, aliases, published ports, dependencies and configs. The larger ones come in
- * several files.
+ * Creates typical stack files with networks, aliases, published ports, dependencies and configs. Large stacks have several
+ * files.
  */
 export function sampleStackFiles(sample: SampleStack): readonly string[] {
   const files: string[] = [];
@@ -54,7 +54,7 @@ function stackFile(sample: SampleStack, from: number): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** What the files of a sample say. */
+/** Parses the files of a sample. */
 export function readSample(sample: SampleStack): DesiredStack {
   const texts = sampleStackFiles(sample);
   const paths = texts.map((_text, place) => `/stack/${place}.yml`);
@@ -71,7 +71,7 @@ export function readSample(sample: SampleStack): DesiredStack {
   return result;
 }
 
-/** What the managers are asked for, as it comes over the wire. */
+/** Returns the request of `skep stack deploy`, encoded and decoded like over a connection. */
 export async function sampleRequest(sample: SampleStack): Promise<DeployStackRequest> {
   const { request } = controlMethods.deployStack;
   const terminal = { environment: {}, writeError: () => undefined };

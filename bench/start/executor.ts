@@ -1,9 +1,9 @@
-// How long a container takes: from the request to the running program, and for its whole life, beside runc.
+// The duration of a container: from the request to the running program, and until its removal, compared with runc.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEFAULT_CAPABILITIES } from '../../agent/executor/core/capabilities.ts';
-import { cgroupParentFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
 import type { ContainerNetwork, ContainerRequest } from '../../agent/executor/executor.ts';
 import { createExecutor, type NodeExecutor } from '../../agent/executor/executor-factory.ts';
 import { createNetwork, type Network } from '../../agent/network/network.ts';
@@ -23,7 +23,7 @@ const NETWORK_STATE = networksOfOneNode([
   { kind: 'network', id: 'net', name: 'net', subnet: '10.1.0.0/16', internal: false, ingress: false },
 ]);
 
-/** `/bin/true` on the layer, in the network. */
+/** Returns a request for a container that runs `/bin/true`. */
 export function requestFor(
   id: string,
   layer: string,
@@ -53,24 +53,27 @@ function untilEnd(executor: NodeExecutor, id: string): Promise<void> {
   });
 }
 
-export interface Life {
+export interface ContainerDurations {
   readonly runningMs: number;
-  readonly wholeMs: number;
+  readonly totalMs: number;
 }
 
-/** From the request to the running program, and to the end of its removal. */
-export async function live(executor: NodeExecutor, request: ContainerRequest): Promise<Life> {
+/** Runs a container, and measures the time until its program runs, and until the container is removed. */
+export async function runContainer(
+  executor: NodeExecutor,
+  request: ContainerRequest,
+): Promise<ContainerDurations> {
   let runningMs = 0;
-  const wholeMs = await timed(async () => {
+  const totalMs = await timed(async () => {
     const ended = untilEnd(executor, request.id);
     runningMs = await timed(() => executor.start(request));
     await ended;
     await executor.remove(request.id);
   });
-  return { runningMs, wholeMs };
+  return { runningMs, totalMs };
 }
 
-/** A bundle for runc with the same root file system; runc's own defaults, no terminal. */
+/** Creates a bundle for runc with the same root file system, default settings and no terminal. */
 function makeBundle(folder: string, layer: string): string {
   const bundle = join(folder, 'bundle');
   mkdirSync(bundle);
@@ -88,12 +91,12 @@ function hasRunc(): boolean {
   return spawnSync('runc', ['--version'], { stdio: 'ignore' }).status === 0;
 }
 
-/** Measures with a keeper of its own and prints; `folder` is empty and the caller's to remove. */
+/** `folder` must be empty. */
 export function benchExecutor(folder: string): Promise<void> {
   return withNetwork(folder, NETWORK_STATE, compare);
 }
 
-/** Gives `work` a keeper of its own, a network with the network state in the kernel, and a layer; all goes afterwards. */
+/** Runs `work` with a separate keeper, a network with this state, and a layer, and removes everything afterwards. */
 export async function withNetwork(
   folder: string,
   networkState: NetworkState,
@@ -133,7 +136,7 @@ export async function withNetwork(
 
 function removeCgroupParent(): void {
   const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
-  for (const folder of cgroupParentFolders(layout, CGROUP_PARENT)) rmdirSync(folder);
+  for (const folder of cgroupFolders(layout, CGROUP_PARENT)) rmdirSync(folder);
 }
 
 async function compare(
@@ -142,16 +145,16 @@ async function compare(
   layer: string,
   folder: string,
 ): Promise<void> {
-  const alone: Life[] = [];
-  const linked: Life[] = [];
+  const alone: ContainerDurations[] = [];
+  const linked: ContainerDurations[] = [];
   const runc: number[] = [];
   const bundle = hasRunc() ? makeBundle(folder, layer) : null;
   for (let round = -WARM_UP; round < ROUNDS; round++) {
     const id = `bench${round + WARM_UP}`;
-    const plain = await live(executor, requestFor(`${id}a`, layer, folder, { kind: 'none' }));
+    const plain = await runContainer(executor, requestFor(`${id}a`, layer, folder, { kind: 'none' }));
     const attachments = [{ networkId: 'net', address: `10.1.1.${round + WARM_UP + 2}`, aliases: [] }];
     const link = network.linkFor({ id: `${id}b`, attachments });
-    const withLink = await live(executor, requestFor(`${id}b`, layer, folder, link));
+    const withLink = await runContainer(executor, requestFor(`${id}b`, layer, folder, link));
     const peer =
       bundle === null
         ? Number.NaN
@@ -163,17 +166,19 @@ async function compare(
     linked.push(withLink);
     runc.push(peer);
   }
-  const pick = (lives: readonly Life[], key: keyof Life) => lives.map((life) => life[key]);
-  console.log(`container start, ${ROUNDS} rounds in turn, milliseconds, median (least–most)`);
+  const pick = (runs: readonly ContainerDurations[], key: keyof ContainerDurations) =>
+    runs.map((life) => life[key]);
+  console.log(`container start, ${ROUNDS} alternating rounds, milliseconds, median (least–most)`);
   console.log(`  no network:   request to running ${summarize(pick(alone, 'runningMs'))}`);
-  console.log(`                whole life         ${summarize(pick(alone, 'wholeMs'))}`);
+  console.log(`                complete run       ${summarize(pick(alone, 'totalMs'))}`);
   console.log(`  with network: request to running ${summarize(pick(linked, 'runningMs'))}`);
-  console.log(`                whole life         ${summarize(pick(linked, 'wholeMs'))}`);
+  console.log(`                complete run       ${summarize(pick(linked, 'totalMs'))}`);
   if (bundle === null) {
     console.log('  runc is not installed: no comparison (apt-get install runc)');
     return;
   }
-  console.log(`  runc run:     whole life         ${summarize(runc)}`);
-  const ratio = (lives: readonly Life[]) => (median(pick(lives, 'wholeMs')) / median(runc)).toFixed(2);
-  console.log(`  whole life beside runc run: ${ratio(alone)} without network, ${ratio(linked)} with`);
+  console.log(`  runc run:     complete run       ${summarize(runc)}`);
+  const ratio = (runs: readonly ContainerDurations[]) =>
+    (median(pick(runs, 'totalMs')) / median(runc)).toFixed(2);
+  console.log(`  complete run relative to runc run: ${ratio(alone)} without network, ${ratio(linked)} with`);
 }

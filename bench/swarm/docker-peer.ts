@@ -18,7 +18,7 @@ interface DockerService {
   readonly ServiceStatus: { readonly RunningTasks: number };
 }
 
-/** Starts Docker Engines in swarm mode on test hosts, with images of these root file systems. */
+/** Starts Docker Engines in swarm mode on test hosts, and imports these root file systems as images. */
 export async function startDockerPeer(workers: number, archives: readonly [string, string]): Promise<Peer> {
   const { playground, hosts, docker, call, close } = await startDockerHosts(DOCKER_PLAYGROUND, workers);
   const list = async <Item>(path: string, filters: Readonly<Record<string, readonly string[]>>) =>
@@ -26,7 +26,7 @@ export async function startDockerPeer(workers: number, archives: readonly [strin
       await call('GET', `${path}filters=${encodeURIComponent(JSON.stringify(filters))}`),
     ) as readonly Item[];
   const [first = '', ...others] = hosts;
-  // By their ids, the same on all hosts: an engine asks the registry for an image of that name else.
+  // Images are used by ID, which is the same on all hosts. With a name, engines would send requests to a registry.
   const importOne = async (archive: string): Promise<string> => {
     const id = (await docker(first, 'import', archive)).trim();
     const saved = `${archive}.docker`;

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { groupProcesses, readHierarchies } from '../../cli/playground/cgroup.ts';
 import { CGROUP_ROOT, hostPaths } from '../../cli/playground/core/names.ts';
 
-/** Looking more often would be felt on two cores. */
+/** More frequent requests would affect the result on two cores. */
 const POLL_MS = 20;
 const TIMEOUT_MS = 600_000;
 
@@ -13,24 +13,24 @@ export interface RunningTask {
   readonly image: string;
 }
 
-/** A swarm on test hosts, which takes the same words on its command line as its peer. */
+/** A swarm of Skep or Docker on test hosts, which is used with the same commands. */
 export interface Peer {
   readonly name: 'skep' | 'docker';
   readonly playground: string;
   readonly hosts: readonly string[];
-  /** Two images that every host has; they differ in a file. */
+  /** Two images on every host, which differ in one file. */
   readonly images: readonly [string, string];
-  /** Runs the command line against the manager. */
+  /** Runs a command on the manager. */
   run(...words: readonly string[]): Promise<unknown>;
-  /** How many tasks of a service run, as the manager knows it. */
+  /** Returns the number of running tasks of a service. */
   running(service: string): Promise<number>;
-  /** The tasks of a service that run and are to run on. */
+  /** Lists the running tasks of a service, except those that are being stopped. */
   tasks(service: string): Promise<readonly RunningTask[]>;
   readyHosts(): Promise<number>;
   close(): Promise<void>;
 }
 
-/** Asks until a count is reached. */
+/** Calls `count` until it returns at least `wanted`. */
 export async function untilCount(what: string, wanted: number, count: () => Promise<number>): Promise<void> {
   const deadlineMs = Date.now() + TIMEOUT_MS;
   for (;;) {
@@ -41,7 +41,7 @@ export async function untilCount(what: string, wanted: number, count: () => Prom
   }
 }
 
-/** Waits until no host has a process of a container any more. */
+/** Waits until all processes of containers have ended. */
 export async function untilEmpty({ playground, hosts }: Peer): Promise<void> {
   const hierarchies = await readHierarchies();
   const groups = hosts.map((host) => `${hostPaths(playground, host).cgroup}/containers`);
@@ -51,7 +51,7 @@ export async function untilEmpty({ playground, hosts }: Peer): Promise<void> {
   });
 }
 
-/** Seconds that processors have spent on all hosts of a playground. */
+/** Returns the processor time of all hosts of a playground in seconds. */
 export async function processorSeconds(playground: string): Promise<number> {
   for (const { mountPoint, version } of await readHierarchies()) {
     const group = join(mountPoint, CGROUP_ROOT, playground);

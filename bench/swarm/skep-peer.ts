@@ -7,7 +7,7 @@ import { projectRoot } from '../../cli/project.ts';
 import { BENCH_PLAYGROUND as PLAYGROUND } from '../playground-hosts.ts';
 import type { Peer } from './peer.ts';
 
-/** Starts Skep on test hosts, with images of these root file systems. */
+/** Starts Skep on test hosts, and imports these root file systems as images. */
 export async function startSkepPeer(workers: number, archives: readonly [string, string]): Promise<Peer> {
   const run = (host: string, ...words: readonly string[]) => {
     const environment = { ...process.env, SKEP_HOST: `unix://${hostPaths(PLAYGROUND, host).socket}` };

@@ -4,83 +4,83 @@ import { fromByteString, TAR_END } from '../../platform/archive/core/tar-codec.t
 import { childrenOf, fileParts, gatherPieces, headerOf, linkTarget, pathBuffer } from './pack-parts.ts';
 
 /** The kernel updates timestamps every few milliseconds, some file systems every second. */
-const SETTLED_AFTER_MS = 2_000;
+const TIMESTAMP_RESOLUTION_MS = 2_000;
 
 /** The rules of a `.dockerignore` for paths relative to the context, `a/b`. */
 export interface ContextFilter {
-  readonly isLeftOut: (path: string) => boolean;
+  readonly isIgnored: (path: string) => boolean;
   /** Reports whether an ignored directory must be read. */
   readonly mayContainKept: (folder: string) => boolean;
 }
 
-interface Waiting {
+interface Entry {
   readonly name: string;
   /** True when the directory is ignored but may contain kept files. */
-  readonly isLeftOut: boolean;
+  readonly isIgnored: boolean;
 }
 
-/** How to write the members of the context. Names, paths and targets are byte strings. */
-interface Writing<Part> {
+/** Converts the files of the context to parts of the output. Names, paths and link targets are byte strings. */
+interface MemberWriter<Part> {
   readonly folder: (name: string, status: Stats) => Part;
   readonly link: (name: string, status: Stats, target: string) => Part;
   readonly file: (path: string, name: string, status: Stats) => Iterable<Part>;
 }
 
-/** Writes the parent directories of a kept file, even when they are ignored. */
-function* missingFolders<Part>(
+/** Yields the parent directories of a file that were not written yet, even when they are ignored. */
+function* parentFolders<Part>(
   root: string,
   name: string,
   written: Set<string>,
-  writing: Writing<Part>,
+  writer: MemberWriter<Part>,
 ): Generator<Part> {
   for (let slash = name.indexOf('/'); slash > 0; slash = name.indexOf('/', slash + 1)) {
     const folder = name.slice(0, slash);
     if (written.has(folder)) continue;
     written.add(folder);
-    yield writing.folder(folder, lstatSync(pathBuffer(`${root}/${folder}`)));
+    yield writer.folder(folder, lstatSync(pathBuffer(`${root}/${folder}`)));
   }
 }
 
-function waitingBelow(root: string, folder: string, filter: ContextFilter): readonly Waiting[] {
+function entriesOf(root: string, folder: string, filter: ContextFilter): readonly Entry[] {
   const prefix = folder === '' ? '' : `${folder}/`;
   return childrenOf(folder === '' ? root : `${root}/${folder}`)
     .map((child) => {
       const name = `${prefix}${child}`;
-      return { name, isLeftOut: filter.isLeftOut(fromByteString(name)) };
+      return { name, isIgnored: filter.isIgnored(fromByteString(name)) };
     })
     .reverse();
 }
 
-function* parts<Part>(
+function* members<Part>(
   root: string,
   filter: ContextFilter,
   onSkip: (path: string) => void,
-  writing: Writing<Part>,
+  writer: MemberWriter<Part>,
 ): Generator<Part> {
   const written = new Set<string>();
-  const waiting = [...waitingBelow(root, '', filter)];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const { name, isLeftOut } = next;
+  const remaining = [...entriesOf(root, '', filter)];
+  for (let next = remaining.pop(); next !== undefined; next = remaining.pop()) {
+    const { name, isIgnored } = next;
     const path = `${root}/${name}`;
-    if (isLeftOut && !filter.mayContainKept(fromByteString(name))) continue;
+    if (isIgnored && !filter.mayContainKept(fromByteString(name))) continue;
     const status = lstatSync(pathBuffer(path));
-    if (isLeftOut) {
-      if (status.isDirectory()) waiting.push(...waitingBelow(root, name, filter));
+    if (isIgnored) {
+      if (status.isDirectory()) remaining.push(...entriesOf(root, name, filter));
       continue;
     }
-    yield* missingFolders(root, name, written, writing);
+    yield* parentFolders(root, name, written, writer);
     if (status.isDirectory()) {
       written.add(name);
-      yield writing.folder(name, status);
-      waiting.push(...waitingBelow(root, name, filter));
+      yield writer.folder(name, status);
+      remaining.push(...entriesOf(root, name, filter));
     } else if (status.isSymbolicLink()) {
-      yield writing.link(name, status, linkTarget(path));
-    } else if (status.isFile()) yield* writing.file(path, name, status);
+      yield writer.link(name, status, linkTarget(path));
+    } else if (status.isFile()) yield* writer.file(path, name, status);
     else if (!status.isSocket()) onSkip(fromByteString(name));
   }
 }
 
-const ARCHIVE: Writing<Buffer> = {
+const TAR_WRITER: MemberWriter<Buffer> = {
   folder: (name, status) => headerOf(name, status, 'root'),
   link: (name, status, target) => headerOf(name, status, 'root', { type: '2', target }),
   file: (path, name) => fileParts(path, name, { ownership: 'root', follow: false }),
@@ -91,7 +91,7 @@ function* archiveParts(
   filter: ContextFilter,
   onSkip: (path: string) => void,
 ): Generator<Buffer> {
-  yield* parts(root, filter, onSkip, ARCHIVE);
+  yield* members(root, filter, onSkip, TAR_WRITER);
   yield TAR_END;
 }
 
@@ -108,7 +108,7 @@ export function packContext(
   return gatherPieces(archiveParts(root, filter, onSkip));
 }
 
-/** Returns the archive's data about a member as text, which is faster than a header. */
+/** Returns the properties of a member as text, which is faster than a tar header. */
 function memberLine(name: string, { mode, mtimeMs }: Stats, more: readonly (string | number)[]): string {
   return `${JSON.stringify([name, mode, Math.floor(mtimeMs), ...more])}\n`;
 }
@@ -125,7 +125,7 @@ export function contextKey(
 ): string {
   const hash = createHash('sha256');
   let newestMs = 0;
-  const listing: Writing<string> = {
+  const keyWriter: MemberWriter<string> = {
     folder: (name, status) => memberLine(name, status, []),
     link: (name, status, target) => memberLine(name, status, [target]),
     file: (_, name, status) => {
@@ -134,6 +134,6 @@ export function contextKey(
       return [memberLine(name, status, [size, dev, ino, ctimeMs])];
     },
   };
-  for (const line of parts(root, filter, onSkip, listing)) hash.update(line);
-  return newestMs > nowMs - SETTLED_AFTER_MS ? '' : hash.digest('hex');
+  for (const line of members(root, filter, onSkip, keyWriter)) hash.update(line);
+  return newestMs > nowMs - TIMESTAMP_RESOLUTION_MS ? '' : hash.digest('hex');
 }

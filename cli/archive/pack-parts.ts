@@ -27,7 +27,7 @@ export function pathBuffer(path: string): Buffer {
   return Buffer.from(path, 'latin1');
 }
 
-/** Returns the header of a link or a directory, whose name gets a slash. */
+/** Returns the header of a member. The name of a directory gets a slash. */
 export function headerOf(
   name: string,
   status: Stats,
@@ -89,10 +89,7 @@ export function* fileParts(
   }
 }
 
-/**
- * Combines parts to larger pieces. Files are read synchronously, which is several times faster in a process that does
- * nothing else.
- */
+/** Files are read synchronously, which is several times faster in a process that does nothing else. */
 export async function* gatherPieces(parts: Iterable<Buffer>): AsyncGenerator<Buffer> {
   let gathered: Buffer[] = [];
   let gatheredBytes = 0;

@@ -13,30 +13,30 @@ function* parts(
   onSkip: (path: string) => void,
 ): Generator<Buffer> {
   const firstNames = new Map<string, string>();
-  const waiting: { readonly path: string; readonly name: string }[] = [{ path, name: rootName }];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const { path: here, name } = next;
-    const isFollowed = here === path && follow;
-    const status = (isFollowed ? statSync : lstatSync)(pathBuffer(here));
+  const remaining: { readonly path: string; readonly name: string }[] = [{ path, name: rootName }];
+  for (let next = remaining.pop(); next !== undefined; next = remaining.pop()) {
+    const { path: current, name } = next;
+    const isFollowed = current === path && follow;
+    const status = (isFollowed ? statSync : lstatSync)(pathBuffer(current));
     const inode = `${status.dev}:${status.ino}`;
     const firstName = firstNames.get(inode);
-    if (!isPackable(status)) onSkip(fromByteString(here));
+    if (!isPackable(status)) onSkip(fromByteString(current));
     else if (status.isSymbolicLink()) {
-      yield headerOf(name, status, 'as-found', { type: '2', target: linkTarget(here) });
+      yield headerOf(name, status, 'as-found', { type: '2', target: linkTarget(current) });
     } else if (status.isDirectory()) {
       // The destination directory already exists.
       if (name !== '') yield headerOf(name, status, 'as-found');
       const prefix = name === '' ? '' : `${name}/`;
-      const children = childrenOf(here).map((child) => ({
-        path: `${here}/${child}`,
+      const children = childrenOf(current).map((child) => ({
+        path: `${current}/${child}`,
         name: `${prefix}${child}`,
       }));
-      waiting.push(...children.reverse());
+      remaining.push(...children.reverse());
     } else if (firstName !== undefined) {
       yield headerOf(name, status, 'as-found', { type: '1', target: firstName });
     } else {
       if (status.nlink > 1) firstNames.set(inode, name);
-      yield* fileParts(here, name, { ownership: 'as-found', follow: isFollowed });
+      yield* fileParts(current, name, { ownership: 'as-found', follow: isFollowed });
     }
   }
   yield TAR_END;

@@ -19,7 +19,7 @@ import { pathBuffer } from './pack-parts.ts';
 export const MAX_MEMBERS = 2_000_000;
 const OPEN_FOLDER = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FILE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-/** The setuid and setgid bits are dropped: the owner changes, and programs would run as the wrong user. */
+/** Without setuid and setgid: the files get another owner, and programs would run as the wrong user. */
 const HARMLESS_PERMISSIONS = 0o1777;
 const PRIVATE_FOLDER = 0o700;
 const DEFAULT_FOLDER = 0o755;
@@ -81,7 +81,7 @@ async function openTree(rootPath: string): Promise<Tree> {
   const root = await open(pathBuffer(rootPath), constants.O_RDONLY | constants.O_DIRECTORY);
   let lastPath = '';
   let last: FileHandle | undefined;
-  const forget = async () => {
+  const closeLast = async () => {
     await last?.close();
     last = undefined;
   };
@@ -90,7 +90,7 @@ async function openTree(rootPath: string): Promise<Tree> {
       const path = components.join('/');
       if (path === '') return root;
       if (last !== undefined && path === lastPath) return last;
-      await forget();
+      await closeLast();
       let current = root;
       for (const child of components) {
         const next = await openChild(current, child, path).finally(() =>
@@ -103,14 +103,14 @@ async function openTree(rootPath: string): Promise<Tree> {
       return current;
     },
     close: async () => {
-      await forget();
+      await closeLast();
       await root.close();
     },
   };
 }
 
-/** Removes an existing file before a new one is created; keeps directories. */
-async function makeRoom(parent: FileHandle, leaf: string, name: string): Promise<void> {
+/** Removes a file with the name of a new one. Throws when it is a directory. */
+async function removeExistingFile(parent: FileHandle, leaf: string, name: string): Promise<void> {
   try {
     await unlink(inside(parent, leaf));
   } catch (thrown) {
@@ -123,8 +123,8 @@ function permissionsOf(member: TarMember, keepOwner: boolean): number {
   return keepOwner ? member.mode : member.mode & HARMLESS_PERMISSIONS;
 }
 
-async function writeFile(place: Buffer, { member, data }: TarPart, keepOwner: boolean): Promise<void> {
-  const file = await open(place, NEW_FILE, 0o600);
+async function writeFile(path: Buffer, { member, data }: TarPart, keepOwner: boolean): Promise<void> {
+  const file = await open(path, NEW_FILE, 0o600);
   try {
     for await (const part of data) {
       for (let at = 0; at < part.length; ) at += (await file.write(part, at)).bytesWritten;
@@ -137,28 +137,30 @@ async function writeFile(place: Buffer, { member, data }: TarPart, keepOwner: bo
   }
 }
 
-async function makeSymbolicLink(place: Buffer, member: TarMember, keepOwner: boolean): Promise<void> {
-  await symlink(pathBuffer(member.linkName), place);
-  if (keepOwner) await lchown(place, member.uid, member.gid);
-  await lutimes(place, member.modifiedAtMs / MS_PER_SECOND, member.modifiedAtMs / MS_PER_SECOND);
+async function makeSymbolicLink(path: Buffer, member: TarMember, keepOwner: boolean): Promise<void> {
+  await symlink(pathBuffer(member.linkName), path);
+  if (keepOwner) await lchown(path, member.uid, member.gid);
+  await lutimes(path, member.modifiedAtMs / MS_PER_SECOND, member.modifiedAtMs / MS_PER_SECOND);
 }
 
 /** Creates a hard link to a file of the same archive. */
 async function makeHardLink(options: UnpackOptions, name: string, member: TarMember): Promise<void> {
   const target = componentsOf(options.rename(member.linkName));
   const components = componentsOf(name);
-  const trees = [await openTree(options.folder), await openTree(options.folder)] as const;
+  // Each tree keeps only one directory open.
+  const targetTree = await openTree(options.folder);
+  const linkTree = await openTree(options.folder);
   try {
-    const from = await trees[0].openFolder(target.slice(0, -1));
-    const to = await trees[1].openFolder(components.slice(0, -1));
+    const from = await targetTree.openFolder(target.slice(0, -1));
+    const to = await linkTree.openFolder(components.slice(0, -1));
     const source = inside(from, target.at(-1) ?? '.');
     const status = await lstat(source).catch(() => undefined);
     if (status?.isFile() !== true)
       throw refused(name, 'it is a hard link to something other than a file of the archive');
     await link(source, inside(to, components.at(-1) ?? '.'));
   } finally {
-    await trees[0].close();
-    await trees[1].close();
+    await targetTree.close();
+    await linkTree.close();
   }
 }
 
@@ -205,7 +207,7 @@ async function placeMember(
     return;
   }
   if (!'012'.includes(member.type)) return options.onSkip(fromByteString(name));
-  await makeRoom(parent, leaf, name);
+  await removeExistingFile(parent, leaf, name);
   if (member.type === '0') await writeFile(inside(parent, leaf), part, options.keepOwner);
   else if (member.type === '2') await makeSymbolicLink(inside(parent, leaf), member, options.keepOwner);
   else await makeHardLink(options, name, member);

@@ -41,9 +41,9 @@ const separateParts: Plugin = {
   },
 };
 
-/** Parts take these modules from the main file, so that every class exists only once. */
-const takenFromMain = (files: readonly string[]): Plugin => ({
-  name: 'taken from main',
+/** Replaces modules of the main file by references to it, so that every class exists only once. */
+const sharedModules = (files: readonly string[]): Plugin => ({
+  name: 'shared modules',
   setup: ({ onResolve }) => {
     onResolve({ filter: /^(\.|commander$)/ }, ({ resolveDir, path: imported }) => {
       const file = imported.startsWith('.')
@@ -72,11 +72,11 @@ await build({
   entryNames: 'main',
   plugins: [separateParts],
 });
-// The parts of a part are appended to the list.
+// While a part is built, the parts that it imports are appended to the list.
 for (const [file, name] of parts) {
   await build({
     ...settings,
     entryPoints: [{ in: file, out: name }],
-    plugins: [separateParts, takenFromMain(common)],
+    plugins: [separateParts, sharedModules(common)],
   });
 }

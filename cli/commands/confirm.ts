@@ -1,4 +1,5 @@
 import type { Terminal } from '../context.ts';
+import type { Flags } from '../flag-values.ts';
 
 const MAX_ANSWER_BYTES = 1_024;
 
@@ -11,4 +12,10 @@ export async function confirm(terminal: Terminal, question: string): Promise<boo
     if (answer.includes('\n') || answer.length > MAX_ANSWER_BYTES) break;
   }
   return /^y(es)?$/i.test((answer.split('\n')[0] ?? '').trim());
+}
+
+/** Asks before data is removed, as Docker does, unless `--force` is set. */
+export async function confirmRemoval(terminal: Terminal, flags: Flags, warning: string): Promise<boolean> {
+  if (flags.force === true) return true;
+  return confirm(terminal, `WARNING! ${warning}\nAre you sure you want to continue? [y/N] `);
 }

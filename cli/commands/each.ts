@@ -1,6 +1,7 @@
 import { describeError } from '../../lib/errors.ts';
 import type { Context } from '../context.ts';
-import { FAILURE_EXIT_CODE } from '../usage.ts';
+import type { Flags } from '../flag-values.ts';
+import { FAILURE_EXIT_CODE, type SkepCommand } from '../usage.ts';
 
 /** Calls `act` for each named object. Reports failures, continues with the others, and sets the exit code. */
 export async function forEachReference<Result>(
@@ -21,6 +22,20 @@ export async function forEachReference<Result>(
   return results;
 }
 
+/** Makes a command call `act` for each of its arguments, and print them. */
+export function actOnEach(
+  command: SkepCommand,
+  context: Context,
+  act: (reference: string, flags: Flags) => Promise<unknown>,
+): void {
+  command.action(async (references: string[], flags: Flags) => {
+    await forEachReference(context, references, async (reference) => {
+      await act(reference, flags);
+      context.terminal.writeOut(`${reference}\n`);
+    });
+  });
+}
+
 /**
  * Resolves the objects for a list and reports the missing ones. A single one is left to the list, which reports the
  * error itself.
@@ -28,8 +43,8 @@ export async function forEachReference<Result>(
 export async function idsOfKnown(
   context: Context,
   references: readonly string[],
-  look: (reference: string) => Promise<{ readonly id: string }>,
+  find: (reference: string) => Promise<{ readonly id: string }>,
 ): Promise<readonly string[]> {
   if (references.length <= 1) return references;
-  return (await forEachReference(context, references, look)).map(({ id }) => id);
+  return (await forEachReference(context, references, find)).map(({ id }) => id);
 }

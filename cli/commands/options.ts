@@ -7,7 +7,6 @@ function appendValue(value: string, previous: readonly string[] | undefined): re
   return [...(previous ?? []), value];
 }
 
-/** Adds a flag that can be repeated; its values are a list in the given order. */
 export function addListOption(command: SkepCommand, flags: string, description: string): void {
   command.addOption(new Option(flags, description).argParser(appendValue));
 }
@@ -80,6 +79,14 @@ export function addListOptions(command: SkepCommand): SkepCommand {
   return command;
 }
 
+export function addListCommand(
+  parent: SkepCommand,
+  description: string,
+  list: (options: ListOptions) => void | Promise<void>,
+): void {
+  addListOptions(parent.command('ls').alias('list').description(description)).action(list);
+}
+
 export interface InspectOptions {
   readonly format?: string;
   readonly pretty?: boolean;
@@ -93,7 +100,6 @@ export function addInspectOptions(command: SkepCommand): SkepCommand {
   return command;
 }
 
-/** Flags that select log lines. */
 export interface LogFlags {
   readonly follow?: boolean;
   readonly tail: string;
@@ -121,7 +127,7 @@ export function parseTail(text: string): number {
   throw new UsageError(`invalid value "${text}" for --tail`, 'use a number of lines, or all');
 }
 
-/** Returns the log options for a daemon. Throws UsageError. */
+/** Throws UsageError. */
 export function logOptions({ follow, tail, since, until }: LogFlags, nowMs: number) {
   return {
     follow: follow === true,

@@ -1,8 +1,10 @@
+import { nodeName } from '../../lib/cluster/nodes.ts';
+import type { Service } from '../../lib/domain/objects.ts';
 import { dataDifferences } from '../../lib/same-data.ts';
+import { startedCommands } from '../../lib/services/deploy-commands.ts';
 import type { PlanRequest, PlanResponse, RollBackServiceRequest } from '../../proto/messages.ts';
 import type { Context } from '../context.ts';
 import type { Flags } from '../flag-values.ts';
-import { nodeName } from '../format/node-list.ts';
 import { formatPlan, type Plan, plannedTask } from '../format/plan.ts';
 import type { SkepCommand } from '../usage.ts';
 import { SERVICE_CALL } from './service/registry-flags.ts';
@@ -11,11 +13,12 @@ import { SERVICE_CALL } from './service/registry-flags.ts';
 export const CHANGES_EXIT_CODE = 1;
 const TROUBLE_EXIT_CODE = 2;
 
-/** A change with its object before and after. */
 export interface PlannedChange {
   readonly request: PlanRequest | { readonly rollBackService: RollBackServiceRequest };
   readonly before: unknown;
   readonly after: (answer: PlanResponse) => unknown;
+  /** The current service; absent for a new one or a node. */
+  readonly service?: Service;
 }
 
 /** Turns a command into one that only shows the effects of the change. */
@@ -34,7 +37,7 @@ export async function printPlans(
 ): Promise<void> {
   const { nodes } = await context.control().listNodes({});
   const names = new Map(nodes.map((node) => [node.id, nodeName(node)]));
-  for (const { request, before, after } of changes) {
+  for (const { request, before, after, service } of changes) {
     const answer = await ('rollBackService' in request
       ? context.control().planRollBack(request.rollBackService, SERVICE_CALL)
       : context.control().planChange(request, SERVICE_CALL));
@@ -45,8 +48,10 @@ export async function printPlans(
     const plan: Plan = {
       differences: dataDifferences(before, after(answer)),
       tasks: answer.moves.map((move) => plannedTask(move, (id) => names.get(id) ?? id)),
+      commands: answer.service === undefined ? [] : startedCommands(answer.service, service),
     };
     context.terminal.writeOut(formatPlan(plan, typeof flags.format === 'string' ? flags.format : undefined));
-    if (plan.differences.length + plan.tasks.length > 0) context.exitWith(CHANGES_EXIT_CODE);
+    if (plan.differences.length + plan.tasks.length + plan.commands.length > 0)
+      context.exitWith(CHANGES_EXIT_CODE);
   }
 }

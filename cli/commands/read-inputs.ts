@@ -7,7 +7,6 @@ import type { Context } from '../context.ts';
 import { type Flags, listFlag } from '../flag-values.ts';
 import { readNamedFile } from '../user-file.ts';
 
-/** Reads the files and other data that the flags refer to. */
 export async function readInputs(context: Context, flags: Flags): Promise<Inputs> {
   const files: Record<string, string> = {};
   const warn = (sentence: string) => context.terminal.writeError(`Warning: ${sentence}\n`);

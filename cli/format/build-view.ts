@@ -59,53 +59,46 @@ function stepLines(before: BuildView, message: BuildMessage, after: BuildView): 
   return [...lines.map((line) => `#${step.number} ${line}`), ...endLine(view)];
 }
 
-/** Returns the step that a message belongs to. */
-function subjectOf({ step, output }: BuildMessage): number | undefined {
-  return output?.step ?? step?.number;
-}
-
 export interface PlainLines {
   readonly lines: readonly string[];
-  /** The step of the last printed line. */
-  readonly subject: number | undefined;
+  /** The number of the step in the last printed line. */
+  readonly lastStep: number | undefined;
 }
 
-/**
- * Returns the log lines for a message. When the output switches to another concurrent step, an empty line and its name
- * are printed first.
- */
+/** When the output switches to another concurrent step, an empty line and its name are printed first. */
 export function plainLines(
   before: BuildView,
   message: BuildMessage,
   after: BuildView,
-  lastSubject: number | undefined,
+  previousStep: number | undefined,
   nowMs: number,
 ): PlainLines {
-  const number = subjectOf(message);
-  const news = [...outputLines(before, message, after, nowMs), ...stepLines(before, message, after)];
+  const number = message.output?.step ?? message.step?.number;
+  const lines = [...outputLines(before, message, after, nowMs), ...stepLines(before, message, after)];
   const isNew = number !== undefined && !before.steps.has(number) && after.steps.has(number);
-  const aside = [
+  const messages = [
     ...progressMessages(message.progress),
     ...transferLines('pull', before.transfer, after.transfer),
     ...message.warnings.map((warning) => `WARNING: ${warning}`),
   ];
-  if (number === undefined || (news.length === 0 && !isNew)) return { lines: aside, subject: lastSubject };
+  if (number === undefined || (lines.length === 0 && !isNew))
+    return { lines: messages, lastStep: previousStep };
   const name = after.steps.get(number)?.step.name ?? '';
-  const gap = lastSubject === undefined ? [] : [''];
-  const heading = isNew || lastSubject !== number ? [...gap, `#${number} ${name}`] : [];
-  return { lines: [...aside, ...heading, ...news], subject: number };
+  const gap = previousStep === undefined ? [] : [''];
+  const heading = isNew || previousStep !== number ? [...gap, `#${number} ${name}`] : [];
+  return { lines: [...messages, ...heading, ...lines], lastStep: number };
 }
 
-function spread(left: string, right: string, width: number): string {
+function alignRight(left: string, right: string, width: number): string {
   const room = width - right.length - 1;
   return `${ellipsis(left, room).padEnd(room)} ${right}`;
 }
 
-function stepPicture(view: StepView, width: number, nowMs: number): readonly string[] {
+function drawStep(view: StepView, width: number, nowMs: number): readonly string[] {
   const { step } = view;
   const words = { started: '', done: '', cached: 'CACHED ', failed: 'ERROR ', canceled: 'CANCELED ' };
   const durationMs = hasEnded(step) ? step.endedAtMs - step.startedAtMs : nowMs - view.seenAtMs;
-  const line = spread(
+  const line = alignRight(
     ` => ${words[step.state]}${step.name.replaceAll(/\s+/g, ' ')}`,
     seconds(durationMs),
     width,
@@ -118,13 +111,13 @@ function stepPicture(view: StepView, width: number, nowMs: number): readonly str
  * Shortens the output to the terminal's rows: first drops finished steps, oldest first; then the output of steps; and
  * finally the oldest steps.
  */
-function fitting(
+function fitRows(
   steps: readonly StepView[],
-  pictures: readonly (readonly string[])[],
+  drawnSteps: readonly (readonly string[])[],
   rows: number,
 ): readonly string[] {
-  let left = pictures.reduce((sum, lines) => sum + lines.length, 0);
-  const withoutEnded = pictures.map((lines, index) => {
+  let left = drawnSteps.reduce((sum, lines) => sum + lines.length, 0);
+  const withoutEnded = drawnSteps.map((lines, index) => {
     if (left <= rows || !hasEnded(steps[index]?.step ?? { state: 'started' })) return lines;
     left -= lines.length;
     return [];
@@ -150,6 +143,6 @@ export function drawBuild(
   const isMoving = [...view.transfer.values()].some(({ phase }) => phase !== 'done' && phase !== 'present');
   const transfer =
     isMoving && !isOver ? drawTransfer('pull', view.transfer, { columns: width, rows: MIN_ROWS }) : [];
-  const pictures = steps.map((step) => stepPicture(step, width, nowMs));
-  return [ellipsis(sum, width), ...fitting(steps, pictures, rows - transfer.length - 1), ...transfer];
+  const drawnSteps = steps.map((step) => drawStep(step, width, nowMs));
+  return [ellipsis(sum, width), ...fitRows(steps, drawnSteps, rows - transfer.length - 1), ...transfer];
 }

@@ -42,7 +42,7 @@ function bytesOf(containers: DiskUsage['containers']): number {
   return containers.reduce((sum, { writableBytes = 0 }) => sum + writableBytes, 0);
 }
 
-/** Formats the list of `system df`. The sizes of volumes are unknown, because measuring them is slow. */
+/** The sizes of volumes are unknown, because measuring them is slow. */
 export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choices: ListChoices): string {
   const ended = containers.filter(({ state }) => !LIVE.includes(state));
   const rows: readonly UsageRow[] = [

@@ -15,7 +15,6 @@ function fileText(kind: FileKind, reference: FileReference): string {
   return notes.length === 0 ? `${name} → ${path}` : `${name} → ${path} (${notes.join(', ')})`;
 }
 
-/** Formats the secrets or configs of a service. */
 export function filesText(kind: FileKind, references: readonly FileReference[]): string {
   return references.map((reference) => fileText(kind, reference)).join(', ');
 }

@@ -1,3 +1,4 @@
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, NodeImage } from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
@@ -13,7 +14,6 @@ import {
   type ListChoices,
   type RawLines,
 } from './list.ts';
-import { nodeName } from './node-list.ts';
 import { ellipsis } from './table.ts';
 
 const NONE = '<none>';
@@ -35,13 +35,18 @@ function repositoryOfName(name: string): string {
   return colon <= withoutDigest.lastIndexOf('/') ? withoutDigest : withoutDigest.slice(0, colon);
 }
 
+function splitName(name: string): { readonly repository: string; readonly tag: string } {
+  const repository = repositoryOfName(name);
+  const tag = name.split('@')[0]?.slice(repository.length + 1);
+  return { repository: repository || NONE, tag: tag || NONE };
+}
+
 function namedRows(image: ImageMessage): readonly ImageRow[] {
   const digestOf = (repository: string) =>
     image.digests.find((digest) => repositoryOfName(digest) === repository)?.split('@')[1] ?? NONE;
   const tagged = image.references.map((reference) => {
-    const repository = repositoryOfName(reference);
-    const tag = reference.split('@')[0]?.slice(repository.length + 1) ?? '';
-    return { image, repository, tag: tag === '' ? NONE : tag, digest: digestOf(repository) };
+    const { repository, tag } = splitName(reference);
+    return { image, repository, tag, digest: digestOf(repository) };
   });
   // An image pulled by digest has a repository but no tag.
   const others = image.digests
@@ -103,7 +108,6 @@ export interface ImageListChoices extends ListChoices {
   readonly digests: boolean;
 }
 
-/** Formats the list of `image ls`. */
 export function formatImages(rows: readonly ImageRow[], choices: ImageListChoices, nowMs: number): string {
   const columns = imageColumns(nowMs, choices.whole);
   const shown = choices.digests ? [...TABLE_FIELDS, 'Digest'] : TABLE_FIELDS;
@@ -139,7 +143,7 @@ function hasName(row: ImageRow, glob: string): boolean {
   return [repository, `${repository}:${tag}`, `${repository}@${digest}`].some((name) => pattern.test(name));
 }
 
-function isMeant({ image, repository, tag }: ImageRow, value: string): boolean {
+function matchesReference({ image, repository, tag }: ImageRow, value: string): boolean {
   const isIdStart = /^(?:sha256:)?[0-9a-f]{3,64}$/.test(value);
   return (
     `${repository}:${tag}` === value ||
@@ -150,13 +154,13 @@ function isMeant({ image, repository, tag }: ImageRow, value: string): boolean {
 
 /** Returns the filters of `image ls`; `before` and `since` refer to `all`. */
 export function imageFilters(all: readonly ImageRow[]): FilterTests<ImageRow> {
-  const madeAtMs = (value: string) => all.find((row) => isMeant(row, value))?.image.createdAtMs;
+  const createdAtMsOf = (value: string) => all.find((row) => matchesReference(row, value))?.image.createdAtMs;
   return {
     dangling: ({ image }, value) => (image.references.length === 0) === /^(?:true|1)$/.test(value),
     reference: hasName,
     label: ({ image }, value) => matchesLabel(image.config.labels, value),
-    before: ({ image }, value) => image.createdAtMs < (madeAtMs(value) ?? Number.NEGATIVE_INFINITY),
-    since: ({ image }, value) => image.createdAtMs > (madeAtMs(value) ?? Number.POSITIVE_INFINITY),
+    before: ({ image }, value) => image.createdAtMs < (createdAtMsOf(value) ?? Number.NEGATIVE_INFINITY),
+    since: ({ image }, value) => image.createdAtMs > (createdAtMsOf(value) ?? Number.POSITIVE_INFINITY),
   };
 }
 
@@ -213,8 +217,7 @@ export function formatHistory(
   const more: Column<ImageHistoryEntry> = human
     ? { title: 'CREATED AT', field: 'CreatedAt', cell: timeText }
     : { title: 'CREATED', field: 'CreatedSince', cell: (entry) => formatAgo(entry.createdAtMs, nowMs) };
-  const isTable = choices.format === undefined || choices.format === 'table';
-  return formatList(isTable ? columns : [...columns, more], entries, choices, idOf);
+  return formatList(isTable(choices) ? columns : [...columns, more], entries, choices, idOf);
 }
 
 type VerifiedLayer = VerifyImagesMessage['layer'];
@@ -246,24 +249,11 @@ interface ClusterImageRow {
   readonly sizeBytes: number;
   /** Sorted by name. */
   readonly hostnames: readonly string[];
-  /** The number of nodes in the cluster. */
   readonly nodeCount: number;
 }
 
 /** With more nodes, only their number is shown. */
 const MAX_NAMED = 5;
-
-function namesOf({ references }: NodeImage): readonly string[] {
-  return references.length === 0 ? [''] : references;
-}
-
-function splitName(name: string): { readonly repository: string; readonly tag: string } {
-  if (name === '') return { repository: '<none>', tag: '<none>' };
-  const colon = name.lastIndexOf(':');
-  // A colon before the last slash belongs to the port of a registry.
-  if (colon <= name.lastIndexOf('/')) return { repository: name, tag: '<none>' };
-  return { repository: name.slice(0, colon), tag: name.slice(colon + 1) };
-}
 
 /** Returns the images of all nodes: a row for each name and image, sorted by name. */
 export function clusterImageRows(nodes: readonly Node[]): readonly ClusterImageRow[] {
@@ -273,7 +263,7 @@ export function clusterImageRows(nodes: readonly Node[]): readonly ClusterImageR
   >();
   for (const node of nodes) {
     for (const image of node.description?.images ?? []) {
-      for (const name of namesOf(image)) {
+      for (const name of image.references.length === 0 ? [''] : image.references) {
         const key = `${name} ${image.imageId}`;
         const known = found.get(key) ?? { name, image, hostnames: [] };
         known.hostnames.push(nodeName(node));
@@ -292,7 +282,7 @@ export function clusterImageRows(nodes: readonly Node[]): readonly ClusterImageR
     }));
 }
 
-function sayNodes({ hostnames, nodeCount }: ClusterImageRow): string {
+function nodesText({ hostnames, nodeCount }: ClusterImageRow): string {
   if (hostnames.length === nodeCount && nodeCount > 1) return `all ${nodeCount}`;
   const named = hostnames.slice(0, MAX_NAMED).join(', ');
   const more = hostnames.length > MAX_NAMED ? ', …' : '';
@@ -305,7 +295,7 @@ export function clusterImageColumns(whole: boolean): readonly Column<ClusterImag
     { title: 'TAG', field: 'Tag', cell: ({ tag }) => tag },
     { title: 'IMAGE ID', field: 'ID', cell: ({ imageId }) => (whole ? imageId : shortId(imageId)) },
     { title: 'SIZE', field: 'Size', cell: ({ sizeBytes }) => formatByteSize(sizeBytes) },
-    { title: 'NODES', field: 'Nodes', cell: sayNodes },
+    { title: 'NODES', field: 'Nodes', cell: nodesText },
   ];
 }
 

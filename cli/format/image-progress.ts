@@ -19,18 +19,18 @@ const MIN_COLUMNS = 20;
 const UNLOGGED: readonly LayerPhase[] = ['waiting', 'checking'];
 const ENDED: readonly LayerPhase[] = ['done', 'present'];
 
-/** Applies progress messages. Those about the whole image are sentences and do not change the state. */
-export function afterProgress(state: TransferState, news: readonly ImageProgress[]): TransferState {
+/** Messages without a layer do not change the state. */
+export function applyProgress(state: TransferState, updates: readonly ImageProgress[]): TransferState {
   const next = new Map(state);
-  for (const each of news) {
-    if (each.layer !== '') next.set(each.layer, each);
+  for (const progress of updates) {
+    if (progress.layer !== '') next.set(progress.layer, progress);
   }
   return next;
 }
 
 /** Returns the messages for the user: `a1b2c3d4e5f6: trying again in 2 s, …`. */
-export function progressMessages(news: readonly ImageProgress[]): readonly string[] {
-  return news
+export function progressMessages(updates: readonly ImageProgress[]): readonly string[] {
+  return updates
     .filter(({ message }) => message !== '')
     .map(({ layer, message }) => (layer === '' ? message : `${shortId(layer)}: ${message}`));
 }
@@ -49,18 +49,21 @@ export function byteShare(currentBytes: number, totalBytes: number): string {
   return totalBytes > 0 ? `${current}/${formatByteSize(totalBytes)}` : current;
 }
 
-function layerLine(transfer: Transfer, news: ImageProgress, columns: number): string {
-  const words = `${shortId(news.layer)}: ${phaseWord(transfer, news.phase)}`;
-  const moves = ['downloading', 'unpacking', 'pushing'].includes(news.phase);
-  if (!moves || (news.currentBytes === 0 && news.totalBytes === 0)) return words;
-  const share = byteShare(news.currentBytes, news.totalBytes);
-  const bar = progressBar(news.currentBytes, news.totalBytes, columns - words.length - share.length - 1);
+function layerLine(transfer: Transfer, progress: ImageProgress, columns: number): string {
+  const words = `${shortId(progress.layer)}: ${phaseWord(transfer, progress.phase)}`;
+  const moves = ['downloading', 'unpacking', 'pushing'].includes(progress.phase);
+  if (!moves || (progress.currentBytes === 0 && progress.totalBytes === 0)) return words;
+  const share = byteShare(progress.currentBytes, progress.totalBytes);
+  const bar = progressBar(
+    progress.currentBytes,
+    progress.totalBytes,
+    columns - words.length - share.length - 1,
+  );
   return `${words} ${bar}${share}`;
 }
 
 /**
- * Returns a line for each layer. With more layers than rows, finished ones are only counted, as lines that scrolled
- * away cannot be redrawn.
+ * With more layers than rows, finished ones are only counted, as lines that scrolled away cannot be redrawn.
  */
 export function drawTransfer(
   transfer: Transfer,
@@ -68,13 +71,13 @@ export function drawTransfer(
   screen: { readonly columns: number; readonly rows: number },
 ): readonly string[] {
   const width = Math.max(MIN_COLUMNS, screen.columns - 1);
-  const most = Math.max(1, screen.rows - 2);
+  const maxRows = Math.max(1, screen.rows - 2);
   const all = [...state.values()];
   const moving = all.filter(({ phase }) => !ENDED.includes(phase));
-  const isLong = all.length > most;
-  const shown = isLong ? moving.slice(0, most) : all;
+  const isLong = all.length > maxRows;
+  const shown = isLong ? moving.slice(0, maxRows) : all;
   const sum = isLong ? [`${all.length - moving.length} of ${all.length} layers are ready`] : [];
-  return [...sum, ...shown.map((news) => layerLine(transfer, news, width))].map((line) =>
+  return [...sum, ...shown.map((progress) => layerLine(transfer, progress, width))].map((line) =>
     ellipsis(line, width),
   );
 }
@@ -86,8 +89,8 @@ export function transferLines(
   after: TransferState,
 ): readonly string[] {
   return [...after.values()].flatMap(({ layer, phase }) => {
-    const isNews = before.get(layer)?.phase !== phase && !UNLOGGED.includes(phase);
-    return isNews ? [`${shortId(layer)}: ${phaseWord(transfer, phase)}`] : [];
+    const isNewPhase = before.get(layer)?.phase !== phase && !UNLOGGED.includes(phase);
+    return isNewPhase ? [`${shortId(layer)}: ${phaseWord(transfer, phase)}`] : [];
   });
 }
 
@@ -134,7 +137,6 @@ function plainText(line: string): string {
   return shown.slice(0, MAX_LINE_LENGTH);
 }
 
-/** Splits output into complete lines and the rest. */
 export function splitOutput(
   rest: string,
   data: Uint8Array,
@@ -159,20 +161,18 @@ function withOutput(view: BuildView, output: NonNullable<BuildMessage['output']>
   return { ...view, steps: new Map(view.steps).set(output.step, next) };
 }
 
-/** Applies a message. */
-export function afterMessage(view: BuildView, message: BuildMessage, nowMs: number): BuildView {
+export function applyMessage(view: BuildView, message: BuildMessage, nowMs: number): BuildView {
   let next: BuildView = {
     ...view,
     totalSteps: Math.max(view.totalSteps, message.totalSteps),
     warnings: [...view.warnings, ...message.warnings],
-    transfer: message.progress.length === 0 ? view.transfer : afterProgress(view.transfer, message.progress),
+    transfer: message.progress.length === 0 ? view.transfer : applyProgress(view.transfer, message.progress),
   };
   if (message.step !== undefined) next = withStep(next, message.step, nowMs);
   if (message.output !== undefined) next = withOutput(next, message.output);
   return next;
 }
 
-/** Returns the last output of the failed step; undefined without one. */
 export function failureOf(
   view: BuildView,
 ): { readonly name: string; readonly lines: readonly string[] } | undefined {

@@ -1,16 +1,17 @@
 import type { Labels } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { HEADING_FUNCTIONS } from '../../lib/go-template/functions.ts';
-import { jsonText, Shown, TemplateObject } from '../../lib/go-template/values.ts';
+import { placeOf, TemplateFault } from '../../lib/go-template/fault.ts';
+import { FUNCTION_NAMES, type Functions, HEADING_FUNCTIONS } from '../../lib/go-template/functions.ts';
+import { parseTemplate } from '../../lib/go-template/parse.ts';
+import { renderTemplate } from '../../lib/go-template/render.ts';
+import { FormattedValue, jsonText, TemplateObject } from '../../lib/go-template/values.ts';
 import { ownEntry } from '../../lib/same-data.ts';
 import { formatAgo, formatSince } from '../../lib/text/units.ts';
 import { UsageError } from '../usage.ts';
 import { goTime } from './inspection/docker-type.ts';
 import { ownObject } from './inspection/inspected.ts';
 import { formatTable } from './table.ts';
-import { type Filler, readFormat } from './template.ts';
 
-/** A column with its heading and its name in templates. */
 export interface Column<Row> {
   readonly title: string;
   readonly field: string;
@@ -35,7 +36,7 @@ export function agoColumn<Row>(
 /** Returns a column with the creation time: ISO 8601 in JSON, Go's format in templates. */
 export function createdAtColumn<Row>(timeMs: (row: Row) => number): Column<Row> {
   const cell = (row: Row) => new Date(timeMs(row)).toISOString();
-  const value = (row: Row) => new Shown(cell(row), goTime(cell(row)));
+  const value = (row: Row) => new FormattedValue(cell(row), goTime(cell(row)));
   return { title: 'CREATED AT', field: 'CreatedAt', cell, value };
 }
 
@@ -161,11 +162,10 @@ export function formatInspection<Item extends object>(
   view: (object: Item) => TemplateObject = ownObject,
 ): string {
   if (format === undefined || format === '') return `${JSON.stringify(objects, undefined, 4)}\n`;
-  const fill = readFormat(format === 'json' ? '{{json .}}' : format);
+  const fill = readObjectFormat(format);
   return objects.map((object) => `${fill(view(object))}\n`).join('');
 }
 
-/** Tests of a row by filter name. */
 export type FilterTests<Row> = Readonly<Record<string, (row: Row, value: string) => boolean>>;
 
 /**
@@ -189,4 +189,43 @@ export function filterRows<Row>(
   return rows.filter((row) =>
     [...wanted].every(([key, values]) => values.some((value) => tests[key]?.(row, value) === true)),
   );
+}
+
+/** Longer templates are not repeated in errors. */
+const MAX_CONTEXT = 200;
+
+/** Scripts look for Docker's words "template parsing error". */
+function usageErrorOf(format: string, { message, at, help }: TemplateFault): UsageError {
+  const context = format.length > MAX_CONTEXT ? '' : ` in ${JSON.stringify(format)}`;
+  return new UsageError(`template parsing error: ${placeOf(format, at)}: ${message}${context}`, help);
+}
+
+function withUsageErrors<Result>(format: string, work: () => Result): Result {
+  try {
+    return work();
+  } catch (thrown) {
+    if (thrown instanceof TemplateFault) throw usageErrorOf(format, thrown);
+    throw thrown;
+  }
+}
+
+/** Converts the `\t` and `\n` that users write between fields, which shells pass on unchanged. */
+function withControlCharacters(text: string): string {
+  return text.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
+}
+
+/** Fills a parsed template with the data of an object. */
+export type Filler = (data: unknown, functions?: Functions) => string;
+
+/** Parses `--format`. The returned function and the parser throw SkepError with the position. */
+export function readFormat(format: string): Filler {
+  const template = withUsageErrors(format, () =>
+    parseTemplate(format, FUNCTION_NAMES, withControlCharacters),
+  );
+  return (data, functions) => withUsageErrors(format, () => renderTemplate(template, data, { functions }));
+}
+
+/** Parses `--format` for single objects, where `json` is a template too. */
+export function readObjectFormat(format: string): Filler {
+  return readFormat(format === 'json' ? '{{json .}}' : format);
 }

@@ -1,5 +1,5 @@
 import { isInternal, type NetworkDriver } from '../../lib/domain/objects.ts';
-import { Shown } from '../../lib/go-template/values.ts';
+import { FormattedValue } from '../../lib/go-template/values.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import {
   address6WithPrefix,
@@ -22,7 +22,8 @@ export function networkColumns(whole: boolean): readonly Column<ListedNetwork>[]
       field: 'Driver',
       cell: ({ network }) => network.spec.driver,
       // Docker's word for no driver.
-      value: ({ network: { spec } }) => (spec.driver === 'none' ? new Shown('none', 'null') : spec.driver),
+      value: ({ network: { spec } }) =>
+        spec.driver === 'none' ? new FormattedValue('none', 'null') : spec.driver,
     },
     { title: 'SCOPE', field: 'Scope', cell: ({ scope }) => scope },
   ];

@@ -1,3 +1,4 @@
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node } from '../../lib/domain/objects.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import type { Column, FilterTests, RawLines } from './list.ts';
@@ -6,18 +7,9 @@ export function capitalize(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1);
 }
 
-/** Returns the host name of a node, or its ID before that is known. */
-export function nodeName(node: Node): string {
-  return node.description?.hostname ?? node.id;
-}
-
 function managerStatus(node: Node): string {
   if (node.manager === undefined) return '';
   return node.manager.leader ? 'Leader' : capitalize(node.manager.reachability);
-}
-
-function tlsStatus({ description }: Node): string {
-  return description === undefined ? 'Unknown' : 'Ready';
 }
 
 /** The current node is marked with an asterisk. */
@@ -45,7 +37,11 @@ export function nodeFields(selfId: string): readonly Column<Node>[] {
   return [
     ...nodeColumns(selfId),
     { title: '', field: 'Self', cell: ({ id }) => String(id === selfId), value: ({ id }) => id === selfId },
-    { title: 'TLS STATUS', field: 'TLSStatus', cell: tlsStatus },
+    {
+      title: 'TLS STATUS',
+      field: 'TLSStatus',
+      cell: ({ description }) => (description === undefined ? 'Unknown' : 'Ready'),
+    },
   ];
 }
 

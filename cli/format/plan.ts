@@ -1,4 +1,5 @@
-import type { DataDifference } from '../../lib/same-data.ts';
+import { type DataDifference, dataDifferences } from '../../lib/same-data.ts';
+import { type StartedCommand, startedCommandText } from '../../lib/services/deploy-commands.ts';
 import type { TaskMove } from '../../proto/messages.ts';
 import { filesText } from './files-text.ts';
 import { formatInspection } from './list.ts';
@@ -8,9 +9,10 @@ import { formatTable } from './table.ts';
 export interface Plan {
   readonly differences: readonly DataDifference[];
   readonly tasks: readonly PlannedTask[];
+  /** Commands before and after the deploy. */
+  readonly commands: readonly StartedCommand[];
 }
 
-/** A planned change of a task. */
 export interface PlannedTask {
   readonly task: string;
   readonly action: 'start' | 'stop' | 'replace' | 'move' | 'wait';
@@ -55,12 +57,26 @@ function shown(path: string, value: unknown): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-/** Formats a table of differences with the names of both sides as headings. */
+const SIDECARS = 'task.sidecars';
+
+/** Returns the changed fields of each sidecar in the place of two lists of sidecars. */
+function sidecarDifferences(difference: DataDifference): readonly DataDifference[] {
+  if (difference.path !== SIDECARS && difference.path !== `${SIDECARS}.items`) return [difference];
+  const byName = (value: unknown) => {
+    const items = itemsOf(value);
+    const sidecars: readonly { readonly name: string }[] = Array.isArray(items) ? items : [];
+    return Object.fromEntries(sidecars.map(({ name, ...sidecar }) => [name, sidecar]));
+  };
+  return dataDifferences(byName(difference.before), byName(difference.after), SIDECARS);
+}
+
 export function formatDifferences(
   differences: readonly DataDifference[],
   sides: readonly [string, string] = ['BEFORE', 'AFTER'],
 ): string {
-  const rows = differences.map(({ path, before, after }) => [path, shown(path, before), shown(path, after)]);
+  const rows = differences
+    .flatMap(sidecarDifferences)
+    .map(({ path, before, after }) => [path, shown(path, before), shown(path, after)]);
   return formatTable(['FIELD', ...sides], rows);
 }
 
@@ -80,15 +96,14 @@ function summary(tasks: readonly PlannedTask[]): string {
   return parts.length === 0 ? 'No task starts or stops.' : `Tasks: ${parts.join(', ')}.`;
 }
 
-/** Formats the plan as text or with `--format`. */
 export function formatPlan(plan: Plan, format: string | undefined): string {
   if (format !== undefined) return formatInspection([plan], format);
-  const { differences, tasks } = plan;
-  if (differences.length === 0 && tasks.length === 0) return 'No changes.\n';
+  const { differences, tasks, commands } = plan;
+  if (differences.length + tasks.length + commands.length === 0) return 'No changes.\n';
   const rows = tasks.map(({ task, action, from, to, reason }) => [task, action, from, to, reason]);
   return [
     ...(differences.length === 0 ? [] : [formatDifferences(differences)]),
     ...(rows.length === 0 ? [] : [formatTable(['TASK', 'ACTION', 'FROM', 'TO', 'REASON'], rows)]),
-    `${summary(tasks)}\n`,
+    [...commands.map(startedCommandText), summary(tasks), ''].join('\n'),
   ].join('\n');
 }

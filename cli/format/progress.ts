@@ -14,7 +14,7 @@ const STATES_OF_RUNNING_UPDATE: readonly (UpdateStatus['state'] | undefined)[] =
   'rollback_started',
 ];
 
-/** Determines the progress of a service from its tasks. Only for managers of earlier versions, which do not report it. */
+/** Only for managers of earlier versions, which do not report the progress. */
 export function countProgress(
   { earlierStatus }: Pick<ProgressQuestion, 'earlierStatus'>,
   service: Service,
@@ -31,7 +31,7 @@ export function countProgress(
   const desired = 'replicas' in mode ? mode.replicas : slotsOf(tasks.filter(isWanted));
   const { state, startedAtMs, message = '' } = service.updateStatus ?? {};
   const isPaused = state?.endsWith('paused') === true && startedAtMs !== earlierStatus?.startedAtMs;
-  const isUnderWay = STATES_OF_RUNNING_UPDATE.includes(state);
+  const isUpdating = STATES_OF_RUNNING_UPDATE.includes(state);
   const counted = {
     serviceId: service.id,
     running: Math.min(running, desired),
@@ -42,14 +42,14 @@ export function countProgress(
   if (isPaused) return { ...counted, outcome: 'failed', message: `service ${message}`, help: '' };
   const isLost = (task: Task) => task.status.state === 'FAILED' && isCurrent(task) && !mayRestart(task);
   // An update handles its failures itself.
-  const lost = isUnderWay ? undefined : tasks.find(isLost);
+  const lost = isUpdating ? undefined : tasks.find(isLost);
   if (lost !== undefined) {
     const reason = `task ${taskName(lost)} failed: ${taskReason(lost)}`;
     return { ...counted, outcome: 'failed', message: reason, help: '' };
   }
   return {
     ...counted,
-    outcome: desired === running && !isUnderWay ? 'settled' : 'waiting',
+    outcome: desired === running && !isUpdating ? 'settled' : 'waiting',
     message: '',
     help: '',
   };
@@ -57,14 +57,14 @@ export function countProgress(
 
 /** The state between two observations of a service. */
 export interface ProgressState {
-  readonly settledSinceMs: number | undefined;
+  readonly stableSinceMs: number | undefined;
 }
 
 export type Verdict = 'waiting' | 'verifying' | 'converged' | 'failed';
 
 /** Returns the time until {@link stepProgress} can report convergence, unless something changes. */
-export function untilStableMs({ settledSinceMs }: ProgressState, nowMs: number): number {
-  return settledSinceMs === undefined ? Number.POSITIVE_INFINITY : settledSinceMs + STABILITY_MS - nowMs;
+export function untilStableMs({ stableSinceMs }: ProgressState, nowMs: number): number {
+  return stableSinceMs === undefined ? Number.POSITIVE_INFINITY : stableSinceMs + STABILITY_MS - nowMs;
 }
 
 /** Combines results over time: a service converges after {@link STABILITY_MS} without change. */
@@ -74,8 +74,8 @@ export function stepProgress(
   nowMs: number,
 ): { readonly state: ProgressState; readonly verdict: Verdict } {
   if (outcome === 'failed') return { state, verdict: 'failed' };
-  if (outcome === 'waiting') return { state: { settledSinceMs: undefined }, verdict: 'waiting' };
-  const settledSinceMs = state.settledSinceMs ?? nowMs;
-  const verdict = nowMs - settledSinceMs >= STABILITY_MS ? 'converged' : 'verifying';
-  return { state: { settledSinceMs }, verdict };
+  if (outcome === 'waiting') return { state: { stableSinceMs: undefined }, verdict: 'waiting' };
+  const stableSinceMs = state.stableSinceMs ?? nowMs;
+  const verdict = nowMs - stableSinceMs >= STABILITY_MS ? 'converged' : 'verifying';
+  return { state: { stableSinceMs }, verdict };
 }

@@ -1,4 +1,4 @@
-import { quorumOf } from '../../lib/cluster/node-loss.ts';
+import { quorumOf } from '../../lib/cluster/nodes.ts';
 import { counted } from '../../lib/text/units.ts';
 import type { NodeInfo, QuorumInfo, QuorumMember } from '../../proto/messages.ts';
 
@@ -6,7 +6,7 @@ import type { NodeInfo, QuorumInfo, QuorumMember } from '../../proto/messages.ts
  * Returns a sentence with a remedy when the managers have no quorum; undefined when they have, as far as this manager
  * knows. Only a leader knows which managers respond, so without one, the sentence names the required number.
  */
-export function quorumTrouble(quorum: QuorumInfo): string | undefined {
+export function quorumProblem(quorum: QuorumInfo): string | undefined {
   if (quorum.storeAddress !== '') {
     if (quorum.leaderId !== '') return undefined;
     return `no manager is the leader; check whether the store is available: ${quorum.storeAddress}`;
@@ -33,9 +33,13 @@ function reachabilityOf(member: QuorumMember, info: NodeInfo): string {
 
 function memberLine(member: QuorumMember, info: NodeInfo, quorum: QuorumInfo): string {
   // With an external store, managers have neither votes nor raft addresses.
-  const vote = quorum.storeAddress !== '' ? '' : member.voter ? 'voter' : 'learner';
+  const vote = member.voter ? 'voter' : 'learner';
   const leads = member.nodeId !== '' && member.nodeId === quorum.leaderId;
-  const details = [vote, leads ? 'leader' : '', reachabilityOf(member, info)].filter((word) => word !== '');
+  const details = [
+    quorum.storeAddress === '' ? vote : '',
+    leads ? 'leader' : '',
+    reachabilityOf(member, info),
+  ].filter((word) => word !== '');
   const name = member.nodeId || `raft id ${member.raftId}`;
   return `    ${[name, member.raftAddress].filter((part) => part !== '').join(' ')} (${details.join(', ')})`;
 }
@@ -50,7 +54,7 @@ function roleOf(info: NodeInfo, quorum: QuorumInfo): string {
 export function quorumLines(info: NodeInfo): readonly string[] {
   const { quorum } = info;
   if (quorum === undefined) return [];
-  const trouble = quorumTrouble(quorum);
+  const problem = quorumProblem(quorum);
   return [
     '  Quorum:',
     ...(quorum.storeAddress === '' ? [] : [`   Store: ${quorum.storeAddress}`]),
@@ -61,6 +65,6 @@ export function quorumLines(info: NodeInfo): readonly string[] {
     ...(quorum.members.length === 0
       ? []
       : ['   Members:', ...quorum.members.map((member) => memberLine(member, info, quorum))]),
-    ...(trouble === undefined ? [] : [`   Error: ${trouble}`]),
+    ...(problem === undefined ? [] : [`   Error: ${problem}`]),
   ];
 }

@@ -4,6 +4,7 @@ import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { urlsOf } from '../../lib/ingress/ingress.ts';
 import { formatPublished, portsOfMesh } from '../../lib/network/ports.ts';
 import type { DataDifference } from '../../lib/same-data.ts';
+import { scheduleSummary } from '../../lib/schedules/run-text.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAgo } from '../../lib/text/units.ts';
@@ -13,20 +14,16 @@ import {
   type FilterTests,
   formatInspection,
   formatList,
+  isTable,
   type ListChoices,
   labelsColumn,
   type RawLines,
 } from './list.ts';
 import { formatDifferences } from './plan.ts';
 
-/** A service with its numbers of running and desired tasks. */
 export interface ServiceRow {
   readonly service: Service;
   readonly status: ServiceStatus | undefined;
-}
-
-function servicePorts({ service }: ServiceRow): string {
-  return formatPublished(portsOfMesh(service));
 }
 
 function replicas({ service, status }: ServiceRow): string {
@@ -41,6 +38,17 @@ function replicas({ service, status }: ServiceRow): string {
   return `${status?.running ?? 0}/${desired}${bound > 0 ? ` (max ${bound} per node)` : ''}`;
 }
 
+/** Shown when a listed service has a schedule. */
+export const scheduleColumns = (nowMs: number): readonly Column<ServiceRow>[] => [
+  {
+    title: 'SCHEDULE',
+    field: 'Schedule',
+    cell: ({ service }) => scheduleSummary(service, nowMs)?.schedule ?? '',
+  },
+  { title: 'NEXT RUN', field: 'NextRun', cell: ({ service }) => scheduleSummary(service, nowMs)?.next ?? '' },
+  { title: 'LAST RUN', field: 'LastRun', cell: ({ service }) => scheduleSummary(service, nowMs)?.last ?? '' },
+];
+
 export const serviceColumns: readonly Column<ServiceRow>[] = [
   { title: 'ID', field: 'ID', cell: ({ service }) => shortId(service.id) },
   { title: 'NAME', field: 'Name', cell: ({ service }) => service.spec.name },
@@ -51,7 +59,7 @@ export const serviceColumns: readonly Column<ServiceRow>[] = [
     field: 'Image',
     cell: ({ service }) => imageWithoutDigest(service.spec.task.container.image),
   },
-  { title: 'PORTS', field: 'Ports', cell: servicePorts },
+  { title: 'PORTS', field: 'Ports', cell: ({ service }) => formatPublished(portsOfMesh(service)) },
 ];
 
 export const serviceFields: readonly Column<ServiceRow>[] = [
@@ -82,8 +90,8 @@ export function formatRevisions(
   choices: ListChoices,
   nowMs: number,
 ): string {
-  const isTable = choices.format === undefined || choices.format === 'table';
-  const marked = ({ number, current }: ServiceRevision) => `${number}${isTable && current ? ' *' : ''}`;
+  const forTable = isTable(choices);
+  const marked = ({ number, current }: ServiceRevision) => `${number}${forTable && current ? ' *' : ''}`;
   const columns: readonly Column<ServiceRevision>[] = [
     { title: 'REVISION', field: 'Revision', cell: marked },
     {
@@ -104,7 +112,9 @@ export function formatRevisions(
     { title: 'CURRENT', field: 'Current', cell: ({ current }) => String(current) },
   ];
   const rows = revisions.toReversed();
-  return formatList(isTable ? columns : [...columns, ...more], rows, choices, ({ number }) => String(number));
+  return formatList(forTable ? columns : [...columns, ...more], rows, choices, ({ number }) =>
+    String(number),
+  );
 }
 
 interface RevisionDifference {
@@ -113,7 +123,6 @@ interface RevisionDifference {
   readonly differences: readonly DataDifference[];
 }
 
-/** Formats the differences as text or with `--format`. */
 export function formatRevisionDifference(found: RevisionDifference, format: string | undefined): string {
   if (format !== undefined) return formatInspection([found], format);
   const { before, after, differences } = found;

@@ -17,8 +17,21 @@ import type {
 import { hasOwnDomains, ingressOf, urlOf } from '../../lib/ingress/ingress.ts';
 import { portRanges, shownNumbers } from '../../lib/network/ports.ts';
 import { formatPreferences } from '../../lib/placement/placement.ts';
+import { localTimeText, scheduleSummary } from '../../lib/schedules/run-text.ts';
+import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { formatGenericResource } from '../../lib/services/generic-resource.ts';
+import {
+  DEFAULT_KEEP_MS,
+  DEFAULT_PAUSE_MS,
+  failureText,
+  isReleasing,
+  minSuccessRate,
+  successRateOf,
+} from '../../lib/services/release.ts';
+import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-fields.ts';
+import { formatCommand } from '../../lib/specification/field.ts';
 import { formatRate } from '../../lib/specification/ingress-fields.ts';
+import { formatSteps } from '../../lib/specification/release-fields.ts';
 import { formatDuration, formatMemory } from '../../lib/text/units.ts';
 import { filesText } from './files-text.ts';
 
@@ -62,22 +75,21 @@ function rates(list: readonly DeviceRate[]): string {
   return list.map(({ path, rate }) => `${path}:${rate}`).join(', ');
 }
 
-/** Uses the names of the flags, as Docker has none. */
+function swapText(bytes: number | undefined): string | undefined {
+  if (bytes === undefined) return undefined;
+  return bytes === -1 ? 'unlimited' : formatMemory(bytes);
+}
+
+/** Uses the names of the flags, because Docker does not print these settings. */
 function controlGroupLines(settings: ControlGroupSettings | undefined): readonly Line[] {
   if (settings === undefined) return [];
-  const { memorySwapBytes } = settings;
   return [
     ['CPU shares', settings.cpuShares],
     ['CPU quota (µs)', settings.cpuQuotaUs],
     ['CPU period (µs)', settings.cpuPeriodUs],
     ['CPU set', settings.cpusetCpus],
     ['Memory nodes', settings.cpusetMems],
-    [
-      'Memory and swap',
-      memorySwapBytes === undefined || memorySwapBytes === -1
-        ? memorySwapBytes && 'unlimited'
-        : formatMemory(memorySwapBytes),
-    ],
+    ['Memory and swap', swapText(settings.memorySwapBytes)],
     ['Swappiness', settings.memorySwappiness],
     ['OOM killer', settings.oomKillDisable === true ? 'disabled' : undefined],
     ['Block weight', settings.blockWeight],
@@ -138,6 +150,17 @@ const MODES: Readonly<Record<ServiceMode['kind'], string>> = {
   'global-job': 'GlobalJob',
 };
 
+/** Returns the limits of automatic scaling, and the reason for the current number of replicas. */
+function scalingLines({ spec, scaling, unmeasured }: Service): readonly string[] {
+  if (spec.autoscale === undefined) return [];
+  return block('Autoscale:', [
+    ['Limits', formatAutoscale(spec.autoscale)],
+    ['Last change', scaling && formatScaling(scaling)],
+    ['Changed', scaling && new Date(scaling.changedAtMs).toISOString()],
+    ['Not measured', unmeasured && `${unmeasured.nodeIds.join(', ')} (earlier version of Skep)`],
+  ]);
+}
+
 function headLines({ id, spec, updateStatus }: Service): readonly string[] {
   const { mode } = spec;
   return [
@@ -165,7 +188,7 @@ function headLines({ id, spec, updateStatus }: Service): readonly string[] {
   ];
 }
 
-/** Shows also the domains from the labels of a Traefik router. */
+/** Includes domains from the labels of a Traefik router. */
 function domainLines(spec: ServiceSpec): readonly string[] {
   const ingress = ingressOf(spec);
   if (ingress === undefined) return [];
@@ -193,14 +216,70 @@ function domainLines(spec: ServiceSpec): readonly string[] {
   ];
 }
 
+/** Includes a schedule from the labels of swarm-cronjob. */
+function scheduleLines(service: Service, nowMs: number): readonly string[] {
+  const schedule = scheduleOf(service.spec);
+  const summary = scheduleSummary(service, nowMs);
+  if (schedule === undefined || summary === undefined) return [];
+  const { nextAtMs } = service.runs ?? {};
+  const { timeZone, cron } = schedule.times;
+  return block('Schedule:', [
+    ['Times', cron],
+    ['Time zone', timeZone],
+    ['Source', service.spec.schedule === undefined ? 'labels of swarm-cronjob' : undefined],
+    ['Overlap', schedule.overlap],
+    ['Deadline', schedule.deadlineMs === undefined ? undefined : formatDuration(schedule.deadlineMs)],
+    [
+      'Next run',
+      nextAtMs === undefined ? summary.next : `${localTimeText(nextAtMs, timeZone)} (${summary.next})`,
+    ],
+    ['Last run', summary.last],
+  ]);
+}
+
+function releaseLines({ spec, release }: Service): readonly string[] {
+  const policy = spec.release;
+  const { numbers, failure } = release ?? {};
+  return [
+    ...(release === undefined
+      ? []
+      : block('Release:', [
+          ['State', release.state],
+          ['Traffic of the new version', isReleasing({ release }) ? `${release.share} %` : undefined],
+          ['Requests', numbers?.requests],
+          ['Succeeded', numbers === undefined ? undefined : `${successRateOf(numbers)} %`],
+          ['Latency (95 %)', numbers === undefined ? undefined : formatDuration(numbers.latencyMs)],
+          [
+            'Withdrawn because of',
+            failure === undefined ? undefined : (failureText(failure) ?? failure.cause),
+          ],
+        ])),
+    ...(policy === undefined
+      ? []
+      : block(policy.kind === 'canary' ? 'Canary:' : 'Blue-green:', [
+          ['Steps', formatSteps(policy.steps)],
+          [
+            'Pause',
+            policy.kind === 'canary' ? formatDuration(policy.pauseMs ?? DEFAULT_PAUSE_MS) : undefined,
+          ],
+          ['Keep', policy.kind === 'canary' ? undefined : formatDuration(policy.keepMs ?? DEFAULT_KEEP_MS)],
+          ['Promote', policy.promote ?? 'auto'],
+          ['Success rate', `${minSuccessRate(policy)} %`],
+          ['Latency', policy.latencyMs === undefined ? undefined : formatDuration(policy.latencyMs)],
+        ])),
+  ];
+}
+
 /** Formats a service in the order of Docker's `service inspect --pretty`. */
-export function formatServicePretty(service: Service): string {
+export function formatServicePretty(service: Service, nowMs: number): string {
   const { spec, endpoint } = service;
   const { placement } = spec.task;
   const { maxReplicasPerNode } = placement;
   const ports = endpoint?.ports ?? spec.endpoint.ports;
   const lines = [
     ...headLines(service),
+    ...scheduleLines(service, nowMs),
+    ...scalingLines(service),
     ...block('Placement:', [
       ['Constraints', placement.constraints.join(', ')],
       ['Preferences', formatPreferences(placement).join(' ')],
@@ -214,6 +293,11 @@ export function formatServicePretty(service: Service): string {
       'DependsOn:',
       (spec.dependsOn?.items ?? []).map(({ service, condition }) => [service, condition]),
     ),
+    ...block('Deploy commands:', [
+      ['Before', formatCommand(spec.deployCommands?.before?.command ?? [])],
+      ['After', formatCommand(spec.deployCommands?.after?.command ?? [])],
+    ]),
+    ...releaseLines(service),
     ...block('UpdateConfig:', policyLines(spec.update)),
     ...block('RollbackConfig:', policyLines(spec.rollback)),
     ...block('Disruptions:', [
@@ -231,6 +315,10 @@ export function formatServicePretty(service: Service): string {
     ...block('ControlGroup:', controlGroupLines(spec.task.container.controlGroup)),
     ...block('Limits:', resourceLines(spec.task.limits)),
     ...block('Reservations:', resourceLines(spec.task.reservations)),
+    ...(spec.task.sidecars?.items ?? []).flatMap((sidecar) => [
+      `Sidecar:\t${sidecar.name}`,
+      ...containerLines(sidecar.container).map(([name, value]) => ` ${name}:\t${value}`),
+    ]),
     ...block('Networks:', [['Ids', spec.task.networks.map(({ target }) => target).join(' ')]]),
     `Endpoint Mode:\t${spec.endpoint.mode}`,
     ...(ports.length === 0 ? [] : ['Ports:']),

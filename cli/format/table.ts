@@ -1,11 +1,14 @@
 const MIN_CELL_WIDTH = 10;
 const CELL_PADDING = 3;
 
-/** Formats rows and a header in aligned columns, like Docker's lists. */
-export function formatTable(header: readonly string[], rows: readonly (readonly string[])[]): string {
+export function formatTable(
+  header: readonly string[],
+  rows: readonly (readonly string[])[],
+  minWidth = MIN_CELL_WIDTH,
+): string {
   const lines = [header, ...rows];
   const widths = header.map((_, column) =>
-    Math.max(MIN_CELL_WIDTH, ...lines.map((line) => (line[column] ?? '').length + CELL_PADDING)),
+    Math.max(minWidth, ...lines.map((line) => (line[column] ?? '').length + CELL_PADDING)),
   );
   return lines
     .map((line) =>

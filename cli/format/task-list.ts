@@ -7,12 +7,11 @@ import { formatAgo } from '../../lib/text/units.ts';
 import type { Column, FilterTests, RawLines } from './list.ts';
 import { ellipsis } from './table.ts';
 
-/** A task with additional data for lists. */
 export interface TaskRow {
   readonly task: Task;
   /** `web.3`; for a global service, with the node instead of the slot. */
   readonly name: string;
-  /** True when a newer task of the same slot is listed above it. */
+  /** True when a newer task of the same slot is listed before this one. */
   readonly historic: boolean;
   readonly nodeName: string;
   /** True on a node that is down: the task's state is unknown. */
@@ -47,11 +46,11 @@ export function arrangeTasks(
   );
   return ordered.map((task, index) => {
     const name = slotName(task);
-    const above = ordered[index - 1];
+    const previous = ordered[index - 1];
     return {
       task,
       name,
-      historic: above !== undefined && slotName(above) === name,
+      historic: previous !== undefined && slotName(previous) === name,
       nodeName: nameOfNode(task.nodeId),
       isLost: !isTerminal(task.status.state) && isDown(task.nodeId),
     };
@@ -64,10 +63,6 @@ function shownError({ task, nodeName, isLost }: TaskRow, whole: boolean): string
   const reason = isLost ? `lost: ${nodeName} is down` : taskReason(task);
   if (reason === '') return '';
   return `"${whole ? reason : ellipsis(reason, MAX_ERROR_LENGTH)}"`;
-}
-
-function hostPorts(task: Task): string {
-  return formatPublished(task.ports.filter((port) => port.publishMode === 'host'));
 }
 
 export function taskColumns(nowMs: number, whole: boolean): readonly Column<TaskRow>[] {
@@ -96,7 +91,11 @@ export function taskColumns(nowMs: number, whole: boolean): readonly Column<Task
       },
     },
     { title: 'ERROR', field: 'Error', cell: (row) => shownError(row, whole) },
-    { title: 'PORTS', field: 'Ports', cell: ({ task }) => hostPorts(task) },
+    {
+      title: 'PORTS',
+      field: 'Ports',
+      cell: ({ task }) => formatPublished(task.ports.filter((port) => port.publishMode === 'host')),
+    },
   ];
 }
 

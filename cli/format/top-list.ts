@@ -1,3 +1,4 @@
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, Task } from '../../lib/domain/objects.ts';
 import { formatMemory, NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { ContainerUsage } from '../../proto/messages.ts';
@@ -8,10 +9,8 @@ export type TopView = (typeof TOP_VIEWS)[number];
 export const TOP_ORDERS = ['cpu', 'memory'] as const;
 export type TopOrder = (typeof TOP_ORDERS)[number];
 
-/** A snapshot of the cluster. */
-export interface TopPicture {
+export interface TopData {
   readonly nodes: readonly Node[];
-  /** Running tasks. */
   readonly tasks: readonly Task[];
   /** By task; absent when its node did not answer. */
   readonly usages: ReadonlyMap<string, ContainerUsage>;
@@ -19,10 +18,8 @@ export interface TopPicture {
   readonly loads: ReadonlyMap<string, number>;
 }
 
-/** A task, or a group of tasks. */
 export interface TopRow {
   readonly name: string;
-  /** The node of a task. */
   readonly node: string;
   readonly tasks: number;
   /** CPUs, 0.5 = half of one; undefined when unknown. */
@@ -30,17 +27,12 @@ export interface TopRow {
   readonly memoryBytes: number | undefined;
   /** A node's load average of the last minute, including other programs. */
   readonly load: number | undefined;
-  /** The limit; undefined when there is none to show. */
   readonly cpuLimit: number | undefined;
   readonly memoryLimitBytes: number | undefined;
 }
 
 const UNKNOWN = '--';
 const PERCENT = 100;
-
-function nameOfNode({ id, description }: Node): string {
-  return description?.hostname ?? id;
-}
 
 function nameOfTask({ serviceName, slot }: Task, node: string): string {
   return `${serviceName}.${slot > 0 ? slot : node}`;
@@ -49,7 +41,7 @@ function nameOfTask({ serviceName, slot }: Task, node: string): string {
 /** Adds up the usage of tasks; undefined when none of their nodes answered. */
 function sum(
   tasks: readonly Task[],
-  usages: TopPicture['usages'],
+  usages: TopData['usages'],
   read: (usage: ContainerUsage) => number,
 ): number | undefined {
   const known = tasks.flatMap(({ id }) => usages.get(id) ?? []);
@@ -57,8 +49,7 @@ function sum(
   return known.reduce((total, usage) => total + read(usage), 0);
 }
 
-/** Returns the row of a group of tasks, with their total usage. */
-function groupRow(name: string, tasks: readonly Task[], { usages }: TopPicture): TopRow {
+function groupRow(name: string, tasks: readonly Task[], { usages }: TopData): TopRow {
   return {
     name,
     node: '',
@@ -71,16 +62,16 @@ function groupRow(name: string, tasks: readonly Task[], { usages }: TopPicture):
   };
 }
 
-function rowsOf(view: TopView, picture: TopPicture): readonly TopRow[] {
-  const { nodes, tasks, usages } = picture;
+function rowsOf(view: TopView, data: TopData): readonly TopRow[] {
+  const { nodes, tasks, usages } = data;
   if (view === 'nodes') {
     return nodes.map((node) => ({
       ...groupRow(
-        nameOfNode(node),
+        nodeName(node),
         tasks.filter(({ nodeId }) => nodeId === node.id),
-        picture,
+        data,
       ),
-      load: picture.loads.get(node.id),
+      load: data.loads.get(node.id),
       cpuLimit: node.description && node.description.nanoCpus / NANO_PER_CPU,
       memoryLimitBytes: node.description?.memoryBytes,
     }));
@@ -91,23 +82,23 @@ function rowsOf(view: TopView, picture: TopPicture): readonly TopRow[] {
       groupRow(
         name,
         tasks.filter(({ serviceName }) => serviceName === name),
-        picture,
+        data,
       ),
     );
   }
-  const hostnames = new Map(nodes.map((node) => [node.id, nameOfNode(node)]));
+  const hostnames = new Map(nodes.map((node) => [node.id, nodeName(node)]));
   return tasks.map((task) => {
     const node = hostnames.get(task.nodeId) ?? task.nodeId;
     const memoryLimitBytes = usages.get(task.id)?.memoryLimitBytes;
-    return { ...groupRow(nameOfTask(task, node), [task], picture), node, memoryLimitBytes };
+    return { ...groupRow(nameOfTask(task, node), [task], data), node, memoryLimitBytes };
   });
 }
 
 /** Returns the rows, highest usage first and unknown usage last. */
-export function topRows(view: TopView, picture: TopPicture, order: TopOrder): readonly TopRow[] {
+export function topRows(view: TopView, data: TopData, order: TopOrder): readonly TopRow[] {
   const weight = ({ cpus, memoryBytes }: TopRow) => (order === 'cpu' ? cpus : memoryBytes) ?? -1;
-  return rowsOf(view, picture).toSorted(
-    (one, other) => weight(other) - weight(one) || (one.name < other.name ? -1 : 1),
+  return rowsOf(view, data).toSorted(
+    (left, right) => weight(right) - weight(left) || (left.name < right.name ? -1 : 1),
   );
 }
 
@@ -157,7 +148,7 @@ export function topColumns(view: TopView, hasLimits = view !== 'services'): read
   ];
 }
 
-const LEAST_NAME_LENGTH = 6;
+const MIN_NAME_LENGTH = 6;
 
 /** Truncates the start of names, because the end distinguishes the tasks of a service and the services of a stack. */
 function shortName(name: string, length: number): string {
@@ -171,14 +162,14 @@ export function topTable(view: TopView, rows: readonly TopRow[], width: number):
       .trimEnd()
       .split('\n');
   const excessOf = (lines: readonly string[]) => Math.max(...lines.map(({ length }) => length)) - width;
-  const whole = linesOf(topColumns(view), rows);
-  if (excessOf(whole) <= 0) return whole;
+  const allLines = linesOf(topColumns(view), rows);
+  if (excessOf(allLines) <= 0) return allLines;
   const columns = topColumns(view, false);
   const plain = linesOf(columns, rows);
   const excess = excessOf(plain);
   if (excess <= 0) return plain;
   const longest = Math.max(...rows.map(({ name }) => name.length));
-  const length = Math.max(LEAST_NAME_LENGTH, longest - excess);
+  const length = Math.max(MIN_NAME_LENGTH, longest - excess);
   return linesOf(
     columns,
     rows.map((row) => ({ ...row, name: shortName(row.name, length) })),
@@ -205,8 +196,15 @@ export function chooseByKey(
   const order = ORDER_KEYS[key];
   if (order !== undefined) return { order, scrolledRows: 0 };
   const steps: Readonly<Record<string, number>> = {
-    ...{ '\x1b[A': -1, k: -1, '\x1b[B': 1, j: 1 },
-    ...{ '\x1b[5~': -room, '\x1b[6~': room, ' ': room, '\x1b[H': -rows, '\x1b[F': rows },
+    '\x1b[A': -1,
+    k: -1,
+    '\x1b[B': 1,
+    j: 1,
+    '\x1b[5~': -room,
+    '\x1b[6~': room,
+    ' ': room,
+    '\x1b[H': -rows,
+    '\x1b[F': rows,
   };
   const step = Object.hasOwn(steps, key) ? (steps[key] ?? 0) : 0;
   return { ...choice, scrolledRows: Math.max(0, Math.min(rows - room, choice.scrolledRows + step)) };
@@ -222,13 +220,13 @@ export function topWindow(
   const room = topRoom(terminalRows);
   const first = Math.max(0, Math.min(scrolledRows, lines.length - room));
   const shown = lines.slice(first, first + room);
-  const isCut = shown.length < lines.length;
-  const place = isCut ? `${first + 1}-${first + shown.length} of ${lines.length}` : '';
+  const isScrollable = shown.length < lines.length;
+  const position = isScrollable ? `${first + 1}-${first + shown.length} of ${lines.length}` : '';
   const keys = hasKeys
-    ? `q: quit  c, m: sort by CPU or memory (now ${order})${isCut ? '  arrows: scroll' : ''}`
+    ? `q: quit  c, m: sort by CPU or memory (now ${order})${isScrollable ? '  arrows: scroll' : ''}`
     : '';
-  const foot = [place, keys].filter((part) => part !== '').join('  ');
-  return foot === '' ? [head, ...shown] : [head, ...shown, foot];
+  const footer = [position, keys].filter((part) => part !== '').join('  ');
+  return footer === '' ? [head, ...shown] : [head, ...shown, footer];
 }
 
 /** Returns the number of lines between header and footer. The cursor uses the last row. */

@@ -11,13 +11,13 @@ import {
   createGroups,
   groupProcesses,
   type Hierarchy,
+  hostProcesses,
   joinFiles,
   removeGroups,
   setCpuWeight,
 } from './cgroup.ts';
 import { requireCommand } from './command.ts';
-import { CGROUP_ROOT, hostPaths } from './core/names.ts';
-import { findInit } from './processes.ts';
+import { CGROUP_ROOT, type HostPaths, hostPaths } from './core/names.ts';
 import { connectHost } from './wires.ts';
 
 /** A boot usually takes milliseconds, but longer on a busy machine. */
@@ -202,22 +202,83 @@ export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan
 export async function powerOff(hierarchies: readonly Hierarchy[], cgroup: string): Promise<void> {
   const deadlineMs = Date.now() + DEATH_TIMEOUT_MS;
   const init = await findInit(hierarchies, cgroup);
-  if (init !== undefined) killQuietly(init);
+  if (init !== undefined) signalQuietly(init, 'SIGKILL');
   for (;;) {
     const pids = await groupProcesses(hierarchies, cgroup);
     if (pids.length === 0) return;
     if (Date.now() > deadlineMs) {
       throw new SkepError('INTERNAL', `cannot kill the processes ${pids.join(', ')} of ${cgroup}`);
     }
-    for (const pid of pids) killQuietly(pid);
+    for (const pid of pids) signalQuietly(pid, 'SIGKILL');
     await pause(BOOT_POLL_MS);
   }
 }
 
-function killQuietly(pid: number): void {
+/** Sends a signal, and ignores that the process may have ended. */
+export function signalQuietly(pid: number, signal: NodeJS.Signals): void {
   try {
-    process.kill(pid, 'SIGKILL');
+    process.kill(pid, signal);
   } catch {
-    // Already gone.
+    // The process has ended.
   }
+}
+
+/** Process data from the kernel (proc(5)). */
+interface ProcessStatus {
+  /** The PIDs of the process in each PID namespace, from that of this command to the innermost. */
+  readonly pids: readonly number[];
+  /** The letter of its state; empty when the process does not exist. */
+  readonly state: string;
+}
+
+export function parseStatus(text: string): ProcessStatus {
+  const pids = /^NSpid:\s+(.*)$/m.exec(text)?.[1]?.split(/\s+/) ?? [];
+  return { pids: pids.map(Number), state: /^State:\s+(\w)/m.exec(text)?.[1] ?? '' };
+}
+
+/** Reports whether a live process is directly below our PID namespace and has this PID there. */
+export function isInside({ pids, state }: ProcessStatus, pid: number): boolean {
+  return pids.length === 2 && pids[1] === pid && state !== 'Z' && state !== 'X';
+}
+
+/** The main processes of a test host by their PIDs on the machine. Absent when not running. */
+export interface HostProcesses {
+  readonly init?: number;
+  readonly daemon?: { readonly pid: number; readonly paused: boolean };
+}
+
+async function statusesIn(
+  hierarchies: readonly Hierarchy[],
+  cgroup: string,
+): Promise<readonly ProcessStatus[]> {
+  const pids = await hostProcesses(hierarchies, cgroup);
+  return Promise.all(
+    pids.map(async (pid) => parseStatus(await readFile(`/proc/${pid}/status`, 'utf8').catch(() => ''))),
+  );
+}
+
+/**
+ * Returns the PID of a test host's init; undefined when the host is off. Read from the kernel, so it is always current.
+ */
+export async function findInit(
+  hierarchies: readonly Hierarchy[],
+  cgroup: string,
+): Promise<number | undefined> {
+  return (await statusesIn(hierarchies, cgroup)).find((status) => isInside(status, 1))?.pids[0];
+}
+
+/** Returns a test host's init and daemon. The init writes the daemon's PID in its namespace to a file. */
+export async function inspectHost(
+  hierarchies: readonly Hierarchy[],
+  paths: HostPaths,
+): Promise<HostProcesses> {
+  const statuses = await statusesIn(hierarchies, paths.cgroup);
+  const init = statuses.find((status) => isInside(status, 1))?.pids[0];
+  const daemonPid = Number(await readFile(join(paths.control, 'pid'), 'utf8').catch(() => '0'));
+  const daemon = daemonPid > 1 ? statuses.find((status) => isInside(status, daemonPid)) : undefined;
+  const pid = daemon?.pids[0];
+  return {
+    ...(init === undefined ? {} : { init }),
+    ...(pid === undefined ? {} : { daemon: { pid, paused: daemon?.state === 'T' } }),
+  };
 }

@@ -130,7 +130,6 @@ export async function hostProcesses(
   return hierarchy === undefined ? [] : processesIn(processGroup(hierarchy, cgroup));
 }
 
-/** Collects the results for a group from all hierarchies. */
 async function inEach<Found>(
   hierarchies: readonly Hierarchy[],
   cgroup: string,
@@ -140,7 +139,6 @@ async function inEach<Found>(
   return (await Promise.all(lists)).flat();
 }
 
-/** Returns all processes in a group and below. */
 export async function groupProcesses(
   hierarchies: readonly Hierarchy[],
   cgroup: string,
@@ -149,7 +147,6 @@ export async function groupProcesses(
   return [...new Set(pids)].filter((pid) => pid > 0);
 }
 
-/** Returns the names of the groups directly below a group. */
 export async function subgroupNames(
   hierarchies: readonly Hierarchy[],
   cgroup: string,

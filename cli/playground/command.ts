@@ -35,7 +35,7 @@ export function exitCodeOf(code: number | null, signal: string | null): number {
   return code ?? 128 + (SIGNAL_NUMBERS[signal ?? ''] ?? 0);
 }
 
-/** Runs a command and collects its output. Resolves for every exit code; throws when the command cannot start. */
+/** Resolves for every exit code; throws when the command cannot start. */
 export function runCommand(argv: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const [program = '', ...args] = argv;
   return new Promise((resolve, reject) => {

@@ -111,24 +111,24 @@ export function addPlayground(program: SkepCommand, context: Context): void {
   const playground = program.command('playground').description('Manage local swarms of test hosts');
   const withName = (command: SkepCommand) => command.option('--name <name>', 'Name of the playground');
 
-  const starting = withName(playground.command('up').description('Start a playground or its missing hosts'));
-  starting
+  const upCommand = withName(playground.command('up').description('Start a playground or its missing hosts'));
+  upCommand
     .option('--managers <count>', 'Number of managers (default 1)')
     .option('--workers <count>', 'Number of workers (default 2)')
     .option('--data-limit <bytes>', "Size of each host's disk in memory, such as 64m")
     .action((flags: Flags) => bringUp(context, flags));
 
-  const listing = withName(playground.command('ls').description('List playgrounds and their hosts'));
-  listing.option('--json', 'Format output as JSON').action((flags: Flags) => list(context, flags));
+  const listCommand = withName(playground.command('ls').description('List playgrounds and their hosts'));
+  listCommand.option('--json', 'Format output as JSON').action((flags: Flags) => list(context, flags));
 
-  const running = withName(playground.command('exec').description('Execute a command on a host'));
-  running
+  const execCommand = withName(playground.command('exec').description('Execute a command on a host'));
+  execCommand
     .argument('<host>')
     .argument('[command...]')
     .option('-i, --interactive', 'No effect: input is always forwarded')
     .option('-t, --tty', 'No effect: a terminal is always forwarded')
     .action((host: string, argv: string[], flags: Flags) => exec(context, host, argv, flags));
-  running.endFlagsAtOperand();
+  execCommand.endFlagsAtOperand();
 
   for (const [name, description, act] of HOST_ACTIONS) {
     const command = withName(playground.command(name).description(description)).argument('<host>');
@@ -138,8 +138,8 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     });
   }
 
-  const cutting = withName(playground.command('cut').description('Disconnect a host from the network'));
-  cutting
+  const cutCommand = withName(playground.command('cut').description('Disconnect a host from the network'));
+  cutCommand
     .argument('<host>')
     .option('--inbound', 'Drop only inbound traffic')
     .option('--outbound', 'Drop only outbound traffic')
@@ -148,8 +148,8 @@ export function addPlayground(program: SkepCommand, context: Context): void {
       context.terminal.writeOut(`${host}\n`);
     });
 
-  const ending = withName(playground.command('down').description('Stop and remove a playground'));
-  ending.action(async (flags: Flags) => {
+  const downCommand = withName(playground.command('down').description('Stop and remove a playground'));
+  downCommand.action(async (flags: Flags) => {
     await down(nameOf(flags));
     context.terminal.writeOut(`removed ${nameOf(flags)}\n`);
   });

@@ -22,23 +22,22 @@ export function connectControl(name: string, host: string): RpcClient<typeof con
   return connectLocally<typeof controlMethods>(controlCalls, `unix:${hostPaths(name, host).socket}`);
 }
 
-/** Returns a client for the daemon of a test host. */
 export function connectLocal(name: string, host: string): RpcClient<typeof localMethods> {
   return connectLocally<typeof localMethods>(localCalls, `unix:${hostPaths(name, host).socket}`);
 }
 
-/** Asks repeatedly until the answer has no problem. The timeout error includes the last problem. */
-async function ask<Answer>(
+/** Repeats a request until its answer has no problem. The timeout error includes the last problem. */
+async function poll<Answer>(
   what: string,
   timeoutMs: number,
-  question: () => Promise<Answer>,
+  request: () => Promise<Answer>,
   problemOf: (answer: Answer) => string,
 ): Promise<Answer> {
   const deadlineMs = Date.now() + timeoutMs;
   for (;;) {
     let problem: string;
     try {
-      const answer = await question();
+      const answer = await request();
       problem = problemOf(answer);
       if (problem === '') return answer;
     } catch (thrown) {
@@ -51,7 +50,7 @@ async function ask<Answer>(
   }
 }
 
-/** Returns the info of a daemon. Does not connect before the socket exists: starting daemons need the CPU. */
+/** Does not connect before the socket exists: starting daemons need the CPU. */
 async function askInfo(name: string, host: string): Promise<NodeInfo> {
   const { socket } = hostPaths(name, host);
   await access(socket).catch((cause: unknown) => {
@@ -62,7 +61,7 @@ async function askInfo(name: string, host: string): Promise<NodeInfo> {
 
 /** Waits until the daemon of a test host answers and knows whether it is in a swarm. */
 async function awaitDaemon(name: string, host: string): Promise<NodeInfo> {
-  return ask(
+  return poll(
     `the daemon of ${host} did not answer`,
     DAEMON_TIMEOUT_MS,
     () => askInfo(name, host),
@@ -76,14 +75,14 @@ async function awaitDaemon(name: string, host: string): Promise<NodeInfo> {
  */
 export async function awaitAnswer(name: string, host: string): Promise<void> {
   let answeredAtMs = 0;
-  await ask(
+  await poll(
     `the daemon of ${host} did not answer`,
     DAEMON_TIMEOUT_MS,
     () => askInfo(name, host),
     ({ swarmState }) => {
       answeredAtMs ||= Date.now();
-      const patient = Date.now() - answeredAtMs < REJOIN_PATIENCE_MS;
-      return swarmState === 'pending' && patient ? 'it is still looking for the swarm' : '';
+      const mayStillJoin = Date.now() - answeredAtMs < REJOIN_PATIENCE_MS;
+      return swarmState === 'pending' && mayStillJoin ? 'it is still looking for the swarm' : '';
     },
   );
 }
@@ -121,10 +120,9 @@ function joinSwarm(
   );
 }
 
-/** Waits until the managers report all these test hosts as ready. */
 export async function awaitReady(name: string, viaHost: string, hosts: readonly string[]): Promise<void> {
   const control = connectControl(name, viaHost);
-  await ask(
+  await poll(
     'not all nodes became ready',
     READY_TIMEOUT_MS,
     () => control.listNodes({}, { timeoutMs: 5_000 }),
@@ -149,7 +147,7 @@ export interface Formation {
 /** Waits until a new manager can vote; before that it does not increase fault tolerance. */
 async function awaitVoter(name: string, viaHost: string, host: string): Promise<void> {
   const { nodeId } = await askInfo(name, host);
-  await ask(
+  await poll(
     `${host} did not become a voting manager`,
     READY_TIMEOUT_MS,
     () => askInfo(name, viaHost),
@@ -157,12 +155,12 @@ async function awaitVoter(name: string, viaHost: string, host: string): Promise<
       // With an external store, managers do not vote.
       if (quorum === undefined || quorum.storeAddress !== '') return '';
       const member = quorum.members.find((candidate) => candidate.nodeId === nodeId);
-      return member?.voter === true ? '' : member === undefined ? 'it is not a member' : 'it is catching up';
+      if (member === undefined) return 'it is not a member';
+      return member.voter ? '' : 'it is catching up';
     },
   );
 }
 
-/** Returns a test host that is a manager; undefined when no host is in a swarm. */
 function findManager(hosts: readonly string[], infos: readonly NodeInfo[]): string | undefined {
   const manager = hosts.find(
     (_, index) => infos[index]?.swarmState === 'active' && infos[index]?.role === 'manager',

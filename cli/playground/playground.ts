@@ -2,9 +2,20 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { quorumOf } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { pathExists } from '../../platform/files.ts';
 import { projectRoot } from '../project.ts';
-import { bootHost, hostPath, inGroups, powerOff } from './boot.ts';
+import {
+  bootHost,
+  findInit,
+  type HostProcesses,
+  hostPath,
+  inGroups,
+  inspectHost,
+  powerOff,
+  signalQuietly,
+} from './boot.ts';
 import { type Hierarchy, readHierarchies, removeEmptyGroup, removeGroups, subgroupNames } from './cgroup.ts';
 import { type CommandOptions, type CommandResult, exitCodeOf, runCommand } from './command.ts';
 import {
@@ -20,16 +31,15 @@ import {
   requirePlaygroundName,
 } from './core/names.ts';
 import { awaitAnswer, formSwarm } from './form.ts';
-import { findInit, type HostProcesses, inspectHost } from './processes.ts';
 import {
   type PlaygroundShape,
   planShape,
+  releaseSubnet,
   requireHost,
   requireShape,
-  type ShapeWishes,
+  type ShapeOptions,
   writeShape,
 } from './shape.ts';
-import { releaseSubnet } from './subnets.ts';
 import {
   type CutDirection,
   cutHosts,
@@ -46,10 +56,10 @@ import {
 const DEATH_TIMEOUT_MS = 20_000;
 const DEATH_POLL_MS = 20;
 /** The number of consecutive checks without a daemon before it counts as killed. */
-const LOOKS_WITHOUT_DAEMON = 3;
+const CHECKS_WITHOUT_DAEMON = 3;
 
 /** With `daemon`, runs it instead of skepd, for tests of the playground itself; no swarm is formed then. */
-export interface UpOptions extends ShapeWishes {
+export interface UpOptions extends ShapeOptions {
   readonly name?: string;
   /** Called with a sentence about each step. */
   readonly onProgress?: (sentence: string) => void;
@@ -117,7 +127,7 @@ async function ensureHost(
   host: string,
 ): Promise<boolean> {
   const paths = hostPaths(shape.name, host);
-  const started = await isThere(join(paths.control, 'go'));
+  const started = await pathExists(join(paths.control, 'go'));
   if (started && (await findInit(hierarchies, paths.cgroup)) !== undefined) return false;
   await powerOff(hierarchies, paths.cgroup);
   await boot(hierarchies, shape, host);
@@ -136,16 +146,14 @@ function requireRoot(): void {
   throw new SkepError(
     'PERMISSION_DENIED',
     'a playground needs root to create namespaces, network interfaces and control groups',
-    {
-      help: 'run it as root',
-    },
+    { help: 'run it as root' },
   );
 }
 
 /** Starts the missing parts of a playground and forms a swarm. Does nothing when everything exists. */
 export async function up(options: UpOptions = {}): Promise<PlaygroundState> {
   const name = options.name ?? DEFAULT_PLAYGROUND;
-  const tell = options.onProgress ?? (() => undefined);
+  const report = options.onProgress ?? (() => undefined);
   requirePlaygroundName(name);
   requireRoot();
   const hierarchies = await readHierarchies();
@@ -155,25 +163,20 @@ export async function up(options: UpOptions = {}): Promise<PlaygroundState> {
   await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(shape.subnet, hosts));
   await ensureSwitch(name, shape.subnet);
   const booted = await Promise.all(hosts.map((host) => ensureHost(hierarchies, shape, host)));
-  const fresh = hosts.filter((_, index) => booted[index]);
-  if (fresh.length > 0) tell(`booted ${fresh.join(', ')}`);
+  const bootedHosts = hosts.filter((_, index) => booted[index]);
+  if (bootedHosts.length > 0) report(`booted ${bootedHosts.join(', ')}`);
   await Promise.all(hosts.map((host) => reviveDaemon(hierarchies, hostPaths(name, host))));
   if (shape.daemon.length === 0) {
     const members = daemonHosts(hosts);
     await formSwarm({ name, subnet: shape.subnet, hosts: members, managers: shape.managers });
-    tell(`${members.length} nodes are ready`);
-    if (fresh.length > 0 && shape.managers > 1 && shape.managers % 2 === 0) {
-      tell(`${shape.managers} managers tolerate the loss of at most ${shape.managers - 1}`);
+    report(`${members.length} nodes are ready`);
+    if (bootedHosts.length > 0 && shape.managers > 1 && shape.managers % 2 === 0) {
+      const tolerance = (managers: number) =>
+        `${managers} managers tolerate the loss of ${managers - quorumOf(managers)}`;
+      report(`${tolerance(shape.managers)}; ${tolerance(shape.managers + 1)}`);
     }
   }
   return status(name);
-}
-
-async function isThere(path: string): Promise<boolean> {
-  return readFile(path).then(
-    () => true,
-    () => false,
-  );
 }
 
 async function faultsOf(
@@ -182,7 +185,7 @@ async function faultsOf(
   cut: HostFault | undefined,
 ): Promise<readonly HostFault[]> {
   if (init === undefined) return ['stopped'];
-  const held = daemon === undefined && (await isThere(join(paths.control, 'hold')));
+  const held = daemon === undefined && (await pathExists(join(paths.control, 'hold')));
   return [
     ...(held ? (['killed'] as const) : []),
     ...(daemon?.paused === true ? (['paused'] as const) : []),
@@ -225,7 +228,7 @@ export async function down(name: string = DEFAULT_PLAYGROUND): Promise<void> {
   await removeSwitch(name);
   await releaseSubnet(name);
   for (const root of [RUN_ROOT, DATA_ROOT]) {
-    await requireNoMounts(join(root, name));
+    await unmountBelow(join(root, name));
     await rm(join(root, name), { recursive: true, force: true });
   }
   if ((await playgroundNames()).length > 0) return;
@@ -234,18 +237,17 @@ export async function down(name: string = DEFAULT_PLAYGROUND): Promise<void> {
   for (const folder of [RUN_ROOT, DATA_ROOT, '/var/lib/skep']) await rmdir(folder).catch(() => undefined);
 }
 
-/** Throws when something is still mounted below a directory: its content would be deleted. */
-async function requireNoMounts(folder: string): Promise<void> {
+/** Unmounts file systems at or below a directory, because its content is deleted. Throws when this fails. */
+async function unmountBelow(folder: string): Promise<void> {
   const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
   const points = mountinfo.split('\n').map((line) => line.split(' ')[4] ?? '');
-  const left = points.filter((point) => point === folder || point.startsWith(`${folder}/`)).reverse();
-  for (const point of left) {
+  const mountPoints = points.filter((point) => point === folder || point.startsWith(`${folder}/`)).reverse();
+  for (const point of mountPoints) {
     const { exitCode, stderr } = await runCommand(['umount', point]);
     if (exitCode !== 0) throw new SkepError('INTERNAL', `cannot unmount ${point}: ${stderr.trim()}`);
   }
 }
 
-/** Powers off a host by killing all its processes. Its data remains. */
 export async function stopHost(name: string, host: string): Promise<void> {
   await requireHost(name, host);
   await powerOff(await readHierarchies(), hostPaths(name, host).cgroup);
@@ -351,9 +353,9 @@ async function requireDaemon(name: string, host: string): Promise<number> {
 async function killUntilGone(name: string, host: string): Promise<void> {
   const hierarchies = await readHierarchies();
   const deadlineMs = Date.now() + DEATH_TIMEOUT_MS;
-  for (let looksWithout = 0; looksWithout < LOOKS_WITHOUT_DAEMON; ) {
+  for (let checksWithoutDaemon = 0; checksWithoutDaemon < CHECKS_WITHOUT_DAEMON; ) {
     const { daemon } = await inspectHost(hierarchies, hostPaths(name, host));
-    looksWithout = daemon === undefined ? looksWithout + 1 : 0;
+    checksWithoutDaemon = daemon === undefined ? checksWithoutDaemon + 1 : 0;
     if (daemon !== undefined) signalQuietly(daemon.pid, 'SIGKILL');
     if (Date.now() > deadlineMs) throw new SkepError('INTERNAL', `cannot kill the daemon of ${host}`);
     await pause(DEATH_POLL_MS);
@@ -389,20 +391,10 @@ export async function killHost(name: string, host: string): Promise<void> {
   await killDaemon(name, host, { hold: true });
 }
 
-/** Pauses the daemon of a host with SIGSTOP. */
 export async function pauseHost(name: string, host: string): Promise<void> {
   signalQuietly(await requireDaemon(name, host), 'SIGSTOP');
 }
 
 export async function resumeHost(name: string, host: string): Promise<void> {
   signalQuietly(await requireDaemon(name, host), 'SIGCONT');
-}
-
-/** Sends a signal and ignores that the process may be gone. */
-function signalQuietly(pid: number, signal: NodeJS.Signals): void {
-  try {
-    process.kill(pid, signal);
-  } catch {
-    // Already gone.
-  }
 }

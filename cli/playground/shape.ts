@@ -1,9 +1,17 @@
-import { mkdir, readFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { replaceFile } from '../../platform/files.ts';
-import { hostNames, MAX_HOSTS, RUN_ROOT, requirePlaygroundName } from './core/names.ts';
-import { claimSubnet } from './subnets.ts';
+import {
+  DEFAULT_PLAYGROUND,
+  FIRST_SUBNET,
+  hostNames,
+  LAST_SUBNET,
+  MAX_HOSTS,
+  RUN_ROOT,
+  requirePlaygroundName,
+} from './core/names.ts';
+import { usedSubnets } from './wires.ts';
 
 /** The requested configuration of a playground, stored in a file. */
 export interface PlaygroundShape {
@@ -16,12 +24,10 @@ export interface PlaygroundShape {
   readonly daemon: readonly string[];
   /** The size of each host's data file system; absent = unlimited. */
   readonly dataLimitBytes?: number;
-  /** Additional options for every skepd. */
   readonly daemonOptions?: readonly string[];
 }
 
-/** The options of `up`. */
-export interface ShapeWishes {
+export interface ShapeOptions {
   readonly managers?: number;
   readonly workers?: number;
   readonly daemon?: readonly string[];
@@ -42,7 +48,7 @@ async function readShape(name: string): Promise<PlaygroundShape | undefined> {
   return text === undefined ? undefined : (JSON.parse(text) as PlaygroundShape);
 }
 
-/** Returns the configuration of a playground. Throws NOT_FOUND when it does not exist. */
+/** Throws NOT_FOUND when the playground does not exist. */
 export async function requireShape(name: string): Promise<PlaygroundShape> {
   requirePlaygroundName(name);
   const shape = await readShape(name);
@@ -54,7 +60,7 @@ export async function requireShape(name: string): Promise<PlaygroundShape> {
   return shape;
 }
 
-/** Returns the configuration of the playground. Throws NOT_FOUND unless it has the host. */
+/** Throws NOT_FOUND unless the playground has the host. */
 export async function requireHost(name: string, host: string): Promise<PlaygroundShape> {
   const shape = await requireShape(name);
   const hosts = hostNames(shape.managers + shape.workers);
@@ -72,7 +78,7 @@ export async function writeShape(shape: PlaygroundShape): Promise<void> {
   await replaceFile(shapeFile(shape.name), JSON.stringify(shape), { durably: false, mode: 0o644 });
 }
 
-function checkWishes(managers: number, workers: number, dataLimitBytes: number | undefined): void {
+function checkOptions(managers: number, workers: number, dataLimitBytes: number | undefined): void {
   if (managers < 1) throw new SkepError('INVALID_ARGUMENT', 'a playground needs at least one manager');
   if (managers + workers > MAX_HOSTS) {
     throw new SkepError('INVALID_ARGUMENT', `a playground can have at most ${MAX_HOSTS} hosts`);
@@ -83,17 +89,17 @@ function checkWishes(managers: number, workers: number, dataLimitBytes: number |
 }
 
 /** Returns the target configuration for `up`: the existing one, with workers added if requested. */
-export async function planShape(name: string, wishes: ShapeWishes): Promise<PlaygroundShape> {
+export async function planShape(name: string, options: ShapeOptions): Promise<PlaygroundShape> {
   const existing = await readShape(name);
-  const managers = wishes.managers ?? existing?.managers ?? 1;
-  const workers = wishes.workers ?? existing?.workers ?? 2;
-  const dataLimitBytes = wishes.dataLimitBytes ?? existing?.dataLimitBytes;
-  checkWishes(managers, workers, dataLimitBytes);
+  const managers = options.managers ?? existing?.managers ?? 1;
+  const workers = options.workers ?? existing?.workers ?? 2;
+  const dataLimitBytes = options.dataLimitBytes ?? existing?.dataLimitBytes;
+  checkOptions(managers, workers, dataLimitBytes);
   const limit = dataLimitBytes === undefined ? {} : { dataLimitBytes };
   if (existing === undefined) {
     const subnet = await claimSubnet(name);
-    const daemonOptions = wishes.daemonOptions ?? [];
-    return { name, managers, workers, subnet, daemon: wishes.daemon ?? [], daemonOptions, ...limit };
+    const daemonOptions = options.daemonOptions ?? [];
+    return { name, managers, workers, subnet, daemon: options.daemon ?? [], daemonOptions, ...limit };
   }
   const sameDisks = dataLimitBytes === existing.dataLimitBytes;
   if (managers !== existing.managers || workers < existing.workers || !sameDisks) {
@@ -105,4 +111,43 @@ export async function planShape(name: string, wishes: ShapeWishes): Promise<Play
     });
   }
   return { ...existing, managers, workers };
+}
+
+/** One file per subnet in use, named after its third byte and containing the playground's name. */
+const CLAIMS = join(RUN_ROOT, '.subnets');
+
+/** Creates the claim atomically, so that two playgrounds never share a subnet. */
+async function claim(subnet: number, name: string): Promise<boolean> {
+  const path = join(CLAIMS, String(subnet));
+  await mkdir(CLAIMS, { recursive: true });
+  try {
+    await writeFile(path, name, { flag: 'wx' });
+    return true;
+  } catch (thrown) {
+    const { code } = thrown as NodeJS.ErrnoException;
+    // Removing the last playground deletes the directory, possibly between our two steps.
+    if (code === 'ENOENT') return claim(subnet, name);
+    if (code !== 'EEXIST') throw thrown;
+    return (await readFile(path, 'utf8').catch(() => '')) === name;
+  }
+}
+
+/** Claims the next free subnet for a playground; the default playground always has the first. */
+async function claimSubnet(name: string): Promise<number> {
+  if (name === DEFAULT_PLAYGROUND) return FIRST_SUBNET;
+  const taken = new Set(await usedSubnets());
+  for (let subnet = FIRST_SUBNET + 1; subnet <= LAST_SUBNET; subnet++) {
+    if (!taken.has(subnet) && (await claim(subnet, name))) return subnet;
+  }
+  throw new SkepError('RESOURCE_EXHAUSTED', 'no subnet is left for another playground', {
+    help: 'remove a playground: skep playground ls, skep playground down --name NAME',
+  });
+}
+
+export async function releaseSubnet(name: string): Promise<void> {
+  for (const entry of await readdir(CLAIMS).catch((): string[] => [])) {
+    const path = join(CLAIMS, entry);
+    if ((await readFile(path, 'utf8').catch(() => '')) === name) await rm(path, { force: true });
+  }
+  await rmdir(CLAIMS).catch(() => undefined);
 }

@@ -98,7 +98,6 @@ export async function setCable(name: string, host: string, up: boolean): Promise
   await requireCommand(['ip', '-n', switchName, 'link', 'set', portOf(host), up ? 'up' : 'down']);
 }
 
-/** The blocked direction of a host's link: inbound, outbound, or both. */
 export type CutDirection = 'both' | 'inbound' | 'outbound';
 
 const ONE_WAY = ['inbound', 'outbound'] as const;
@@ -174,9 +173,11 @@ export async function cutHosts(
   const cutOf = (host: string) => {
     const port = portOf(host);
     if (links.some((link) => link.ifname === port && link.flags?.includes('UP') !== true)) return 'cut';
-    const [noInbound, noOutbound] = [inbound.includes(port), outbound.includes(port)];
+    const noInbound = inbound.includes(port);
+    const noOutbound = outbound.includes(port);
     if (noInbound && noOutbound) return 'cut';
-    return noInbound ? 'cut inbound' : noOutbound ? 'cut outbound' : undefined;
+    if (noInbound) return 'cut inbound';
+    return noOutbound ? 'cut outbound' : undefined;
   };
   return new Map(
     hosts.flatMap((host) => {
@@ -192,7 +193,6 @@ export async function usedSubnets(): Promise<readonly number[]> {
   return [...text.matchAll(/inet 172\.30\.(\d+)\./g)].map((match) => Number(match[1]));
 }
 
-/** Returns /etc/hosts for a playground. */
 export function hostsFile(subnet: number, hosts: readonly string[]): string {
   const lines = hosts.map((host) => `${hostAddress(subnet, host)} ${host}`);
   return ['127.0.0.1 localhost', '::1 localhost', ...lines, ''].join('\n');

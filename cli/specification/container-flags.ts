@@ -83,7 +83,6 @@ export const HEALTH_FLAGS: readonly Flag<ContainerSpec>[] = [
   ),
 ];
 
-/** Control group settings with a single value. */
 export const CONTROL_GROUP_FLAGS: readonly Flag<ContainerSpec>[] = [
   valueFlag(
     '--cpu-period <microseconds>',
@@ -145,7 +144,6 @@ export function cpuSharesFlag(short = ''): Flag<ContainerSpec> {
   );
 }
 
-/** Devices and their rate limits. */
 export const DEVICE_FLAGS: readonly Flag<ContainerSpec>[] = [
   itemsFlag(
     '--device </dev/x[:/dev/y[:rwm]]>',

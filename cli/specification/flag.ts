@@ -18,7 +18,6 @@ export interface FlagText {
 
 /** A flag and its effect on a specification. */
 export interface Flag<Spec> {
-  /** For commands that create an object. */
   readonly create: readonly FlagText[];
   /** For commands that update an object. */
   readonly update: readonly FlagText[];
@@ -36,7 +35,7 @@ function flag<Spec>(text: FlagText, apply: Flag<Spec>['apply']): Flag<Spec> {
   return { create: [text], update: [text], apply };
 }
 
-/** Returns a flag that the command handles itself. */
+/** Returns a flag that does not change the specification; the command reads it. */
 export function commandFlag<Spec>(
   written: string,
   help: string,
@@ -124,7 +123,7 @@ export function itemsFlag<Spec, Item>(
   };
 }
 
-/** Applies all flags to a specification. Throws UsageError. */
+/** Throws UsageError. */
 export function applyFlags<Spec>(
   spec: Spec,
   rows: readonly Flag<Spec>[],
@@ -134,6 +133,7 @@ export function applyFlags<Spec>(
   return rows.reduce((changed, row) => row.apply(changed, flags, inputs), spec);
 }
 
+/** Converts flags for a part of a specification to flags for the whole. */
 export function flagsOf<Whole, Part>(
   place: Place<Whole, Part>,
   rows: readonly Flag<Part>[],
@@ -149,8 +149,10 @@ export function flagsOf<Whole, Part>(
 }
 
 function checkHealthFlags(existing: ContainerSpec, flags: Flags): void {
-  const isGiven = Object.keys(flags).some((key) => /^health[A-Z]/.test(key) && flags[key] !== undefined);
-  if (!isGiven) return;
+  const hasHealthFlag = Object.keys(flags).some(
+    (key) => /^health[A-Z]/.test(key) && flags[key] !== undefined,
+  );
+  if (!hasHealthFlag) return;
   // Commander turns `--no-healthcheck` into `healthcheck: false`.
   if (booleanFlag(flags, 'healthcheck') === false) {
     throw new UsageError('--no-healthcheck conflicts with the --health-* flags');
@@ -164,7 +166,7 @@ function checkHealthFlags(existing: ContainerSpec, flags: Flags): void {
 export function checkContainerFlags(existing: ContainerSpec, flags: Flags): void {
   checkHealthFlags(existing, flags);
   if (textFlag(flags, 'logDriver') === '' && listFlag(flags, 'logOpt').length > 0) {
-    throw new UsageError('--log-opt needs --log-driver', 'give --log-driver a name');
+    throw new UsageError('--log-opt needs --log-driver', 'set the name of the driver with --log-driver');
   }
 }
 

@@ -26,7 +26,7 @@ function issuerOf({ chainPem }: SiteCertificate): string {
   return chainPem === '' ? '' : commonNameOf(new X509Certificate(chainPem).issuer);
 }
 
-/** Returns the calls for certificates of web sites. Answers never contain keys. */
+/** Answers never contain keys. */
 export function certificateControl({
   store,
   clock,

@@ -20,7 +20,7 @@ import { type NodeState, saveNodeState } from './node-state.ts';
 /** The pause before a manager that failed is restarted. */
 const START_AGAIN_MS = 5_000;
 
-/** Reports whether a manager was admitted and stores the state. */
+/** Reports whether the node is a manager that was admitted. */
 export function takesPart({ role, raftId, storeAddress }: NodeState): boolean {
   return role === 'manager' && (raftId > 0 || storeAddress !== '');
 }
@@ -53,6 +53,7 @@ export function startManagerOf(
   const { options, clock, random, log } = context;
   return startManager({
     dataRoot: options.dataRoot,
+    runRoot: options.runRoot,
     nodeId: state.nodeId,
     raftId: state.raftId,
     storeAddress: state.storeAddress,
@@ -103,13 +104,13 @@ async function rememberManagers(
   await saveNodeState(context.options.dataRoot, active.state);
 }
 
-/** Checks the ports first, because a failed start says less about who uses them. */
+/** Checks the ports before the start, because the errors of a failed start do not name the program that uses a port. */
 async function requirePortsOf(state: NodeState): Promise<void> {
   const { host, port: api } = splitHostPort(state.listenAddress, DEFAULT_API_PORT);
   const { dataPathPort: dataPath } = state;
   // An overlay of an earlier daemon already has its port.
   const hasOverlay = OVERLAY_LINK in networkInterfaces();
-  // Without the ports for images and encrypted networks a node still works.
+  // The ports for images and encrypted networks are optional.
   const needed = nodePorts({ api, dataPath, transfer: 0 }).filter(({ port, ofManagers }) =>
     ofManagers ? takesPart(state) : port === dataPath && !hasOverlay,
   );

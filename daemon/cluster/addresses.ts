@@ -43,9 +43,7 @@ function resolveHost(host: string, interfaces: Interfaces): string {
   throw new SkepError(
     'INVALID_ARGUMENT',
     `"${host}" is neither an IP address nor a network interface with an address`,
-    {
-      help: `interfaces of this node: ${Object.keys(interfaces).join(', ')}`,
-    },
+    { help: `interfaces of this node: ${Object.keys(interfaces).join(', ')}` },
   );
 }
 
@@ -82,25 +80,25 @@ function dataPathAddress(wanted: string, interfaces: Interfaces): string {
   });
 }
 
-/** The addresses of a node in its cluster. All but the last are `host:port`. */
+/** All but the last are `host:port`. */
 export interface OwnAddresses {
   readonly listenAddress: string;
   readonly advertiseAddress: string;
   readonly dataPathAddress: string;
 }
 
-/** Returns the addresses of a node. Empty values have defaults. Throws the errors of `advertiseAddress`. */
+/** Empty values have defaults. Throws the errors of `advertiseAddress`. */
 export function ownAddresses(
   defaults: Pick<OwnAddresses, 'listenAddress' | 'advertiseAddress'>,
-  asked: OwnAddresses,
+  requested: OwnAddresses,
   interfaces: Interfaces,
 ): OwnAddresses {
-  const listenAddress = asked.listenAddress || defaults.listenAddress;
-  const wanted = asked.advertiseAddress || defaults.advertiseAddress;
+  const listenAddress = requested.listenAddress || defaults.listenAddress;
+  const wanted = requested.advertiseAddress || defaults.advertiseAddress;
   const { host, port } = advertiseAddress(wanted, listenAddress, interfaces);
   return {
     listenAddress,
     advertiseAddress: `${host}:${port}`,
-    dataPathAddress: dataPathAddress(asked.dataPathAddress || host, interfaces),
+    dataPathAddress: dataPathAddress(requested.dataPathAddress || host, interfaces),
   };
 }

@@ -1,10 +1,10 @@
+import { readFile } from 'node:fs/promises';
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { ContainerNetwork } from '../../agent/executor/executor.ts';
-import { taskLogSources } from '../../agent/logs/forward/core/task-sources.ts';
+import { taskLogSources } from '../../agent/logs/forward/log-sources.ts';
 import { publishLogs } from '../../agent/logs/log-publisher.ts';
-import { createContentOf } from '../../agent/secret/ask-content.ts';
-import { createTaskSecrets, type TaskSecrets } from '../../agent/secret/task-secrets.ts';
+import { createContentOf, createTaskSecrets, type TaskSecrets } from '../../agent/secret/task-secrets.ts';
 import { openSession, type Session } from '../../agent/session/session.ts';
 import { createStatusReporter } from '../../agent/session/status-reporter.ts';
 import { createImageSupply } from '../../agent/supply/create-image-supply.ts';
@@ -19,13 +19,17 @@ import { createWorker, type Worker } from '../../agent/worker/worker.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
+import { createListeners } from '../../lib/listeners.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { isSidecar } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
-import type { ManagerAddress, SessionMessage } from '../../proto/messages.ts';
+import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
 import { connect, type Handlers } from '../../proto/rpc.ts';
 import {
   dispatcherMethods,
@@ -40,7 +44,6 @@ import { channelCredentials } from '../identity/channel-credentials.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
 import { type NodeTransfer, startNodeTransfer } from '../images/node-transfer.ts';
 import { createImageResolver } from '../images/registry-answers.ts';
-import { followHostRoutes } from '../networks/host-routes.ts';
 import { createNetworkBrokerClient, type NetworkBrokerClient } from '../networks/network-broker.ts';
 import type { NodeNetwork } from '../networks/node-network.ts';
 import { splitHostPort } from './addresses.ts';
@@ -50,7 +53,7 @@ import type { NodeState } from './node-state.ts';
 const LEAVE_TIMEOUT_MS = 30_000;
 const LEAVE_POLL_MS = 50;
 /** The longest wait for the current digest of a tag. */
-const REGISTRY_PATIENCE_MS = 5_000;
+const REGISTRY_TIMEOUT_MS = 5_000;
 
 export interface AgentDependencies extends NodeSeams {
   readonly state: NodeState;
@@ -140,6 +143,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     worker,
     network: engine.network,
     ingress: engine.ingress,
+    readLoad: (serviceIds) => readLoad(dependencies, worker, serviceIds),
     onSession: dependencies.onSession,
     onRejected: dependencies.onRejected,
     whileOpen: (address, sessionId, signal) =>
@@ -150,7 +154,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
         serveContainers(dependencies, { moves, copies }, address, sessionId, signal),
       ]),
   });
-  const unwatch = [
+  const cleanups = [
     engine.images.onChange(session.describe),
     engine.volumes.onChange(session.describe),
     engine.ingress.onChange(session.describe),
@@ -162,10 +166,12 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     engine.forwarding.addSources(() => taskLogSources(worker, options.logDriver)),
   ];
 
-  async function close(): Promise<void> {
-    for (const stop of unwatch) stop();
+  async function disconnect(): Promise<void> {
+    for (const stop of cleanups) stop();
     await session.close();
     await transfer.close();
+  }
+  async function closeWorker(): Promise<void> {
     worker.close();
     await secrets.close();
   }
@@ -175,15 +181,15 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     session,
     transfer,
     networkBroker,
-    close,
+    async close() {
+      await disconnect();
+      await closeWorker();
+    },
     async leave() {
-      for (const stop of unwatch) stop();
-      await session.close();
-      await transfer.close();
-      worker.assign({ tasks: new Map(), withdrawn: new Set() });
-      await settled(worker, clock);
-      worker.close();
-      await secrets.close();
+      await disconnect();
+      worker.assign({ tasks: new Map(), withdrawn: new Set(), webPorts: new Map() });
+      await untilTasksEnded(worker, clock);
+      await closeWorker();
       await engine.ingress.leave();
       await engine.network.leave();
     },
@@ -192,20 +198,19 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
 
 /** Reopens the session after a renewal, because managers refuse connections with an expired certificate. */
 function followIdentity(identities: IdentityHolder, session: Session): () => void {
-  let shown = identities.current().certificatePem;
+  let previous = identities.current().certificatePem;
   return identities.watch(({ certificatePem }) => {
-    if (certificatePem === shown) session.describe();
+    if (certificatePem === previous) session.describe();
     else session.reopen();
-    shown = certificatePem;
+    previous = certificatePem;
   });
 }
 
-/** Returns the source of images for tasks: other nodes, or registries. */
 function taskImages(
   { engine, identities, clock, log }: AgentDependencies,
   { broker, fetcher }: NodeTransfer,
 ): ImageSupply {
-  const resolve = createImageResolver(engine.registry, clock, REGISTRY_PATIENCE_MS);
+  const resolve = createImageResolver(engine.registry, clock, REGISTRY_TIMEOUT_MS);
   return createImageSupply({
     images: engine.images,
     puller: engine.puller,
@@ -235,14 +240,54 @@ function copiesOfVolumes({ options, engine, answers, clock, log }: AgentDependen
     return handlers;
   };
   return createVolumeCopies({
-    ...{ volumes: engine.volumes, containers, nodeName: hostname, clock, log },
+    volumes: engine.volumes,
+    containers,
+    nodeName: hostname,
+    clock,
+    log,
     cacheFolder: join(dataRoot, 'backups'),
     keyFolder: join(runRoot, 'backup-keys'),
     pausedFolder: pausedFolder(options),
   });
 }
 
-/** Returns the description of this node for the managers. */
+/** Returns the load of some services: the web requests at this node, and the use of its own tasks. */
+async function readLoad(
+  { engine, options }: AgentDependencies,
+  worker: Worker,
+  serviceIds: readonly string[],
+): Promise<readonly ServiceLoad[]> {
+  const running = worker
+    .containers()
+    .filter(({ task, container }) => serviceIds.includes(task.serviceId) && container.exit === null)
+    .filter(({ task }) => !isSidecar(task));
+  const toRead = running.map(({ task, container: { pid } }) => ({
+    id: task.id,
+    pid,
+    cgroupPath: join(options.cgroupParent, task.id),
+  }));
+  const [readings, requests] = await Promise.all([
+    engine.usage.read(toRead, false),
+    engine.ingress.load(serviceIds),
+  ]);
+  return serviceIds.map((serviceId) => {
+    const counted = requests.get(serviceId);
+    const usages = running.flatMap(({ task }, index): readonly TaskLoad[] => {
+      const usage = readings[index];
+      return usage === undefined || task.serviceId !== serviceId ? [] : [{ taskId: task.id, usage }];
+    });
+    const counts = [...(counted?.tasks ?? [])].map(([taskId, taskCounts]) => ({
+      taskId,
+      requests: taskCounts,
+    }));
+    return {
+      serviceId,
+      ...(counted === undefined ? {} : { countedForMs: counted.countedForMs }),
+      tasks: [...usages, ...counts],
+    };
+  });
+}
+
 function describeNode(
   { options, state, engine, identities }: AgentDependencies,
   transferPort: number | undefined,
@@ -326,11 +371,43 @@ async function serveContainers(
 }
 
 /** Resolves when no task is left, or after a timeout. */
-async function settled(worker: Worker, clock: Clock): Promise<void> {
+async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
   const deadlineMs = clock.nowMs() + LEAVE_TIMEOUT_MS;
   const isBusy = () =>
     [...worker.statuses().values()].some(({ state }) => !isTerminal(state)) || worker.tasks().length > 0;
   while (isBusy() && clock.nowMs() < deadlineMs) {
     await pause(clock, LEAVE_POLL_MS);
   }
+}
+
+/** Routes change rarely, and nothing waits for them. */
+const CHECK_PERIOD_MS = 60_000;
+
+/** The subnets that this node reaches without Skep. */
+interface HostRoutes {
+  current(): readonly string[];
+  onChange(listener: () => void): () => void;
+  close(): void;
+}
+
+/** A kernel without IPv6 has no such table. */
+async function read(path: string): Promise<string> {
+  return readFile(path, 'utf8').catch(() => '');
+}
+
+async function readRoutes(): Promise<readonly string[]> {
+  return hostRoutesOf(await read('/proc/net/route'), await read('/proc/net/ipv6_route'));
+}
+
+/** Resolves after the first reading. */
+async function followHostRoutes(clock: Clock): Promise<HostRoutes> {
+  const listeners = createListeners<[]>();
+  let current = await readRoutes();
+  const stop = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+    const next = await readRoutes();
+    if (next.join() === current.join()) return;
+    current = next;
+    listeners.call();
+  });
+  return { current: () => current, onChange: listeners.add, close: stop };
 }

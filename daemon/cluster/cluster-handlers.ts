@@ -14,9 +14,15 @@ function callerOf(peer: AuthenticatedPeer, call: Call) {
   return { nodeId: peer.nodeId, address: call.peerAddress, signal: call.signal };
 }
 
-/** Returns the caller, which must have a session here. */
-function requireSession(toLeader: ToLeader, authorize: CallAuthorizer, sessionId: string, call: Call) {
-  const peer = authorize.node(call, 'Listen');
+/** Returns the calling node, which must have a session here. `method` is for messages. */
+export function requireSession(
+  toLeader: ToLeader,
+  authorize: CallAuthorizer,
+  sessionId: string,
+  call: Call,
+  method = 'Listen',
+) {
+  const peer = authorize.node(call, method);
   toLeader.requireLeading().dispatcher.requireSession(peer.nodeId, sessionId);
   return callerOf(peer, call);
 }
@@ -48,7 +54,6 @@ export function dispatcherHandlers(
   };
 }
 
-/** Returns the log broker's calls, for nodes with a session. */
 export function logBrokerHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -95,7 +100,7 @@ export function tunnelHandlers(
   };
 }
 
-/** Returns the calls of the certificate authority. The leader signs, whichever manager was asked. */
+/** The leader signs, whichever manager was asked. */
 export function certificateAuthorityCalls(
   authority: Handlers<typeof certificateAuthorityMethods>,
   toLeader: ToLeader,
@@ -112,7 +117,6 @@ export function certificateAuthorityCalls(
   };
 }
 
-/** Returns the managers' calls about the quorum, which the leader answers. */
 export function managersCalls(
   toLeader: ToLeader,
   authorize: CallAuthorizer,

@@ -14,14 +14,14 @@ export interface EtcdFiles {
 
 export function addEtcdOptions(command: Command): Command {
   return command
-    .option('--etcd-ca <file>', 'who signs the certificate of an etcd that keeps the state; turns TLS on', '')
-    .option('--etcd-cert <file>', 'certificate that this manager shows that etcd', '')
-    .option('--etcd-key <file>', 'key of that certificate', '')
-    .option('--etcd-user <name>', 'user of that etcd', '')
-    .option('--etcd-password-file <file>', 'file with the password of that user', '');
+    .option('--etcd-ca <file>', 'certificate authority of the etcd that stores the state; enables TLS', '')
+    .option('--etcd-cert <file>', 'client certificate of this manager for etcd', '')
+    .option('--etcd-key <file>', 'key of the certificate in --etcd-cert', '')
+    .option('--etcd-user <name>', 'user name for etcd', '')
+    .option('--etcd-password-file <file>', 'file with the password of --etcd-user', '');
 }
 
-/** Reads the options. Exits when a required one is missing. */
+/** Exits when a required option is missing. */
 export function etcdFilesOf(command: Command): EtcdFiles {
   const {
     etcdCa: ca,
@@ -30,16 +30,16 @@ export function etcdFilesOf(command: Command): EtcdFiles {
     etcdUser: user,
     etcdPasswordFile,
   } = command.opts();
-  if ((certificate === '') !== (key === '')) command.error('--etcd-cert and --etcd-key go together');
-  if (certificate !== '' && ca === '')
-    command.error('--etcd-cert needs --etcd-ca, without which there is no TLS');
+  if ((certificate === '') !== (key === ''))
+    command.error('--etcd-cert and --etcd-key must be used together');
+  if (certificate !== '' && ca === '') command.error('--etcd-cert needs --etcd-ca, which enables TLS');
   if ((user === '') !== (etcdPasswordFile === '')) {
-    command.error('--etcd-user and --etcd-password-file go together');
+    command.error('--etcd-user and --etcd-password-file must be used together');
   }
   return { ca, certificate, key, user, passwordFile: etcdPasswordFile };
 }
 
-const HELP = 'every manager needs it while etcd keeps the state; see to it, then restart skepd';
+const HELP = 'every manager needs this file while etcd stores the state: provide it, then restart skepd';
 
 const read = (option: string, path: string): Promise<string> => readOptionFile(option, path, HELP);
 

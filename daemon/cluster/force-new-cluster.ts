@@ -18,7 +18,7 @@ const CHANGES_AT_ONCE = 1_000;
  * Continues with this manager alone when most managers are lost for good. Its disk has the state, and all other nodes
  * become workers. Throws FAILED_PRECONDITION on a node that is not a manager.
  */
-export async function goOnAlone(
+export async function forceNewCluster(
   context: MembershipContext,
   request: SwarmInitRequest,
 ): Promise<SwarmInitResponse> {
@@ -36,9 +36,7 @@ export async function goOnAlone(
     throw new SkepError(
       'FAILED_PRECONDITION',
       `this swarm stores its state in ${active.state.storeAddress}`,
-      {
-        help: 'repair a lost quorum of etcd with the tools of etcd',
-      },
+      { help: 'repair a lost quorum of etcd with the tools of etcd' },
     );
   }
   const { options, log } = context;
@@ -55,7 +53,7 @@ export async function goOnAlone(
     commonName: nodeId,
     log,
   });
-  log('warn', 'This manager goes on alone by force; the others must not come back with their data.', {
+  log('warn', 'This manager continues alone. The other managers must not return with their old data.', {
     removed: removed.join(),
     lastIndex,
   });
@@ -71,8 +69,12 @@ function withAddresses(
   { advertiseAddress, listenAddress, dataPathAddress }: SwarmInitRequest,
 ): NodeState {
   if (advertiseAddress === '' && listenAddress === '' && dataPathAddress === '') return state;
-  const given = { advertiseAddress, listenAddress: listenAddress || state.listenAddress, dataPathAddress };
-  return { ...state, ...ownAddresses(context.options, given, networkInterfaces()) };
+  const addresses = {
+    advertiseAddress,
+    listenAddress: listenAddress || state.listenAddress,
+    dataPathAddress,
+  };
+  return { ...state, ...ownAddresses(context.options, addresses, networkInterfaces()) };
 }
 
 /** Records in the store that there is only one manager. This is the leader's first action, and can be repeated. */
@@ -92,8 +94,8 @@ async function becomeOnlyManager(
     certificateExpiresAtMs: identities.current().expiresAtMs,
   });
   for (let at = 0; at < changes.length; at += CHANGES_AT_ONCE) {
-    const some: readonly Change[] = changes.slice(at, at + CHANGES_AT_ONCE);
-    await store.update(() => some);
+    const batch: readonly Change[] = changes.slice(at, at + CHANGES_AT_ONCE);
+    await store.update(() => batch);
   }
   const { cluster } = store.view();
   return {

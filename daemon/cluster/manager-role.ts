@@ -1,16 +1,16 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Server } from '@grpc/grpc-js';
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { newUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import type { StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
-import type { Clock, Log, Random } from '../../lib/seams.ts';
-import { createNextLook } from '../../lib/time/timing.ts';
+import type { Clock, Log, Random, Seams } from '../../lib/seams.ts';
+import { createDelayedRun } from '../../lib/time/timing.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
-import { createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
+import { type CallAuthorizer, createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import { certificateAuthorityHandlers } from '../../manager/ca/certificate-authority.ts';
 import { createJoinToken } from '../../manager/ca/root-authority.ts';
 import { createRootControl } from '../../manager/ca/rotate-root.ts';
@@ -24,6 +24,7 @@ import type { MemberTls } from '../../manager/raft/member/transport-settings.ts'
 import { startRaftReplica } from '../../manager/raft/replica.ts';
 import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
+import { mayAffect, type Store } from '../../manager/store/store.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { QuorumInfo, RaftPeer } from '../../proto/messages.ts';
@@ -44,6 +45,7 @@ import { answerAtManager, type ControlAnswer, controlOnClusterPort } from '../co
 import { controlHandlers } from '../control/control-handlers.ts';
 import { followLeadership } from '../control/leading.ts';
 import { createToLeader, type ToLeader } from '../control/to-leader.ts';
+import { PROJECT_ROOT } from '../engine.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
 import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts';
@@ -53,6 +55,8 @@ import { imageBrokerHandlers } from '../images/image-broker.ts';
 import { createImageResolver } from '../images/registry-answers.ts';
 import { countAtManager, type ManagerCounts } from '../metrics/manager-counts.ts';
 import { networkBrokerHandlers } from '../networks/network-broker.ts';
+import { repositoryControl } from '../repositories/repository-control.ts';
+import { createWorkingCopies } from '../repositories/working-copies.ts';
 import { backupControl } from '../volumes/backup-control.ts';
 import { volumeControl } from '../volumes/volume-control.ts';
 import type { HostPort } from './addresses.ts';
@@ -73,12 +77,12 @@ const FIRST_LEAD_TIMEOUT_MS = 15_000;
 
 export interface ManagerDependencies {
   readonly dataRoot: string;
+  readonly runRoot: string;
   readonly nodeId: string;
   /** 0 when etcd stores the state. */
   readonly raftId: number;
   /** `etcd://…`; empty when the managers store the state. */
   readonly storeAddress: string;
-  /** Credentials for etcd. */
   readonly etcd: EtcdFiles;
   /** The members at the time when this manager joined; empty for others. */
   readonly peers: readonly RaftPeer[];
@@ -112,7 +116,7 @@ export interface ManagerRole {
   /** Returns the same for metrics; null when etcd stores the state. */
   consensus(): Promise<MemberStatus | null>;
   readonly counts: ManagerCounts;
-  /** Leaves the quorum. Resolves when the others continue without this manager. */
+  /** Resolves when the others continue without this manager. */
   leaveQuorum(): Promise<void>;
   close(): Promise<void>;
 }
@@ -132,14 +136,12 @@ export function secretsPlace(dataRoot: string): SecretsPlace {
   return { dataRoot, keyFile: join(managerFolder(dataRoot), 'log.key') };
 }
 
-/** Returns the keys that encrypt a manager's data. */
 export function dataKeysOf(secrets: NodeSecrets): DataKeys {
   const keys = secrets.keys();
   assert(keys !== null, 'a manager has keys before it has data');
   return keys.current().dataKeys;
 }
 
-/** Returns the TLS settings of replication. */
 export function memberTls(identity: NodeIdentity): MemberTls {
   const { rootCertificatePem, certificatePem, keyPem, clusterId } = identity;
   return {
@@ -208,8 +210,8 @@ async function openReplica(dependencies: ManagerDependencies): Promise<OpenRepli
 /** Resolves when this manager leads, which the only one does immediately. Throws UNAVAILABLE after a timeout. */
 export function untilLeading(replica: Replica, clock: Clock): Promise<void> {
   return until(clock, FIRST_LEAD_TIMEOUT_MS, {
-    isSo: () => replica.leadership().isLeader,
-    watch: (look) => replica.onLeadership(look),
+    condition: () => replica.leadership().isLeader,
+    watch: (check) => replica.onLeadership(check),
     error: () =>
       new SkepError('UNAVAILABLE', 'the only manager of the cluster did not become the leader in time'),
   });
@@ -228,6 +230,44 @@ function listenOn(server: Server, { host, port }: HostPort, identities: Identity
   });
 }
 
+interface ClusterServerOptions extends Seams {
+  readonly store: Store;
+  readonly toLeader: ToLeader;
+  readonly authorize: CallAuthorizer;
+  readonly answerControl: ControlAnswer;
+}
+
+/** Creates the server for other nodes, which does not listen yet. */
+function createClusterServer(options: ClusterServerOptions): Server {
+  const { store, toLeader, authorize, answerControl, clock, random, log } = options;
+  const authority = certificateAuthorityHandlers({
+    store,
+    nowMs: clock.nowMs,
+    newId: () => newId(random),
+    random,
+    log,
+  });
+  const server = new Server({
+    'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
+    // Nobody reads these statistics, and they cost time in each call.
+    'grpc.enable_channelz': 0,
+  });
+  serve(server, certificateAuthorityMethods, certificateAuthorityCalls(authority, toLeader));
+  serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize));
+  serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
+  serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, { store, random }));
+  serve(
+    server,
+    networkBrokerMethods,
+    networkBrokerHandlers(toLeader, authorize, { store, clock, random, log }),
+  );
+  serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
+  serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
+  serve(server, managersMethods, managersCalls(toLeader, authorize));
+  serve(server, controlMethods, controlOnClusterPort(answerControl, authorize));
+  return server;
+}
+
 /** Starts everything that a manager does in addition to a worker: store, control loops, and the cluster port. */
 export async function startManager(dependencies: ManagerDependencies): Promise<ManagerRole> {
   const { clock, random, log, nodeId, raftId, identities } = dependencies;
@@ -238,7 +278,15 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const counts = countAtManager(replica);
   const quorum = member === null ? null : quorumControlOf(member, raftId);
   const resolve = createImageResolver(dependencies.registry, clock);
-  const leading = followLeadership({ ...dependencies, replica, quorum, resolve });
+  const copies = createWorkingCopies({
+    folder: join(folder, 'repositories'),
+    keyFolder: join(dependencies.runRoot, 'repository-keys'),
+    program: [process.execPath, '--', join(PROJECT_ROOT, 'bin', 'skep')],
+    socket: join(dependencies.runRoot, 'skep.sock'),
+  });
+  // A killed daemon leaves copies, and may not lead again.
+  await copies.clear();
+  const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
   const nextId = () => newId(random);
   const api = createControlApi({
@@ -263,11 +311,13 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const leader = { store, leading: toLeader.requireLeading, clock, random, log };
   const volumes = { ...volumeControl(leader), ...backupControl(leader) };
   const certificates = certificateControl(leader);
+  const repositories = repositoryControl(leader);
   const handlers = controlHandlers({
     api,
     root,
     volumes,
     certificates,
+    repositories,
     store,
     logBroker,
     dispatcher,
@@ -275,42 +325,23 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     authorOf,
   });
   const answerControl = answerAtManager(handlers, replica, toLeader);
-  const authority = certificateAuthorityHandlers({ store, nowMs: clock.nowMs, newId: nextId, random, log });
-
-  const server = new Server({
-    'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
-    // Nobody reads these statistics, and they cost time in each call.
-    'grpc.enable_channelz': 0,
-  });
-  serve(server, certificateAuthorityMethods, certificateAuthorityCalls(authority, toLeader));
-  serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize));
-  serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
-  serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, { store, random }));
-  serve(
-    server,
-    networkBrokerMethods,
-    networkBrokerHandlers(toLeader, authorize, { store, clock, random, log }),
-  );
-  serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
-  serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
-  serve(server, managersMethods, managersCalls(toLeader, authorize));
-  serve(server, controlMethods, controlOnClusterPort(answerControl, authorize));
+  const server = createClusterServer({ toLeader, authorize, answerControl, store, clock, random, log });
   const { secrets, renew } = dependencies;
   const lock = followClusterLock({ secrets, replica, member, renew, clock, log });
   const unwatch = identities.watch((identity) => {
-    // With a worker's certificate the manager stops in a moment.
+    // With a worker's certificate, this manager was demoted and stops soon.
     if (identity.role !== 'manager' || member === null) return;
     member.renew(memberTls(identity)).catch((thrown: unknown) => {
-      log('warn', 'The other managers still see the former certificate of this one.', {
+      log('warn', 'Connections to other managers still use the old certificate of this manager.', {
         error: describeError(thrown),
       });
     });
   });
   const stopAnnouncing = announceWhenMoved({ ...dependencies, replica, toLeader });
-  const stopNoting = noteFormats(folder, replica, log);
+  const stopRecording = recordFormats(folder, replica, log);
   async function close(): Promise<void> {
     stopAnnouncing();
-    stopNoting();
+    stopRecording();
     unwatch();
     lock.close();
     counts.close();
@@ -379,48 +410,35 @@ async function requireKnownFormat(folder: string): Promise<void> {
   );
 }
 
-/**
- * Records each format when all managers support it, because it may be written from then on. Returns a function that
- * stops this.
- */
-function noteFormats(folder: string, { store }: Pick<Replica, 'store'>, log: Log): () => void {
-  let noted = 0;
-  const look = () => {
+/** Records each format when all managers support it, because it may be written from then on. */
+function recordFormats(folder: string, { store }: Pick<Replica, 'store'>, log: Log): () => void {
+  let recorded = 0;
+  const check = () => {
     const format = commonFormat(store.view());
-    if (format <= noted) return;
-    noted = format;
+    if (format <= recorded) return;
+    recorded = format;
     replaceFile(pathOf(folder), `${format}\n`).catch((thrown: unknown) => {
-      noted = 0;
-      log('warn', 'The format of the log could not be noted.', { reason: describeError(thrown) });
+      recorded = 0;
+      log('warn', 'Cannot record the format of the log.', { reason: describeError(thrown) });
     });
   };
-  look();
+  check();
   return store.watch((changes) => {
-    const mayMatter =
-      changes.length === 0 ||
-      changes.some((change) => change.kind === 'put' && change.object.kind === 'node');
-    if (mayMatter) look();
+    if (mayAffect(changes, 'node')) check();
   });
 }
 
 /** The interval of repeated announcements until the store has the new addresses. */
 const RETRY_MS = 2_000;
 
-interface AnnounceDependencies {
-  readonly nodeId: string;
-  /** The address of the API and of replication for other managers. */
-  readonly address: string;
-  readonly raftAddress: string;
+interface AnnounceDependencies extends ManagerDependencies {
   readonly replica: Replica;
   readonly toLeader: ToLeader;
-  readonly identities: IdentityHolder;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /**
- * Compares the stored addresses of this manager with its current ones, and tells the leader about changes. A manager is
- * identified by its certificate, so it may move. Returns a function that stops this.
+ * Compares the stored addresses of this manager with its current ones, and tells the leader about changes. A
+ * manager is identified by its certificate, so it may move.
  */
 function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
   const { nodeId, address, raftAddress, replica, clock, log } = dependencies;
@@ -430,14 +448,14 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
     const known = replica.store.view().nodes.get(nodeId)?.manager;
     return known !== undefined && (known.address !== address || known.raftAddress !== raftAddress);
   };
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     if (isBusy || !hasMoved()) return;
     isBusy = true;
     try {
       await announce(dependencies);
-      log('info', 'This manager told the others where it is reached.', { address, raftAddress });
+      log('info', 'Announced the new address of this manager.', { address, raftAddress });
     } catch (thrown) {
-      log('warn', 'The new address of this manager could not be announced; it will be tried again.', {
+      log('warn', 'The new address of this manager could not be announced; retrying.', {
         address,
         error: describeError(thrown),
       });
@@ -445,9 +463,9 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
     isBusy = false;
     next.in(RETRY_MS);
   };
-  const next = createNextLook(clock, look);
-  const unwatch = replica.store.watch(() => void look());
-  void look();
+  const next = createDelayedRun(clock, check);
+  const unwatch = replica.store.watch(() => void check());
+  void check();
   return () => {
     unwatch();
     next.close();

@@ -36,9 +36,7 @@ export interface MembershipContext extends MembershipDependencies {
   rejection: string;
   /** Transitions run one at a time. */
   queue: Promise<unknown>;
-  /** Checks whether the node has its wanted role. */
   readonly checkRole: () => void;
-  /** Cancels the next check. */
   cancelRoleCheck: () => void;
 }
 
@@ -49,7 +47,7 @@ export function inTurn<T>(context: MembershipContext, transition: () => Promise<
   return result;
 }
 
-/** Returns the manager of this node. Throws FAILED_PRECONDITION or UNAVAILABLE with the reason when there is none. */
+/** Throws FAILED_PRECONDITION or UNAVAILABLE with the reason when this node has no manager. */
 export function requireManager({
   active,
   isLocked,
@@ -59,9 +57,7 @@ export function requireManager({
     throw new SkepError(
       'FAILED_PRECONDITION',
       'this node is not a swarm manager: it is not part of a swarm',
-      {
-        help: 'create a swarm with skep swarm init, or join one with skep swarm join',
-      },
+      { help: 'create a swarm with skep swarm init, or join one with skep swarm join' },
     );
   }
   if (active.manager === null && active.state.role === 'manager') {

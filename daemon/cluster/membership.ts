@@ -6,12 +6,13 @@ import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/ob
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
-import { decodeBackup, objectsOfBackup, partsOfState } from '../../manager/backup/backup-decoder.ts';
+import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decoder.ts';
 import { preparedForRestore } from '../../manager/backup/core/only-manager.ts';
 import { signingRoot, trustedRootsPem } from '../../manager/ca/core/root-rotation.ts';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
+import { encodeParts } from '../../manager/store/replica.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type {
   SwarmInitRequest,
@@ -33,7 +34,7 @@ import {
 import { activate, raftAddressOf } from './activation.ts';
 import { advertiseAddress, ownAddresses, splitHostPort } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
-import { goOnAlone } from './force-new-cluster.ts';
+import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPlace } from './manager-role.ts';
 import {
   type ActiveMember,
@@ -46,14 +47,13 @@ import { FIRST_RAFT_ID, firstObjects } from './new-cluster.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
 import { becomeManager, checkRole, untilCaughtUp } from './role-change.ts';
 
-/** The timeout for leaving the quorum by force. */
 const LEAVE_QUORUM_TIMEOUT_MS = 15_000;
 const LEAVE_QUORUM_RETRY_MS = 200;
 
 export interface Membership {
   /** Returns null outside a cluster. */
   active(): ActiveMember | null;
-  /** Returns the manager of this node. Throws FAILED_PRECONDITION or UNAVAILABLE with the reason when there is none. */
+  /** Throws FAILED_PRECONDITION or UNAVAILABLE with the reason when this node has no manager. */
   requireManager(): ManagerRole;
   /** Returns why the managers refuse this node; empty when they do not. */
   rejection(): string;
@@ -62,7 +62,7 @@ export interface Membership {
   leave(force: boolean): Promise<void>;
   /** Reports whether this manager waits for the unlock key. */
   isLocked(): boolean;
-  /** Unlocks a manager. Throws PERMISSION_DENIED for a wrong key. */
+  /** Throws PERMISSION_DENIED for a wrong key. */
   unlock(unlockKey: string): Promise<void>;
   /** Creates a cluster from a backup, with this node as its only manager. */
   restore(request: RestoreRequest, backup: AsyncIterable<Uint8Array>): Promise<SwarmInitResponse>;
@@ -81,7 +81,7 @@ function requireInactive(context: MembershipContext): void {
 }
 
 async function init(context: MembershipContext, request: SwarmInitRequest): Promise<SwarmInitResponse> {
-  if (request.forceNewCluster) return goOnAlone(context, request);
+  if (request.forceNewCluster) return forceNewCluster(context, request);
   requireInactive(context);
   validateClusterSpec(request.spec);
   const { options, clock, random } = context;
@@ -155,8 +155,8 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
 }
 
 /**
- * A node that joins as a manager is one when the command ends. After a failure it keeps trying, and the command says
- * so.
+ * Waits until a node that joined as a manager is ready as one. After a failure, the node keeps trying, and the command
+ * prints a warning.
  */
 async function enterQuorum(context: MembershipContext): Promise<void> {
   const { active } = context;
@@ -191,7 +191,7 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
   await forget(context);
 }
 
-/** Without its unlock key a manager can only delete its state. The others remove it by themselves. */
+/** A locked manager can only delete its own state. The other managers remove it from the quorum later. */
 async function leaveLocked(context: MembershipContext, force: boolean): Promise<void> {
   if (!force) throw managerIsLocked();
   context.isLocked = false;
@@ -199,7 +199,7 @@ async function leaveLocked(context: MembershipContext, force: boolean): Promise<
   await forget(context);
 }
 
-/** Best effort, because the other managers may be unreachable. */
+/** A failure is only logged, because the other managers may be unreachable. */
 async function leaveQuorum({ clock, log }: MembershipContext, { manager }: ActiveMember): Promise<void> {
   const untilMs = clock.nowMs() + LEAVE_QUORUM_TIMEOUT_MS;
   for (;;) {
@@ -208,12 +208,12 @@ async function leaveQuorum({ clock, log }: MembershipContext, { manager }: Activ
       return;
     } catch (thrown) {
       // A leader transfers the lead first, and the next leader removes it.
-      const mayWorkNow = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
-      if (mayWorkNow && clock.nowMs() < untilMs) {
+      const mayRetry = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+      if (mayRetry && clock.nowMs() < untilMs) {
         await pause(clock, LEAVE_QUORUM_RETRY_MS);
         continue;
       }
-      log('warn', 'This manager leaves although the others could not take it out of the quorum.', {
+      log('warn', 'Cannot remove this manager from the quorum; it leaves anyway.', {
         error: describeError(thrown),
       });
       return;
@@ -255,15 +255,15 @@ async function forget({ options: { dataRoot } }: MembershipContext): Promise<voi
 async function resume(context: MembershipContext, unlockKey: Uint8Array | null): Promise<void> {
   const { options, log } = context;
   const { dataRoot } = options;
-  const remembered = await loadNodeState(dataRoot);
-  if (remembered === null) return;
-  const opened = await openNodeSecrets(secretsPlace(dataRoot), remembered.role === 'manager', unlockKey);
+  const stored = await loadNodeState(dataRoot);
+  if (stored === null) return;
+  const opened = await openNodeSecrets(secretsPlace(dataRoot), stored.role === 'manager', unlockKey);
   if (opened === undefined) {
     throw new SkepError(
       'DATA_LOSS',
       `${dataRoot} belongs to a node of a cluster, but contains no certificate`,
       {
-        help: 'restore the folder certificates in it, or remove node.json and join the cluster again',
+        help: `restore the folder ${dataRoot}/certificates, or remove ${dataRoot}/node.json and join the cluster again`,
       },
     );
   }
@@ -273,9 +273,9 @@ async function resume(context: MembershipContext, unlockKey: Uint8Array | null):
     return;
   }
   const { secrets } = opened;
-  if (remembered.role === 'manager' && secrets.keys() === null) await secrets.addKeys(null);
-  const state = withPresentAddress(context, remembered);
-  if (state !== remembered) await saveNodeState(dataRoot, state);
+  if (stored.role === 'manager' && secrets.keys() === null) await secrets.addKeys(null);
+  const state = withCurrentAddress(context, stored);
+  if (state !== stored) await saveNodeState(dataRoot, state);
   await activate(context, state, opened, null);
   checkRole(context);
 }
@@ -289,8 +289,8 @@ async function unlock(context: MembershipContext, text: string): Promise<void> {
   await resume(context, parseUnlockKey(text));
 }
 
-/** The machine's address may have changed while the daemon was down. The managers are told later. */
-function withPresentAddress({ options, log }: MembershipContext, state: NodeState): NodeState {
+/** The machine's address may have changed while the daemon was down. The managers are informed later. */
+function withCurrentAddress({ options, log }: MembershipContext, state: NodeState): NodeState {
   const { host, port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
   const interfaces = networkInterfaces();
   const isHere = Object.values(interfaces).some((infos) => infos?.some(({ address }) => address === host));
@@ -299,12 +299,12 @@ function withPresentAddress({ options, log }: MembershipContext, state: NodeStat
     const found = advertiseAddress(options.advertiseAddress, `0.0.0.0:${port}`, interfaces);
     const advertise = `${found.host}:${found.port}`;
     if (advertise === state.advertiseAddress) return state;
-    log('info', 'This node is reached at another address than before.', { address: advertise });
+    log('info', 'The address of this node has changed.', { address: advertise });
     const dataPathAddress = state.dataPathAddress === host ? found.host : state.dataPathAddress;
     return { ...state, advertiseAddress: advertise, dataPathAddress };
   } catch (thrown) {
-    // The address may still be right behind a router.
-    log('debug', 'The advertised address stays as it was.', { reason: describeError(thrown) });
+    // Behind a router, the stored address may still be correct.
+    log('debug', 'Keeping the advertised address of this node.', { reason: describeError(thrown) });
     return state;
   }
 }
@@ -319,7 +319,6 @@ async function close(context: MembershipContext): Promise<void> {
   await active.agent.close();
 }
 
-/** Creates the node's membership, which is joined and left by transitions. */
 export function createMembership(dependencies: MembershipDependencies): Membership {
   const context: MembershipContext = {
     ...dependencies,
@@ -377,7 +376,7 @@ async function restoreBackup(
     expiryMs: cluster.spec.certificateExpiryMs,
     random,
   });
-  const unnumbered: NodeState = {
+  const stateWithoutRaftId: NodeState = {
     nodeId,
     clusterId: cluster.id,
     role: 'manager',
@@ -390,12 +389,12 @@ async function restoreBackup(
   const version = decoded.header.index + 1;
   const self = {
     nodeId,
-    endpoints: { address: addresses.advertiseAddress, raftAddress: raftAddressOf(unnumbered) },
+    endpoints: { address: addresses.advertiseAddress, raftAddress: raftAddressOf(stateWithoutRaftId) },
     certificateExpiresAtMs: identity.expiresAtMs,
   };
   const prepared = preparedForRestore(objects, self, { version, nowMs });
   const own = prepared.find(({ id }) => id === nodeId);
-  const state = { ...unnumbered, raftId: own?.kind === 'node' ? (own.manager?.raftId ?? 0) : 0 };
+  const state = { ...stateWithoutRaftId, raftId: own?.kind === 'node' ? (own.manager?.raftId ?? 0) : 0 };
   const seed = (secrets: NodeSecrets) =>
     seedMember({
       folder: raftFolder(options.dataRoot),
@@ -404,7 +403,7 @@ async function restoreBackup(
       address: self.endpoints.raftAddress,
       commonName: nodeId,
       index: version,
-      parts: partsOfState(prepared),
+      parts: encodeParts(prepared),
     });
   return becomeFirstManager(context, { state, identity, cluster, objects: null, seed });
 }
@@ -418,7 +417,7 @@ interface FirstManager {
   readonly seed?: (secrets: NodeSecrets) => Promise<void>;
 }
 
-/** Makes this node the first manager of a cluster. Returns what other nodes need to join. */
+/** Returns what other nodes need to join. */
 async function becomeFirstManager(
   context: MembershipContext,
   { state, identity, cluster, objects, seed }: FirstManager,

@@ -1,3 +1,4 @@
+import { newNode } from '../../lib/cluster/new-node.ts';
 import type {
   Cluster,
   Node,
@@ -28,22 +29,12 @@ export interface NewClusterFacts {
   readonly random: Random;
 }
 
-/** The Raft ID of a cluster's first manager. */
 export const FIRST_RAFT_ID = 1;
 
 function firstNode(facts: NewClusterFacts): Node {
+  const availability = (facts.request.availability || 'active') as NodeAvailability;
   return {
-    kind: 'node',
-    id: facts.nodeId,
-    version: 0,
-    createdAtMs: 0,
-    updatedAtMs: 0,
-    spec: {
-      role: 'manager',
-      availability: (facts.request.availability || 'active') as NodeAvailability,
-      labels: {},
-    },
-    status: { state: 'unknown', message: 'starting', address: '' },
+    ...newNode(facts.nodeId, { role: 'manager', availability }, facts.certificateExpiresAtMs, 'starting'),
     manager: {
       raftId: facts.raftId,
       address: facts.advertiseAddress,
@@ -51,8 +42,6 @@ function firstNode(facts: NewClusterFacts): Node {
       leader: true,
       reachability: 'reachable',
     },
-    routerAddress: '',
-    certificateExpiresAtMs: facts.certificateExpiresAtMs,
   };
 }
 

@@ -14,9 +14,7 @@ export interface NodeState {
   readonly raftId: number;
   /** `etcd://…` on a manager whose state is in etcd; otherwise empty. */
   readonly storeAddress: string;
-  /** The listen address of the managers' API. */
   readonly listenAddress: string;
-  /** The address at which others reach this node. */
   readonly advertiseAddress: string;
   /** The address for overlay traffic. */
   readonly dataPathAddress: string;

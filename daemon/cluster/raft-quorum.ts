@@ -7,7 +7,7 @@ import type { QuorumMember } from '../../proto/messages.ts';
 /** A learner with at most this many missing entries can become a voter. */
 const CAUGHT_UP_ENTRIES = 256;
 
-/** Returns the members from a status. Facts that only the leader knows are false elsewhere. */
+/** Facts that only the leader knows are false elsewhere. */
 export function membersOf(status: MemberStatus): readonly QuorumMemberState[] {
   const { voters, votersOutgoing, learners, learnersNext } = status.confState;
   const ids = new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext]);
@@ -38,7 +38,6 @@ export function membersInStore({ nodes }: StoreView): readonly QuorumMember[] {
   });
 }
 
-/** Returns the quorum for the leader's control loop. */
 export function quorumControlOf(member: Member, raftId: number): QuorumControl {
   return {
     raftId,

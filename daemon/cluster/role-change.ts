@@ -11,17 +11,15 @@ import { type ActiveMember, inTurn, type MembershipContext } from './membership-
 import { type NodeState, saveNodeState } from './node-state.ts';
 import { until } from './until.ts';
 
-/** The pause before a failed role change is retried. */
 const RETRY_MS = 2_000;
 /** The longest wait until a new manager has the state. */
 const CATCH_UP_TIMEOUT_MS = 30_000;
 
-/** Returns the role that the managers want this node to have. */
 function wantedRole(active: ActiveMember): NodeRole {
   return active.agent.session.node()?.spec.role ?? active.state.role;
 }
 
-function isSettled(active: ActiveMember): boolean {
+function hasWantedRole(active: ActiveMember): boolean {
   return (wantedRole(active) === 'manager') === (active.manager !== null);
 }
 
@@ -33,7 +31,7 @@ export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
   void inTurn(context, async () => {
     const { active, clock, log } = context;
-    if (active === null || isSettled(active)) return;
+    if (active === null || hasWantedRole(active)) return;
     try {
       if (wantedRole(active) === 'manager') await becomeManager(context, active);
       else await becomeWorker(context, active);
@@ -45,7 +43,7 @@ export function checkRole(context: MembershipContext): void {
         reason,
       });
     }
-    if (!isSettled(active)) context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
+    if (!hasWantedRole(active)) context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
   });
 }
 
@@ -54,18 +52,20 @@ async function setState(context: MembershipContext, active: ActiveMember, state:
   active.state = state;
 }
 
-/** Makes the node a manager, with a certificate for that role and a place in the quorum. */
 export async function becomeManager(context: MembershipContext, active: ActiveMember): Promise<void> {
   const { identities, secrets, renewal } = active;
   if (identities.current().role !== 'manager') await renewal.renewNow();
   if (identities.current().role !== 'manager') {
-    throw new SkepError('UNAVAILABLE', 'the managers have not issued a certificate for a manager yet');
+    throw new SkepError(
+      'UNAVAILABLE',
+      'the managers have not issued a manager certificate for this node yet',
+    );
   }
   let peers: JoinManagersResponse['peers'] = [];
   if (!takesPart(active.state)) {
     // Data from an earlier time as a manager does not match the new Raft ID.
     await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
-    const answer = await askToBeLetIn(active);
+    const answer = await requestAdmission(active);
     peers = answer.peers;
     // From now on the key file decides how the identity is encrypted.
     await setState(context, active, { ...active.state, role: 'manager' });
@@ -83,19 +83,19 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
 }
 
 /** Asks the managers in turn for a Raft ID. Throws the last error. */
-async function askToBeLetIn({ state, identities }: ActiveMember): Promise<JoinManagersResponse> {
+async function requestAdmission({ state, identities }: ActiveMember): Promise<JoinManagersResponse> {
   const addresses = managersFor(state, false).map(({ address }) => address);
   return withAnyManager(managersMethods, addresses, identities, (calls) =>
     calls.join({ address: state.advertiseAddress, raftAddress: raftAddressOf(state) }),
   );
 }
 
-/** Makes the node a worker. Its certificate changes after it has left the quorum. */
+/** The certificate changes after the node has left the quorum. */
 async function becomeWorker(context: MembershipContext, active: ActiveMember): Promise<void> {
   const { identities, secrets, renewal } = active;
   if (identities.current().role !== 'worker') await renewal.renewNow();
   if (identities.current().role !== 'worker') {
-    throw new SkepError('UNAVAILABLE', 'the managers have not issued a certificate for a worker yet');
+    throw new SkepError('UNAVAILABLE', 'the managers have not issued a worker certificate for this node yet');
   }
   const { manager } = active;
   active.manager = null;
@@ -110,15 +110,13 @@ async function becomeWorker(context: MembershipContext, active: ActiveMember): P
 /** Resolves when a new manager has the state. Throws UNAVAILABLE after a timeout. */
 export function untilCaughtUp({ clock }: MembershipContext, { replica }: ManagerRole): Promise<void> {
   return until(clock, CATCH_UP_TIMEOUT_MS, {
-    isSo: () => replica.store.view().cluster !== undefined,
+    condition: () => replica.store.view().cluster !== undefined,
     watch: (look) => replica.store.watch(look),
     error: () =>
       new SkepError(
         'UNAVAILABLE',
         'this node is a manager, but has not received the state of the swarm yet',
-        {
-          help: 'it keeps trying; check that the other managers can reach its replication port',
-        },
+        { help: 'it keeps trying; check that the other managers can reach its replication port' },
       ),
   });
 }

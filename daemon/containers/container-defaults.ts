@@ -49,8 +49,8 @@ function checked(idMap: IdMap): IdMap {
 }
 
 /**
- * Returns the daemon's defaults for containers. Throws INVALID_ARGUMENT or FAILED_PRECONDITION when this node cannot
- * apply them, so that a daemon never starts without requested restrictions.
+ * Throws INVALID_ARGUMENT or FAILED_PRECONDITION when this node cannot apply the defaults, so that a daemon
+ * never starts without requested restrictions.
  */
 export async function readContainerDefaults(options: DefaultOptions): Promise<ContainerDefaults> {
   const accounts = await readAccounts();

@@ -9,7 +9,12 @@ import type { ContainerOnNode } from '../../agent/container/container-on-node.ts
 import { readChanges } from '../../agent/container/core/changes.ts';
 import { changesArguments, mountPointsOf } from '../../agent/container/core/unpack-arguments.ts';
 import { containerOnNode } from '../../agent/container/describe-container.ts';
-import { askOnNode, readOnNode, readyContainer, whileStopped } from '../../agent/container/file-access.ts';
+import {
+  callWithRetry,
+  prepareFileAccess,
+  readWithRetry,
+  whileStopped,
+} from '../../agent/container/file-access.ts';
 import { findOnNode } from '../../agent/container/find-container.ts';
 import { type LocalContext, reportAction } from '../../agent/container/local-context.ts';
 import { listProcesses } from '../../agent/container/process-list.ts';
@@ -36,13 +41,16 @@ async function diff(
   return readChanges(Buffer.concat(pieces), mountPointsOf(container));
 }
 
-/** Records an event of a container. */
-function tell(context: LocalContext, reference: string, action: string, attributes: Labels = {}): void {
+function recordEvent(
+  context: LocalContext,
+  reference: string,
+  action: string,
+  attributes: Labels = {},
+): void {
   const found = findOnNode(context, reference);
   if (found.kind === 'local') reportAction(context, found.record, action, attributes);
 }
 
-/** Returns the handlers for files, processes and resource usage of containers. */
 export function containerFileHandlers(
   { executor, images, usage }: Engine,
   context: LocalContext,
@@ -50,10 +58,10 @@ export function containerFileHandlers(
   const { clock } = context;
   const fileHelper = createFileHelper(UNPACK_BINARY);
   const find = (reference: string) => containerOnNode(context, reference);
-  const ready = (reference: string) => readyContainer(context, fileHelper, reference);
+  const prepare = (reference: string) => prepareFileAccess(context, fileHelper, reference);
   return {
     diff: async ({ reference }, { signal }) => ({
-      changes: await askOnNode(
+      changes: await callWithRetry(
         context,
         async () => find(reference),
         (container) => diff(fileHelper, container, signal),
@@ -62,18 +70,18 @@ export function containerFileHandlers(
     }),
     top: async ({ reference, psArguments }) => {
       const processes = await listProcesses(find(reference), psArguments, clock.nowMs);
-      tell(context, reference, 'top');
+      recordEvent(context, reference, 'top');
       return processes;
     },
     commit: async (request, { signal }) => {
-      const imageId = await askOnNode(
+      const imageId = await callWithRetry(
         context,
         async () => find(request.reference),
         (container) => commitContainer({ fileHelper, images, executor }, container, request, signal),
         signal,
       );
       const { message: comment, image: imageRef } = request;
-      tell(context, request.reference, 'commit', { comment, imageID: imageId, imageRef });
+      recordEvent(context, request.reference, 'commit', { comment, imageID: imageId, imageRef });
       return { imageId };
     },
     stats: (request, { signal }) =>
@@ -88,29 +96,29 @@ export function containerFileHandlers(
         signal,
       ),
     statPath: ({ reference, path }, { signal }) =>
-      askOnNode(
+      callWithRetry(
         context,
-        () => ready(reference),
+        () => prepare(reference),
         (container) => statContainerPath(fileHelper, container, path, signal),
         signal,
       ),
     copyFrom: async function* ({ reference, path }, { signal }) {
-      yield* readOnNode(
+      yield* readWithRetry(
         context,
-        () => ready(reference),
+        () => prepare(reference),
         (container) => copyFromContainer(fileHelper, container, path, signal),
         signal,
       );
-      tell(context, reference, 'archive-path');
+      recordEvent(context, reference, 'archive-path');
     },
     copyTo: async (requests, { signal }) => {
       const iterator = requests[Symbol.asyncIterator]();
       const header = await copyToHeader(iterator);
-      const { id } = await ready(header.reference);
+      const { id } = await prepare(header.reference);
       await whileStopped(context, id, async () =>
-        copyToContainer(fileHelper, await ready(id), header, iterator, signal),
+        copyToContainer(fileHelper, await prepare(id), header, iterator, signal),
       );
-      tell(context, id, 'extract-to-dir');
+      recordEvent(context, id, 'extract-to-dir');
       return DONE;
     },
   };

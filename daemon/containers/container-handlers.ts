@@ -29,7 +29,6 @@ import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
 
 type All = Handlers<typeof containerMethods>;
-/** The handlers for containers' files and processes. */
 export type FileHandlers = Pick<
   All,
   'diff' | 'top' | 'commit' | 'stats' | 'statPath' | 'copyFrom' | 'copyTo'
@@ -103,7 +102,7 @@ function waiting(context: LocalContext): Pick<All, 'wait'> {
   };
 }
 
-/** Returns the handlers for the node's containers. Unknown references throw NOT_FOUND. */
+/** Unknown references throw NOT_FOUND. */
 export function containerHandlers({ context, fileHandlers }: ContainerHandlersDependencies): All {
   return {
     ...fileHandlers,

@@ -19,15 +19,14 @@ import type { ToLeader } from '../control/to-leader.ts';
 
 export type Containers = Handlers<typeof containerMethods>;
 
-/** Calls a method of another node with encoded requests and answers. */
 export type CallNode = (
   target: TunnelTarget,
   requests: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
 
-/** What a node knows about containers on other nodes. */
-export type Elsewhere =
+/** The access of a node to containers on other nodes. */
+export type RemoteContainers =
   | { readonly kind: 'nothing'; readonly help: string }
   | {
       readonly kind: 'tasks';
@@ -39,19 +38,16 @@ export type Elsewhere =
 type Name = keyof typeof containerMethods;
 type Method = (typeof containerMethods)[Name];
 type AnyCall = (request: unknown, call: Call) => unknown;
-
-/** The location of a container. */
-type Spot =
-  | { readonly kind: 'here'; readonly reference: string }
+type Location =
+  | { readonly kind: 'local'; readonly reference: string }
   | {
-      readonly kind: 'away';
+      readonly kind: 'remote';
       readonly reference: string;
       readonly nodeId: string;
       readonly callNode: CallNode;
     };
 
-/** Returns what this node currently knows about containers on other nodes. */
-export function elsewhereOf(membership: Membership): Elsewhere {
+export function remoteContainersOf(membership: Membership): RemoteContainers {
   const active = membership.active();
   if (active === null) return { kind: 'nothing', help: '' };
   const { manager, state } = active;
@@ -71,22 +67,22 @@ export function elsewhereOf(membership: Membership): Elsewhere {
  * Returns the container calls for users. Containers of this node are handled here; on a manager, those of tasks are
  * handled on their node. `create` and `list` concern only this node.
  */
-export function routeContainers(local: Containers, elsewhere: () => Elsewhere): Containers {
+export function routeContainers(local: Containers, remoteContainers: () => RemoteContainers): Containers {
   const entries = Object.entries(containerMethods).map(([key, method]) => {
     const name = key as Name;
-    return [name, route({ local, elsewhere }, name, method)];
+    return [name, route({ local, remoteContainers }, name, method)];
   });
   return Object.fromEntries(entries) as Containers;
 }
 
 interface Router {
   readonly local: Containers;
-  readonly elsewhere: () => Elsewhere;
+  readonly remoteContainers: () => RemoteContainers;
 }
 
 function route(router: Router, name: Name, method: Method): unknown {
-  const here = router.local[name] as AnyCall;
-  if (name === 'create' || name === 'list') return here;
+  const callHere = router.local[name] as AnyCall;
+  if (name === 'create' || name === 'list') return callHere;
   if (name === 'stats') return (request: ContainerStatsRequest, call: Call) => stats(router, request, call);
   switch (method.kind) {
     case 'unary':
@@ -95,15 +91,15 @@ function route(router: Router, name: Name, method: Method): unknown {
       return (request: Referring, call: Call) => answerMany(router, name, request, call);
     case 'clientStream':
       return async (requests: AsyncIterable<unknown>, call: Call) => {
-        const { spot, all } = await placeStream(router, requests, call);
-        if (spot.kind === 'here') return here(all, call);
-        return lastOf(callAway(spot, name, all, call.signal));
+        const { location, locatedRequests } = await locateForStream(router, requests, call);
+        if (location.kind === 'local') return callHere(locatedRequests, call);
+        return lastOf(callOtherNode(location, name, locatedRequests, call.signal));
       };
     case 'bidi':
       return async function* (requests: AsyncIterable<unknown>, call: Call) {
-        const { spot, all } = await placeStream(router, requests, call);
-        if (spot.kind === 'here') yield* here(all, call) as AsyncIterable<unknown>;
-        else yield* callAway(spot, name, all, call.signal);
+        const { location, locatedRequests } = await locateForStream(router, requests, call);
+        if (location.kind === 'local') yield* callHere(locatedRequests, call) as AsyncIterable<unknown>;
+        else yield* callOtherNode(location, name, locatedRequests, call.signal);
       };
   }
 }
@@ -114,14 +110,14 @@ interface Referring {
 
 /** Asks this node first, because that costs least. */
 async function answerOne(router: Router, name: Name, request: Referring, call: Call): Promise<unknown> {
-  const here = router.local[name] as AnyCall;
+  const callHere = router.local[name] as AnyCall;
   try {
-    return await here(request, call);
+    return await callHere(request, call);
   } catch (thrown) {
-    const spot = await placeAfter(router, request.reference, thrown, call);
-    const moved = { ...request, reference: spot.reference };
-    if (spot.kind === 'here') return here(moved, call);
-    return lastOf(callAway(spot, name, only(moved), call.signal));
+    const location = await locateAfterError(router, request.reference, thrown, call);
+    const locatedRequest = { ...request, reference: location.reference };
+    if (location.kind === 'local') return callHere(locatedRequest, call);
+    return lastOf(callOtherNode(location, name, only(locatedRequest), call.signal));
   }
 }
 
@@ -131,17 +127,17 @@ async function* answerMany(
   request: Referring,
   call: Call,
 ): AsyncGenerator<unknown> {
-  const spot = await place(router, request.reference, call);
-  const moved = { ...request, reference: spot.reference };
-  if (spot.kind === 'away') yield* callAway(spot, name, only(moved), call.signal);
-  else yield* (router.local[name] as AnyCall)(moved, call) as AsyncIterable<unknown>;
+  const location = await locate(router, request.reference, call);
+  const locatedRequest = { ...request, reference: location.reference };
+  if (location.kind === 'remote') yield* callOtherNode(location, name, only(locatedRequest), call.signal);
+  else yield* (router.local[name] as AnyCall)(locatedRequest, call) as AsyncIterable<unknown>;
 }
 
 /** Returns the location of the container in the first request, and the requests with its ID there. */
-async function placeStream(router: Router, requests: AsyncIterable<unknown>, call: Call) {
+async function locateForStream(router: Router, requests: AsyncIterable<unknown>, call: Call) {
   const source = requests[Symbol.asyncIterator]();
   const first = await source.next();
-  const all = (head: readonly unknown[]): AsyncIterable<unknown> =>
+  const withFirst = (head: readonly unknown[]): AsyncIterable<unknown> =>
     (async function* () {
       yield* head;
       yield* { [Symbol.asyncIterator]: () => source };
@@ -149,11 +145,12 @@ async function placeStream(router: Router, requests: AsyncIterable<unknown>, cal
   const reference = first.done === true ? undefined : referenceOf(first.value as FirstRequest);
   // The node's own handler describes a missing reference best.
   if (first.done === true || reference === undefined) {
-    const spot: Spot = { kind: 'here', reference: '' };
-    return { spot, all: all(first.done === true ? [] : [first.value]) };
+    const location: Location = { kind: 'local', reference: '' };
+    return { location, locatedRequests: withFirst(first.done === true ? [] : [first.value]) };
   }
-  const spot = await place(router, reference, call);
-  return { spot, all: all([withReference(first.value as FirstRequest, spot.reference)]) };
+  const location = await locate(router, reference, call);
+  const request = withReference(first.value as FirstRequest, location.reference);
+  return { location, locatedRequests: withFirst([request]) };
 }
 
 type FirstRequest = Partial<StreamInput> & Partial<CopyToRequest>;
@@ -173,23 +170,28 @@ function withReference(first: FirstRequest, reference: string): FirstRequest {
 }
 
 /** Finds a container on this node, or the task with this name. */
-async function place(router: Router, reference: string, call: Call): Promise<Spot> {
+async function locate(router: Router, reference: string, call: Call): Promise<Location> {
   try {
     await router.local.inspect({ reference, size: false }, call);
   } catch (thrown) {
-    if (isNotFound(thrown)) return placeElsewhere(router, reference, thrown);
+    if (isNotFound(thrown)) return locateTask(router, reference, thrown);
     // Any other error means that the container is here.
   }
-  return { kind: 'here', reference };
+  return { kind: 'local', reference };
 }
 
-/** Like {@link place}, after this node refused a call. Throws that error unless the container is unknown here. */
-async function placeAfter(router: Router, reference: string, thrown: unknown, call: Call): Promise<Spot> {
+/** Like {@link locate}, after this node refused a call. Throws that error unless the container is unknown here. */
+async function locateAfterError(
+  router: Router,
+  reference: string,
+  thrown: unknown,
+  call: Call,
+): Promise<Location> {
   if (!isNotFound(thrown)) throw thrown;
-  const spot = await place(router, reference, call);
+  const location = await locate(router, reference, call);
   // The container is here, but something inside it was not found.
-  if (spot.kind === 'here' && spot.reference === reference) throw thrown;
-  return spot;
+  if (location.kind === 'local' && location.reference === reference) throw thrown;
+  return location;
 }
 
 function isNotFound(thrown: unknown): thrown is SkepError {
@@ -197,8 +199,8 @@ function isNotFound(thrown: unknown): thrown is SkepError {
 }
 
 /** Throws `thrown` with a hint when no task has this name either. */
-async function placeElsewhere(router: Router, reference: string, thrown: SkepError): Promise<Spot> {
-  const known = router.elsewhere();
+async function locateTask(router: Router, reference: string, thrown: SkepError): Promise<Location> {
+  const known = router.remoteContainers();
   if (known.kind === 'nothing') {
     if (known.help === '') throw thrown;
     throw new SkepError('NOT_FOUND', thrown.message, { help: known.help });
@@ -206,13 +208,12 @@ async function placeElsewhere(router: Router, reference: string, thrown: SkepErr
   await known.replica.readBarrier();
   const task: Task | undefined = findTaskOfContainer(known.replica.store.view(), reference);
   if (task === undefined) throw thrown;
-  if (task.nodeId === known.nodeId) return { kind: 'here', reference: task.id };
-  return { kind: 'away', reference: task.id, nodeId: task.nodeId, callNode: known.callNode };
+  if (task.nodeId === known.nodeId) return { kind: 'local', reference: task.id };
+  return { kind: 'remote', reference: task.id, nodeId: task.nodeId, callNode: known.callNode };
 }
 
-/** Makes a call on the node of a task. */
-async function* callAway(
-  { nodeId, callNode }: Extract<Spot, { kind: 'away' }>,
+async function* callOtherNode(
+  { nodeId, callNode }: Extract<Location, { kind: 'remote' }>,
   name: Name,
   requests: AsyncIterable<unknown>,
   signal: AbortSignal,
@@ -227,13 +228,14 @@ async function* callAway(
   }
 }
 
-async function* only(request: unknown): AsyncGenerator<unknown> {
+/** Returns the requests of a call with a single one. */
+export async function* only<Request>(request: Request): AsyncGenerator<Request> {
   yield request;
 }
 
 /** Returns the only answer of a call, and reads to the end so that the other side is not interrupted. */
-async function lastOf(answers: AsyncIterable<unknown>): Promise<unknown> {
-  let last: { readonly answer: unknown } | undefined;
+export async function lastOf<Answer>(answers: AsyncIterable<Answer>): Promise<Answer> {
+  let last: { readonly answer: Answer } | undefined;
   for await (const answer of answers) last = { answer };
   if (last === undefined) throw new SkepError('INTERNAL', 'the node did not answer');
   return last.answer;
@@ -246,18 +248,20 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
     yield* router.local.stats(request, call);
     return;
   }
-  const spots = await Promise.all(references.map((reference) => place(router, reference, call)));
-  const groups = new Map<string, { readonly spot: Spot; readonly references: string[] }>();
-  for (const spot of spots) {
-    const key = spot.kind === 'here' ? '' : spot.nodeId;
-    const group = groups.get(key) ?? { spot, references: [] };
-    group.references.push(spot.reference);
+  const locations = await Promise.all(references.map((reference) => locate(router, reference, call)));
+  const groups = new Map<string, { readonly location: Location; readonly references: string[] }>();
+  for (const location of locations) {
+    const key = location.kind === 'local' ? '' : location.nodeId;
+    const group = groups.get(key) ?? { location, references: [] };
+    group.references.push(location.reference);
     groups.set(key, group);
   }
-  const sources = [...groups.values()].map(({ spot, references: ofNode }) => {
-    const ofSpot: ContainerStatsRequest = { references: ofNode, ...how };
-    if (spot.kind === 'here') return router.local.stats(ofSpot, call);
-    return callAway(spot, 'stats', only(ofSpot), call.signal) as ReturnType<Containers['stats']>;
+  const sources = [...groups.values()].map(({ location, references: ofNode }) => {
+    const groupRequest: ContainerStatsRequest = { references: ofNode, ...how };
+    if (location.kind === 'local') return router.local.stats(groupRequest, call);
+    return callOtherNode(location, 'stats', only(groupRequest), call.signal) as ReturnType<
+      Containers['stats']
+    >;
   });
   const [first, ...others] = sources;
   if (first !== undefined && others.length === 0) yield* first;
@@ -279,15 +283,15 @@ interface Part {
 export async function* mergeStats(sources: readonly Source[]): AsyncGenerator<ContainerStatsMessage> {
   const iterators = sources.map((source) => source[Symbol.asyncIterator]());
   const parts = new Map<number, Part>(
-    iterators.map((_, place) => [place, { latest: undefined, isFresh: false }]),
+    iterators.map((_, index) => [index, { latest: undefined, isFresh: false }]),
   );
   const take = (place: number) => {
     const taken = (async () => ({ place, result: await iterators[place]?.next() }))();
-    // It may reject after all callers have left.
+    // This promise may reject after all callers have left.
     taken.catch(() => undefined);
     return taken;
   };
-  const pending = new Map(iterators.map((_, place) => [place, take(place)]));
+  const pending = new Map(iterators.map((_, index) => [index, take(index)]));
   try {
     while (pending.size > 0) {
       const { place, result } = await Promise.race(pending.values());

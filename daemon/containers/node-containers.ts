@@ -15,7 +15,6 @@ export interface NodeContainersDependencies extends NodeSeams {
   readonly networks: NodeNetworks;
 }
 
-/** Returns the ports that services publish on this node. */
 export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly HeldPort[] {
   const here = new Set(
     backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),

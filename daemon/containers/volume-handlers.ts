@@ -47,14 +47,14 @@ export function volumeHandlers(engine: Engine, membership: Membership): VolumeHa
   const { volumes } = engine;
   return {
     createVolume: async ({ name, driver, labels, options }) => {
-      const given =
+      const named =
         name === ''
           ? {
               name: randomBytes(RANDOM_NAME_BYTES).toString('hex'),
               labels: { ...labels, [ANONYMOUS_VOLUME_LABEL]: '' },
             }
           : { name, labels };
-      return toMessage(await volumes.create({ ...given, driver, options }));
+      return toMessage(await volumes.create({ ...named, driver, options }));
     },
     // Unfinished copies are of no use to anybody yet.
     listVolumes: async () => ({

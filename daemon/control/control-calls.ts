@@ -35,7 +35,6 @@ export function controlOnSocket(
   });
 }
 
-/** Returns the control API for the cluster port, where managers forward requests. */
 export function controlOnClusterPort(answer: ControlAnswer, authorize: CallAuthorizer): Control {
   return everyMethod(async (name, request, call) => {
     authorize.manager(call, name.charAt(0).toUpperCase() + name.slice(1));
@@ -84,6 +83,7 @@ const READS: ReadonlySet<Name> = new Set<Name>([
   'listCertificates',
   'getCertificate',
   'listDashboardUsers',
+  'listRepositories',
   'saveBackup',
   'watch',
   'events',

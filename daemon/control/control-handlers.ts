@@ -1,4 +1,6 @@
+import type { StoreObject } from '../../lib/domain/objects.ts';
 import { SkepError, toCancellation } from '../../lib/errors.ts';
+import { objectEvent } from '../../lib/events/object-event.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { ControlApi } from '../../manager/api/control-api.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
@@ -12,10 +14,9 @@ import type { RootControl } from '../../manager/ca/rotate-root.ts';
 import { CONTROLLERS } from '../../manager/controllers.ts';
 import type { Dispatcher } from '../../manager/dispatcher/dispatcher.ts';
 import type { LogBroker } from '../../manager/logbroker/log-broker.ts';
-import { explainTask, findTaskOfPlace } from '../../manager/plan/explain-task.ts';
-import { forecastChange } from '../../manager/plan/forecast.ts';
-import { taskMoves } from '../../manager/plan/task-moves.ts';
-import { isBeingLeft } from '../../manager/store/network-users.ts';
+import { explainTask, findTaskOfSlot } from '../../manager/plan/explain-task.ts';
+import { forecastChange, taskMoves } from '../../manager/plan/forecast.ts';
+import { isSoonUnused } from '../../manager/store/network-users.ts';
 import type { DecisionContext, Store } from '../../manager/store/store.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
 import type {
@@ -28,9 +29,9 @@ import type {
 import type { Call, Handlers } from '../../proto/rpc.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import type { CertificateControl } from '../certificates/certificate-control.ts';
-import { followObjects } from '../events/cluster-events.ts';
-import { messagesOf } from '../events/event-log.ts';
+import { createEventLog, type EventLog, messagesOf } from '../events/event-log.ts';
 import { answerForRequest, answersForStack, type ImageResolver } from '../images/registry-answers.ts';
+import type { RepositoryControl } from '../repositories/repository-control.ts';
 import type { BackupControl } from '../volumes/backup-control.ts';
 import type { VolumeControl } from '../volumes/volume-control.ts';
 
@@ -39,6 +40,7 @@ export interface ControlHandlersOptions {
   readonly root: RootControl;
   readonly volumes: VolumeControl & BackupControl;
   readonly certificates: CertificateControl;
+  readonly repositories: RepositoryControl;
   readonly store: Store;
   /** Throws NOT_LEADER. */
   readonly logBroker: () => LogBroker;
@@ -52,21 +54,22 @@ export interface ControlHandlersOptions {
 export const TASKS_END_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
 
-async function untilUnused(store: Store, reference: string, signal: AbortSignal): Promise<void> {
+async function untilUnused(store: Store, networkId: string, signal: AbortSignal): Promise<void> {
   const untilMs = Date.now() + TASKS_END_TIMEOUT_MS;
   while (!signal.aborted && Date.now() < untilMs) {
     const view = store.view();
-    if (!isBeingLeft(view, findNetwork(view, reference))) return;
+    const network = view.networks.get(networkId);
+    if (network === undefined || !isSoonUnused(view, network)) return;
     await pause(systemClock, POLL_INTERVAL_MS, signal);
   }
 }
 
-/** Returns the control API as gRPC handlers. */
 export function controlHandlers({
   api,
   root,
   volumes,
   certificates,
+  repositories,
   store,
   logBroker,
   dispatcher,
@@ -79,6 +82,7 @@ export function controlHandlers({
     ...root,
     ...volumes,
     ...certificates,
+    ...repositories,
     createService: async (request, call) => {
       const answer = await answerForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
@@ -88,16 +92,19 @@ export function controlHandlers({
       const answer = await answerForRequest(store, resolve, request, call.signal);
       return api.updateService(request, answer, authorOf(call));
     },
+    abortService: ({ reference }, call) => api.abortService(reference, authorOf(call)),
     rollBackService: (request, call) => api.rollBackService(request, authorOf(call)),
     planRollBack: (request, { signal }) => planRollBack(store, request, signal),
     planChange: (request, { signal }) => planChange({ store, resolve }, request, signal),
     explainTask: async ({ reference }) => {
       const view = store.view();
-      return explainTask(view, findTaskOfPlace(view, reference), Date.now());
+      return explainTask(view, findTaskOfSlot(view, reference), Date.now());
     },
     removeNetwork: async (request, { signal }) => {
-      await untilUnused(store, request.reference, signal);
-      return api.removeNetwork(request);
+      const { id } = findNetwork(store.view(), request.reference);
+      await untilUnused(store, id, signal);
+      // In the meantime, the managers may have removed it as part of a stack.
+      return store.view().networks.has(id) ? api.removeNetwork(request) : {};
     },
     deployStack: async (request, call) => {
       const answers = await answersForStack(store, resolve, request, call.signal);
@@ -120,7 +127,6 @@ export function controlHandlers({
   };
 }
 
-/** The minimum time between notifications of a watcher. */
 const WATCH_PAUSE_MS = 20;
 
 /** Resolves at the next store change that affects one of the services, or when the signal aborts. */
@@ -133,14 +139,14 @@ function nextChange(store: Store, serviceIds: ReadonlySet<string>, signal: Abort
         const serviceId = object.kind === 'task' ? object.serviceId : object.id;
         return serviceIds.size === 0 || serviceIds.has(serviceId);
       });
-      if (touches) settle();
+      if (touches) finish();
     });
-    function settle(): void {
+    function finish(): void {
       unwatch();
-      signal.removeEventListener('abort', settle);
+      signal.removeEventListener('abort', finish);
       resolve();
     }
-    signal.addEventListener('abort', settle);
+    signal.addEventListener('abort', finish);
   });
 }
 
@@ -167,7 +173,6 @@ function currentContext(): DecisionContext {
   return { nowMs: Date.now(), newId: () => newId(systemRandom) };
 }
 
-/** Returns the effects of a change. */
 async function planChange(
   dependencies: PlanDependencies,
   request: PlanRequest,
@@ -177,7 +182,6 @@ async function planChange(
   return planRule(dependencies.store, await ruleOf(dependencies, request, context, signal), context, signal);
 }
 
-/** Returns the effects of a rollback to an earlier revision. */
 function planRollBack(
   store: Store,
   request: RollBackServiceRequest,
@@ -233,4 +237,27 @@ async function ruleOf(
     });
   }
   throw new SkepError('INVALID_ARGUMENT', 'the request has no change to plan');
+}
+
+/** Returns the events of the cluster's objects, from the changes that this manager applies. */
+export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
+  const log = createEventLog();
+  // Earlier versions of the objects, which are no longer in the store after a change.
+  const known = new Map<string, StoreObject>();
+  const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
+  for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
+    for (const object of table.values()) known.set(object.id, object);
+  }
+  store.watch((changes, _index, decidedAtMs) => {
+    const events = changes.flatMap((change) => {
+      const id = change.kind === 'put' ? change.object.id : change.id;
+      const before = known.get(id);
+      const after = change.kind === 'put' ? change.object : undefined;
+      if (after === undefined) known.delete(id);
+      else known.set(id, after);
+      return objectEvent(before, after, decidedAtMs) ?? [];
+    });
+    log.add(events);
+  });
+  return log.read;
 }

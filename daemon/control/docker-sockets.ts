@@ -1,18 +1,14 @@
 import { chmod, chown, readFile, readlink, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodeCalls } from '../../docker-api/endpoint.ts';
-import { createBuildTable } from '../../docker-api/server/build-table.ts';
+import { createBuildTable, createFirstSizes, type NodeCalls } from '../../docker-api/endpoint.ts';
 import { createDockerServer } from '../../docker-api/server/docker-server.ts';
 import { createExecTable } from '../../docker-api/server/exec-table.ts';
-import { createFirstSizes } from '../../docker-api/server/first-sizes.ts';
 import { createFirstStreams } from '../../docker-api/server/first-streams.ts';
 import { VERSION } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 import { type DockerTcpOptions, openDockerTcp } from './docker-tcp.ts';
-import { findGroupId, listenOnPassed, listenOnSocket } from './local-socket.ts';
+import { findGroupId, listenOnPassed, listenOnSocket, USER_GROUP } from './local-socket.ts';
 
-/** Members of this group may use the Docker API, which gives them the rights of root. */
-const GROUP = 'skep';
 const HELP = 'stop that daemon, or choose another path with --docker-socket';
 
 export interface DockerSockets {
@@ -32,7 +28,7 @@ export async function openDockerSockets(
     builds: createBuildTable(),
   };
   const node: NodeCalls = { ...calls, sessions };
-  const groupId = await findGroupId(GROUP);
+  const groupId = await findGroupId(USER_GROUP);
   if (groupId !== null) {
     // Members may pass through the folder to the socket but cannot list it.
     await chown(runRoot, 0, groupId);
@@ -81,7 +77,7 @@ export function passedDescriptors(
   const count = Number(LISTEN_PID) === pid ? Number(LISTEN_FDS) : 0;
   return Array.from(
     { length: Number.isInteger(count) && count > 0 ? count : 0 },
-    (_, at) => FIRST_PASSED + at,
+    (_, index) => FIRST_PASSED + index,
   );
 }
 

@@ -1,18 +1,18 @@
-import type { Server } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { createSecureDockerServer, type DockerServerOptions } from '../../docker-api/server/docker-server.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { dockerHosts, refusalOfClient } from '../../manager/ca/docker-access.ts';
-import type { Store } from '../../manager/store/store.ts';
-import { type HostPort, splitHostPort } from '../cluster/addresses.ts';
+import { mayAffect, type Store } from '../../manager/store/store.ts';
+import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { createCertifier } from '../identity/node-identity.ts';
+import { listenOnAddress } from './local-socket.ts';
 
 const DEFAULT_PORT = 2376;
 /** Changes of the allowed clients take effect at once; the node's role and the time are checked this often. */
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 const EVERYWHERE = '0.0.0.0';
 
 export interface DockerTcpOptions extends DockerServerOptions {
@@ -29,24 +29,10 @@ export function addressForClients(address: string, own: string): string {
   return `${host === EVERYWHERE ? splitHostPort(own, port).host : host}:${port}`;
 }
 
-function listen(server: Server, { host, port }: HostPort): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      reject(
-        new SkepError('FAILED_PRECONDITION', `cannot serve Docker's API on ${host}:${port}`, {
-          help: 'choose another address with --docker-tcp',
-          cause,
-        }),
-      );
-    });
-    server.listen(port, host, resolve);
-  });
-}
-
-/** Calls `look` after changes of the allowed clients, and regularly. */
+/** Calls `check` after changes of the allowed clients, and regularly. */
 async function followAccess(
   store: () => Store | undefined,
-  look: () => Promise<void>,
+  check: () => Promise<void>,
   { clock, wakeup, signal }: { readonly clock: Clock; readonly wakeup: Wakeup; readonly signal: AbortSignal },
 ): Promise<void> {
   let followed: Store | undefined;
@@ -56,13 +42,12 @@ async function followAccess(
     if (current !== followed) {
       unwatch?.();
       unwatch = current?.watch((changes) => {
-        if (changes.some((change) => change.kind === 'put' && change.object.kind === 'cluster'))
-          wakeup.wake();
+        if (mayAffect(changes, 'cluster')) wakeup.wake();
       });
       followed = current;
     }
-    await look();
-    const cancel = clock.schedule(LOOK_MS, wakeup.wake);
+    await check();
+    const cancel = clock.schedule(CHECK_MS, wakeup.wake);
     await wakeup.next();
     cancel();
   }
@@ -95,12 +80,15 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     }
     return refusal;
   });
-  await listen(server, splitHostPort(address, DEFAULT_PORT));
+  await listenOnAddress(server, splitHostPort(address, DEFAULT_PORT), {
+    subject: "Docker's API",
+    help: 'choose another address with --docker-tcp',
+  });
 
   const certify = createCertifier(server, options);
   const warn = warnOnce(log);
   const stop = new AbortController();
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const own = addressForClients(address, membership.active()?.state.advertiseAddress ?? EVERYWHERE);
     const access = accessNow();
     const names = [
@@ -112,7 +100,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     for (const socket of admitted) if (refusalNow(socket) !== null) socket.destroy();
   };
   const wakeup = createWakeup(stop.signal);
-  const following = followAccess(store, look, { clock, wakeup, signal: stop.signal });
+  const following = followAccess(store, check, { clock, wakeup, signal: stop.signal });
   return {
     async close() {
       stop.abort();

@@ -1,10 +1,11 @@
 import type { Cluster } from '../../lib/domain/objects.ts';
 import { describeError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
-import type { Seams } from '../../lib/seams.ts';
-import { rootsForNodes } from '../../manager/ca/core/root-rotation.ts';
+import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
+import type { Clock, Log, Seams } from '../../lib/seams.ts';
+import { createDelayedRun } from '../../lib/time/timing.ts';
+import { decideRotation, rootsForNodes } from '../../manager/ca/core/root-rotation.ts';
 import { createJoinToken } from '../../manager/ca/root-authority.ts';
-import { startRotationLoop } from '../../manager/ca/rotation-loop.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
 import { startCertificateLoop } from '../../manager/ca/sites/certificate-loop.ts';
 import { createDnsProviders } from '../../manager/ca/sites/dns-provider.ts';
@@ -16,16 +17,19 @@ import { createManagers, type Managers } from '../../manager/quorum/managers.ts'
 import type { QuorumControl } from '../../manager/quorum/quorum-control.ts';
 import { startQuorumLoop } from '../../manager/quorum/quorum-loop.ts';
 import type { Replica } from '../../manager/store/replica.ts';
-import type { Store } from '../../manager/store/store.ts';
+import { mayAffect, type Store } from '../../manager/store/store.ts';
 import { createTunnelBroker, type TunnelBroker } from '../../manager/tunnel/tunnel-broker.ts';
+import { findPortState } from '../../platform/try-ports.ts';
 import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
 import { startImageTracking } from '../images/image-tracking.ts';
 import type { ImageResolver } from '../images/registry-answers.ts';
+import { type RepositoryLoop, startRepositoryLoop } from '../repositories/repository-loop.ts';
+import type { WorkingCopies } from '../repositories/working-copies.ts';
 import { startVolumeBackups, type VolumeBackups } from '../volumes/volume-backups.ts';
 import { startVolumeMover, type VolumeMover } from '../volumes/volume-mover.ts';
 
-/** How long a leader waits before it starts again when it could not announce itself in the store. */
-const BEGIN_AGAIN_MS = 1_000;
+/** The pause before a leader restarts after it could not announce itself in the store. */
+const RESTART_MS = 1_000;
 
 /** The services that run only on the leader. */
 export interface Leading {
@@ -34,7 +38,7 @@ export interface Leading {
   readonly tunnels: TunnelBroker;
   readonly volumeMover: VolumeMover;
   readonly volumeBackups: VolumeBackups;
-  /** Answers the other managers. */
+  readonly repositories: Pick<RepositoryLoop, 'check'>;
   readonly managers: Managers;
   close(): void;
 }
@@ -46,6 +50,7 @@ export interface LeadingDependencies extends Seams {
   readonly quorum: QuorumControl | null;
   readonly resolve: ImageResolver;
   readonly askAuthority: AskAuthority;
+  readonly copies: WorkingCopies;
 }
 
 /** Returns the addresses of all active managers for agents, this one first. */
@@ -59,11 +64,7 @@ export function managerAddresses(store: Store, nodeId: string): readonly Manager
 function followManagers(store: Store, nodeId: string) {
   let addresses: readonly ManagerAddress[] | undefined;
   const unwatch = store.watch((changes) => {
-    const isTouched = changes.some((change) =>
-      change.kind === 'put' ? change.object.kind === 'node' : change.objectKind === 'node',
-    );
-    // Without changes, the whole state was replaced.
-    if (isTouched || changes.length === 0) addresses = undefined;
+    if (mayAffect(changes, 'node')) addresses = undefined;
   });
   const current = (): readonly ManagerAddress[] => {
     addresses ??= managerAddresses(store, nodeId);
@@ -96,25 +97,40 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     random,
     log,
     managers: managers.current,
+    isMachineAnswering: async ({ status, description }) => {
+      const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
+      return (await findPortState(status.address, port)) !== 'silent';
+    },
     roots: createRootsOf(store),
   });
   const logBroker = createLogBroker({ store, clock, newId: nextId, log });
   const tunnels = createTunnelBroker({ store, clock, newId: nextId });
   const volumeMover = startVolumeMover({ store, tunnels, clock, log });
   const volumeBackups = startVolumeBackups({ store, tunnels, clock, log });
-  const loop = startControlLoop({ store, controllers: CONTROLLERS, clock, newId: nextId, log });
+  const loop = startControlLoop({
+    store,
+    controllers: CONTROLLERS,
+    clock,
+    newId: nextId,
+    log,
+    loads: dispatcher.loads,
+  });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };
   const quorumLoop = startQuorumLoop(quorumDependencies);
   const stopTracking = startImageTracking({ store, resolve, clock, log });
   const stopRotating = startRotationLoop({ store, newJoinToken, clock, log });
   const stopCertificates = startCertificateLoop({
-    ...{ store, clock, random, log },
+    store,
+    clock,
+    random,
+    log,
     ask: dependencies.askAuthority,
     changeRecord: createDnsProviders(),
     isAnswered: dispatcher.isAnswered,
   });
+  const repositories = startRepositoryLoop({ store, copies: dependencies.copies, clock, log });
   dispatcher.start().catch((thrown: unknown) => {
-    log('warn', 'This manager could not start as leader; it tries again.', {
+    log('warn', 'This manager could not start as leader; retrying.', {
       error: describeError(thrown),
     });
     onFailure();
@@ -125,6 +141,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     tunnels,
     volumeMover,
     volumeBackups,
+    repositories,
     managers: createManagers(quorumDependencies),
     close() {
       managers.close();
@@ -135,6 +152,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
       stopTracking();
       stopRotating();
       stopCertificates();
+      repositories.close();
       dispatcher.stop();
       logBroker.stop();
       tunnels.stop();
@@ -143,7 +161,6 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
 }
 
 export interface LeadingPump {
-  /** Returns the running services; null while this manager does not lead. */
   current(): Leading | null;
   close(): void;
 }
@@ -152,11 +169,11 @@ export interface LeadingPump {
 export function followLeadership(dependencies: LeadingDependencies): LeadingPump {
   const { replica, clock, log } = dependencies;
   let current: { readonly term: number; readonly leading: Leading } | null = null;
-  let cancelAgain: () => void = () => undefined;
+  let cancelRestart: () => void = () => undefined;
   let isClosed = false;
 
   const end = (): void => {
-    cancelAgain();
+    cancelRestart();
     current?.leading.close();
     current = null;
   };
@@ -170,7 +187,7 @@ export function followLeadership(dependencies: LeadingDependencies): LeadingPump
     log('info', 'This manager leads.', { term });
     const leading = beginLeading(dependencies, () => {
       if (current?.leading !== leading) return;
-      cancelAgain = clock.schedule(BEGIN_AGAIN_MS, () => {
+      cancelRestart = clock.schedule(RESTART_MS, () => {
         end();
         reconcile();
       });
@@ -186,5 +203,61 @@ export function followLeadership(dependencies: LeadingDependencies): LeadingPump
       unwatch();
       end();
     },
+  };
+}
+
+/** Changes of nodes within this time are handled together. */
+const COALESCE_MS = 100;
+/** Needed because certificates of absent nodes expire without a change in the store, and to retry errors. */
+const CHECK_EVERY_MS = 30_000;
+
+interface RotationLoopDependencies {
+  readonly store: Store;
+  readonly newJoinToken: (rootCertificatePem: string) => string;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Runs the steps of a root rotation on the leader. Idle without a rotation. */
+export function startRotationLoop({ store, newJoinToken, clock, log }: RotationLoopDependencies): () => void {
+  const isRunning = () => store.view().cluster?.rootRotation !== undefined;
+  let isDue = false;
+  const next = createDelayedRun(clock, check);
+
+  async function check(): Promise<void> {
+    isDue = false;
+    if (!isRunning()) return;
+    try {
+      let hasDecided = false;
+      await store.update((view) => {
+        const changes = decideRotation(view, clock.nowMs(), newJoinToken);
+        hasDecided = changes.length > 0;
+        return changes;
+      });
+      if (hasDecided) {
+        log(
+          'info',
+          isRunning()
+            ? 'The new root now signs certificates.'
+            : 'Completed the rotation of the cluster root.',
+        );
+      }
+    } catch (thrown) {
+      log('warn', 'A step of the root rotation failed; retrying.', {
+        error: describeError(thrown),
+      });
+    }
+    if (!isDue) next.in(CHECK_EVERY_MS);
+  }
+
+  const unwatch = store.watch(() => {
+    if (isDue || !isRunning()) return;
+    isDue = true;
+    next.in(COALESCE_MS);
+  });
+  next.in(0);
+  return () => {
+    unwatch();
+    next.close();
   };
 }

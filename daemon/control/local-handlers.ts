@@ -1,11 +1,23 @@
 import type { LocalContainers } from '../../agent/container/local-containers.ts';
+import { sendAll } from '../../agent/network/kernel-port.ts';
+import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
+import { parseLinks } from '../../agent/network/netlink/core/netlink-parser.ts';
+import { DEFAULT_API_PORT, RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
+import type { PeerItem } from '../../lib/domain/assignment.ts';
 import { SkepError } from '../../lib/errors.ts';
+import type { PeerFacts } from '../../lib/host-check/peer-check.ts';
+import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { runToEnd } from '../../platform/run-program.ts';
+import { createSlots } from '../../platform/slots.ts';
 import { systemClock } from '../../platform/system-clock.ts';
-import type { NodeInfo } from '../../proto/messages.ts';
+import { tryPorts } from '../../platform/try-ports.ts';
+import type { NodeInfo, PeerChecks } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { localMethods } from '../../proto/services.ts';
-import { checkPeers } from '../cluster/check-peers.ts';
+import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
+import type { ActiveMember } from '../cluster/membership-context.ts';
 import { requireKnownUsers, volumeHandlers } from '../containers/volume-handlers.ts';
 import type { Dashboard } from '../dashboard/dashboard.ts';
 import { type Engine, VERSION } from '../engine.ts';
@@ -30,7 +42,6 @@ interface UploadMessage<Header> {
   readonly data: Uint8Array;
 }
 
-/** Splits an upload into its header and its data. */
 async function openUpload<Header>(
   messages: AsyncIterable<UploadMessage<Header>>,
 ): Promise<{ readonly header: Header; readonly data: AsyncIterable<Uint8Array> }> {
@@ -48,6 +59,14 @@ async function openUpload<Header>(
   return { header, data: rest() };
 }
 
+/** Returns the state of this node in its swarm, in the words of `docker info`. */
+function swarmStateOf(membership: Membership): NodeInfo['swarmState'] {
+  const active = membership.active();
+  if (active === null) return membership.isLocked() ? 'locked' : 'inactive';
+  if (membership.rejection() !== '') return 'error';
+  return active.agent.session.node() === null ? 'pending' : 'active';
+}
+
 async function describeNode({
   options,
   engine,
@@ -55,23 +74,13 @@ async function describeNode({
   containers,
 }: LocalDependencies): Promise<NodeInfo> {
   const active = membership.active();
-  const rejection = membership.rejection();
   const quorum = await active?.manager?.quorumInfo().catch(() => undefined);
   return {
     nodeId: active?.state.nodeId ?? '',
     clusterId: active?.state.clusterId ?? '',
-    swarmState:
-      active === null
-        ? membership.isLocked()
-          ? 'locked'
-          : 'inactive'
-        : rejection !== ''
-          ? 'error'
-          : active.agent.session.node() === null
-            ? 'pending'
-            : 'active',
+    swarmState: swarmStateOf(membership),
     role: active?.state.role ?? '',
-    error: rejection || (active?.managerFailure ?? ''),
+    error: membership.rejection() || (active?.managerFailure ?? ''),
     version: VERSION,
     hostname: options.hostname,
     advertiseAddress: active?.state.advertiseAddress ?? '',
@@ -130,5 +139,112 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
       await requireKnownUsers(engine, membership, 'image');
       return images.remove(reference, { force, inUse: imageUsersOf(dependencies) });
     },
+  };
+}
+
+const PEERS_AT_ONCE = 16;
+/** The other node tests ports for a few seconds before it answers. */
+const ANSWER_TIMEOUT_MS = 10_000;
+const PING_TIMEOUT_MS = 10_000;
+/** The size of the IPv4 and ICMP headers. */
+const ECHO_HEAD_BYTES = 28;
+
+/** Reports whether an ICMP echo of this size is answered; undefined without `ping`. */
+async function echo(address: string, bytes: number): Promise<boolean | undefined> {
+  const size = String(Math.max(0, bytes - ECHO_HEAD_BYTES));
+  // Three packets, because one may be lost. Fragmentation is off, or they would always fit.
+  const words = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'do', '-s', size, address];
+  const end = await runToEnd('ping', words, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
+  return end === null ? undefined : end.code === 0;
+}
+
+interface PeerCheckContext {
+  readonly active: ActiveMember;
+  readonly clock: Clock;
+  readonly transferPort: number;
+  /** The largest packet of the overlay. */
+  readonly largeBytes: number;
+}
+
+/** Returns the manager ports of a peer that this node uses. */
+function managerPorts({ state }: ActiveMember, peerId: string): readonly number[] {
+  const manager = state.managers.find(({ nodeId }) => nodeId === peerId);
+  if (manager === undefined) return [];
+  const { port } = splitHostPort(manager.address, DEFAULT_API_PORT);
+  return state.role === 'manager' && state.storeAddress === '' ? [port, port + RAFT_PORT_OFFSET] : [port];
+}
+
+/** Returns the ports of this node that a peer uses. */
+function ownPorts({ active, transferPort }: PeerCheckContext, peerIsManager: boolean): readonly number[] {
+  const { state } = active;
+  const transfer = transferPort === 0 ? [] : [transferPort];
+  if (state.role !== 'manager') return transfer;
+  const { port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
+  const raft = peerIsManager && state.storeAddress === '' ? [port + RAFT_PORT_OFFSET] : [];
+  return [...transfer, port, ...raft];
+}
+
+async function checkPeer(context: PeerCheckContext, peer: PeerItem): Promise<PeerFacts> {
+  const { active, clock, transferPort, largeBytes } = context;
+  const { id: nodeId, hostname, dataPathAddress: address, routerAddress } = peer;
+  // The managers know ports that a node chose itself. Other nodes assume the default.
+  const reportedPort = active.manager?.replica.store.view().nodes.get(nodeId)?.description?.transferPort;
+  const peerTransferPort = reportedPort ?? (transferPort || undefined);
+  const peerManagerPorts = managerPorts(active, nodeId);
+  const testFromPeer = async () => {
+    if (peerTransferPort === undefined) return null;
+    const source = { nodeId, hostname, address: `${address}:${peerTransferPort}` };
+    const askedAtMs = clock.nowMs();
+    const ports = ownPorts(context, peerManagerPorts.length > 0);
+    const answer = await active.agent.transfer.reach(source, ports, AbortSignal.timeout(ANSWER_TIMEOUT_MS));
+    return { ports: answer.ports, clockAheadMs: aheadMs(answer.nowMs, askedAtMs, clock.nowMs()) };
+  };
+  const portsToTest = [...(peerTransferPort === undefined ? [] : [peerTransferPort]), ...peerManagerPorts];
+  const [there, resultOfPeer, smallPacket, largePacket] = await Promise.all([
+    tryPorts(address, portsToTest),
+    testFromPeer().catch(() => null),
+    echo(routerAddress, 0),
+    echo(routerAddress, largeBytes),
+  ]);
+  return {
+    hostname,
+    address,
+    there,
+    back: resultOfPeer?.ports ?? [],
+    wasAsked: resultOfPeer !== null,
+    ...(smallPacket === undefined ? {} : { smallPacket }),
+    ...(largePacket === undefined ? {} : { largePacket }),
+    largeBytes,
+    ...(resultOfPeer === null ? {} : { clockAheadMs: resultOfPeer.clockAheadMs }),
+  };
+}
+
+/** Returns how far the clock of the other node is ahead; 0 if its time is between the request and the answer. */
+function aheadMs(peerMs: number, askedAtMs: number, answeredAtMs: number): number {
+  if (peerMs < askedAtMs) return peerMs - askedAtMs;
+  return Math.max(0, peerMs - answeredAtMs);
+}
+
+/** Tests all connections between this node and the others. Throws FAILED_PRECONDITION outside a swarm. */
+async function checkPeers(
+  { network, executor }: Pick<Engine, 'network' | 'executor'>,
+  membership: Pick<Membership, 'active'>,
+  clock: Clock,
+): Promise<PeerChecks> {
+  const active = membership.active();
+  if (active === null) throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
+  const { state, agent } = active;
+  const transferPort = agent.transfer.port ?? 0;
+  const [links] = await sendAll(executor.netlink, [dumpMessage('links')]);
+  const overlay = parseLinks(links?.messages ?? []).find(({ name }) => name === OVERLAY_LINK);
+  const largeBytes = overlay?.mtu ?? 0;
+  const context = { active, clock, transferPort, largeBytes };
+  const slots = createSlots(PEERS_AT_ONCE);
+  const others = network.networkState().peers.filter(({ id }) => id !== state.nodeId);
+  return {
+    peers: await Promise.all(others.map((peer) => slots.run(() => checkPeer(context, peer)))),
+    apiPort: splitHostPort(state.advertiseAddress, DEFAULT_API_PORT).port,
+    dataPathPort: state.dataPathPort,
+    transferPort,
   };
 }

@@ -2,20 +2,24 @@ import { chmod, chown, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { connect as connectSocket, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 
-import { SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
+import type { HostPort } from '../cluster/addresses.ts';
+
+/** Members of this group may use the sockets of the node, which gives them the rights of root. */
+export const USER_GROUP = 'skep';
 
 const PROBE_TIMEOUT_MS = 1_000;
 
 function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connectSocket(path);
-    const settle = (served: boolean) => {
+    const finish = (served: boolean) => {
       socket.destroy();
       resolve(served);
     };
-    socket.setTimeout(PROBE_TIMEOUT_MS, () => settle(true));
-    socket.on('connect', () => settle(true));
-    socket.on('error', () => settle(false));
+    socket.setTimeout(PROBE_TIMEOUT_MS, () => finish(true));
+    socket.on('connect', () => finish(true));
+    socket.on('error', () => finish(false));
   });
 }
 
@@ -75,7 +79,21 @@ export function listenOnPassed(server: Server, descriptor: number): Promise<void
   });
 }
 
-/** Returns the ID of a group; null for an unknown name. */
+/** Throws FAILED_PRECONDITION with `subject` and `help` when listening fails. */
+export function listenOnAddress(
+  server: Server,
+  { host, port }: HostPort,
+  { subject, help }: { readonly subject: string; readonly help: string },
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    server.once('error', (cause) => {
+      const message = `cannot serve ${subject} on ${host}:${port}: ${describeError(cause)}`;
+      reject(new SkepError('FAILED_PRECONDITION', message, { help, cause }));
+    });
+    server.listen(port, host, resolve);
+  });
+}
+
 export async function findGroupId(name: string): Promise<number | null> {
   const groups = await readFile('/etc/group', 'utf8').catch(() => '');
   const found = groups.split('\n').find((line) => line.startsWith(`${name}:`));

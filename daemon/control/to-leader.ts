@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { notLeading, type Replica } from '../../manager/store/replica.ts';
@@ -13,7 +13,7 @@ import type { Leading } from './leading.ts';
 /** How long a request waits for a leader: several elections, but less than the timeout of a call. */
 const LEADER_WAIT_MS = 10_000;
 /** The interval of retries when the known leader does not answer. */
-const LOOK_AGAIN_MS = 100;
+const CHECK_AGAIN_MS = 100;
 
 const FORWARDED_METHODS = {
   ...controlMethods,
@@ -22,18 +22,16 @@ const FORWARDED_METHODS = {
   ...tunnelMethods,
 } as const;
 
-/** Requests of other managers to the leader. */
 export type LeaderCalls = RpcClient<typeof FORWARDED_METHODS>;
 
 /** Marks calls that a manager forwarded, so that they are not forwarded again. */
 const FORWARDED_HEADER = 'skep-forwarded';
 
 type Local<T> = (leading: Leading) => Promise<T>;
-/** Makes the call with at least the given settings. */
 type Remote<T> = (calls: LeaderCalls, settings: CallSettings) => Promise<T>;
 
 export interface ToLeader {
-  /** Answers a call like `run`, forwarding `headers`. A forwarded call is answered here at once, or refused. */
+  /** Like `run`, for a call with `headers` to forward. Calls from other managers are never forwarded again. */
   answer<T>(
     call: Call,
     local: Local<T>,
@@ -47,7 +45,7 @@ export interface ToLeader {
    */
   run<T>(local: Local<T>, remote: Remote<T>): Promise<T>;
   isLeading(): boolean;
-  /** Returns the services of this leader. Throws NOT_LEADER. */
+  /** Throws NOT_LEADER. */
   requireLeading(): Leading;
   /** Returns the host:port of the leader's API, which may be this manager's; empty without a known leader. */
   leaderAddress(): string;
@@ -57,7 +55,6 @@ export interface ToLeader {
 export interface ToLeaderOptions {
   readonly replica: Replica;
   readonly identities: IdentityHolder;
-  /** Returns the services while this manager leads; null otherwise. */
   readonly leading: () => Leading | null;
   readonly clock: Clock;
 }
@@ -92,14 +89,14 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
     const untilMs = clock.nowMs() + LEADER_WAIT_MS;
     let unreached: SkepError | undefined;
     for (;;) {
-      let asked: typeof connection;
+      let usedConnection: typeof connection;
       try {
         const current = leading();
         if (current !== null) return await whileLeading(replica, () => local(current));
         const address = leaderAddress();
         if (address !== '' && !replica.leadership().isLeader) {
           const calls = callsTo(address);
-          asked = connection;
+          usedConnection = connection;
           return await remote(calls, { headers: { [FORWARDED_HEADER]: '1' } }).catch((thrown: unknown) => {
             throw withVersion(withUnknownOutcome(thrown), replica);
           });
@@ -108,7 +105,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
         if (!changedNothing(thrown)) throw thrown;
         unreached = thrown;
         // Retry with a new connection, because this one would wait before it reconnects.
-        if (thrown instanceof ConnectionError && connection === asked) disconnect();
+        if (thrown instanceof ConnectionError && connection === usedConnection) disconnect();
       }
       if (clock.nowMs() >= untilMs) throw noLeader(replica, unreached);
       await changeOfLeadership(replica, clock);
@@ -120,9 +117,9 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
       if (call.header(FORWARDED_HEADER) !== undefined) {
         return whileLeading(replica, async () => local(requireLeading()));
       }
-      const further = headers?.(call);
+      const callHeaders = headers?.(call);
       return run(local, (calls, settings) =>
-        remote(calls, { signal: call.signal, headers: { ...further, ...settings.headers } }),
+        remote(calls, { signal: call.signal, headers: { ...callHeaders, ...settings.headers } }),
       );
     },
     run,
@@ -136,7 +133,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
   };
 }
 
-/** Errors that do not depend on the state. */
+/** Errors that are correct even if this manager has an old state. */
 const STATE_INDEPENDENT_ERRORS: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'UNAVAILABLE',
@@ -194,13 +191,13 @@ function changedNothing(thrown: unknown): thrown is SkepError {
 /** Resolves when the leader changes, or after a short time. */
 function changeOfLeadership(replica: Replica, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
-    const settle = (): void => {
+    const finish = (): void => {
       cancel();
       unwatch();
       resolve();
     };
-    const cancel = clock.schedule(LOOK_AGAIN_MS, settle);
-    const unwatch = replica.onLeadership(settle);
+    const cancel = clock.schedule(CHECK_AGAIN_MS, finish);
+    const unwatch = replica.onLeadership(finish);
   });
 }
 

@@ -2,7 +2,7 @@ import { SkepError } from '../../lib/errors.ts';
 import type { NodeReference } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
-import type { Elsewhere } from '../containers/container-router.ts';
+import { lastOf, only, type RemoteContainers } from '../containers/container-router.ts';
 
 export type Holdings = Handlers<typeof holdingsMethods>;
 
@@ -10,38 +10,30 @@ export interface AskNodeDependencies {
   readonly control: Pick<Handlers<typeof controlMethods>, 'getNode'>;
   /** This node's answers about itself. */
   readonly own: Holdings;
-  /** The connection to other nodes. */
-  readonly elsewhere: () => Elsewhere;
+  readonly remoteContainers: () => RemoteContainers;
 }
 
 type Name = keyof typeof holdingsMethods;
 type Ask = (request: NodeReference, call: Call) => Promise<unknown>;
 
-async function* only(request: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield request;
-}
-
-/** Returns the answer of the node that a request names, by name or ID. Throws why there is none. */
 async function ask(
-  { control, own, elsewhere }: AskNodeDependencies,
+  { control, own, remoteContainers }: AskNodeDependencies,
   name: Name,
-  given: NodeReference,
+  nodeRequest: NodeReference,
   call: Call,
 ): Promise<unknown> {
-  const node = await control.getNode({ reference: given.reference }, call);
-  const known = elsewhere();
+  const node = await control.getNode({ reference: nodeRequest.reference }, call);
+  const known = remoteContainers();
   if (known.kind === 'nothing') {
     throw new SkepError('UNAVAILABLE', 'this node cannot reach other nodes', { help: known.help });
   }
-  const request = { ...given, reference: node.id };
+  const request = { ...nodeRequest, reference: node.id };
   if (node.id === known.nodeId) return (own[name] as Ask)(request, call);
   const method: Method = holdingsMethods[name];
   const target = { nodeId: node.id, method: method.path };
-  let answer: Uint8Array | undefined;
   try {
-    // Reads to the end, so that the node is not interrupted.
-    for await (const last of known.callNode(target, only(method.request.encode(request)), call.signal))
-      answer = last;
+    const answers = known.callNode(target, only(method.request.encode(request)), call.signal);
+    return method.response.decode(await lastOf(answers));
   } catch (thrown) {
     if (!(thrown instanceof SkepError) || thrown.code !== 'UNIMPLEMENTED') throw thrown;
     const { hostname = node.id, engineVersion = '' } = node.description ?? {};
@@ -51,11 +43,9 @@ async function ask(
       cause: thrown,
     });
   }
-  if (answer === undefined) throw new SkepError('INTERNAL', 'the node did not answer');
-  return method.response.decode(answer);
 }
 
-/** Returns the handlers for what a node holds, which ask the node itself. */
+/** Returns the handlers that request the containers, volumes and disk usage from a node. */
 export function holdingsOfNodes(dependencies: AskNodeDependencies): Holdings {
   const names = Object.keys(holdingsMethods) as Name[];
   const asking = names.map((name): [Name, Ask] => [

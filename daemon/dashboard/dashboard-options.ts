@@ -2,8 +2,8 @@ import type { Command } from 'commander';
 
 import { append } from '../images/image-options.ts';
 
-/** The address at which managers serve the dashboard to users. */
-export interface DashboardPlace {
+/** How managers serve the dashboard to users. */
+export interface DashboardSettings {
   /** In the form `host[:port]`; empty when it is not served. */
   readonly address: string;
   /** Additional host names, besides those of the node and its certificate. */
@@ -15,17 +15,25 @@ export interface DashboardPlace {
 
 export function addDashboardOptions(command: Command): Command {
   return command
-    .option('--dashboard <address>', 'where managers serve the dashboard to its users: 0.0.0.0:8443', '')
-    .option('--dashboard-name <name>', 'a name that browsers call it by (repeatable)', append, [])
-    .option('--dashboard-cert <file>', "certificate to show there, PEM, instead of one of the cluster's", '')
-    .option('--dashboard-key <file>', 'its private key', '');
+    .option(
+      '--dashboard <address>',
+      'address at which managers serve the dashboard over TLS: 0.0.0.0:8443',
+      '',
+    )
+    .option('--dashboard-name <name>', 'additional host name of the dashboard (repeatable)', append, [])
+    .option(
+      '--dashboard-cert <file>',
+      'TLS certificate of the dashboard (PEM); by default, the cluster issues one',
+      '',
+    )
+    .option('--dashboard-key <file>', 'key of the certificate in --dashboard-cert', '');
 }
 
-/** Reads the options. Exits when they contradict each other. */
-export function dashboardPlaceOf(command: Command): DashboardPlace {
+/** Exits when the options contradict each other. */
+export function dashboardSettingsOf(command: Command): DashboardSettings {
   const { dashboard, dashboardName, dashboardCert, dashboardKey } = command.opts();
   if ((dashboardCert === '') !== (dashboardKey === ''))
-    command.error('--dashboard-cert and --dashboard-key go together', { exitCode: 2 });
+    command.error('--dashboard-cert and --dashboard-key must be used together', { exitCode: 2 });
   if (dashboard === '' && (dashboardCert !== '' || dashboardName.length > 0))
     command.error('--dashboard-cert and --dashboard-name need --dashboard', { exitCode: 2 });
   return {

@@ -4,22 +4,22 @@ import { join } from 'node:path';
 import type { Role } from '../../dashboard/protocol.ts';
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { PROJECT_ROOT } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 import { LINK_PATH } from './core/request-rules.ts';
 import { addLink, isExpecting, LINK_MS, noSessions } from './core/sessions.ts';
 import { createGate, newToken } from './gate.ts';
-import { createGuests, type ManagerHere } from './guests.ts';
 import type { PageServices } from './page-calls.ts';
+import { createPageConnections, type ManagerHere } from './page-connections.ts';
 import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
 import { openTeamServer } from './team-server.ts';
 
 const LOOPBACK = '127.0.0.1';
-/** The default port. If it is in use, another one is chosen. */
+/** If this port is in use, another one is chosen. */
 const DEFAULT_PORT = 8947;
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
 
 export interface DashboardDependencies extends Seams {
   readonly options: Pick<DaemonOptions, 'dashboard' | 'hostname'>;
@@ -32,7 +32,6 @@ export interface DashboardLink {
   readonly expiresAtMs: number;
 }
 
-/** The dashboard of a node while it is a manager. */
 export interface Dashboard {
   /** Starts serving users if the options say so. Throws FAILED_PRECONDITION when the address is in use. */
   open(): Promise<void>;
@@ -51,7 +50,7 @@ function listen(server: Server, port: number): Promise<number> {
   });
 }
 
-async function listenSomewhere(server: Server): Promise<number> {
+async function listenOnAnyPort(server: Server): Promise<number> {
   try {
     return await listen(server, DEFAULT_PORT);
   } catch (thrown) {
@@ -72,57 +71,66 @@ interface Listening {
 /** The loopback port is open only from the first link to the end of the last session. */
 export function createDashboard(dependencies: DashboardDependencies): Dashboard {
   const { options, membership, services, clock, random, log } = dependencies;
-  const { dashboard: place, hostname } = options;
+  const { dashboard: settings, hostname } = options;
   const sessions = noSessions();
   const managerNow = (): ManagerHere | undefined => {
     const active = membership.active();
     if (active === null || active.manager === null) return undefined;
     return { nodeId: active.state.nodeId, store: active.manager.replica.store };
   };
-  const guests = createGuests({ managerNow, services, clock });
+  const pageConnections = createPageConnections({ managerNow, services, clock });
   const gate = createGate({
     sessions,
-    // Browsers share cookies between all ports of a host, so that managers need different names.
+    // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
     cookie: { name: () => `skep-${membership.active()?.state.nodeId.slice(0, 8)}`, isSecure: false },
     hasManager: () => managerNow() !== undefined,
     isKnown: () => true,
-    ...{ guests, clock, random },
+    pageConnections,
+    clock,
+    random,
   });
   let files: Promise<ReadonlyMap<string, PageFile>> | undefined;
   const readFiles = () => {
     files ??= readPageFiles(join(PROJECT_ROOT, 'dist', 'dashboard'));
     return files;
   };
-  let team: { close(): void } | undefined;
+  let teamServer: { close(): void } | undefined;
   let listening: Promise<Listening> | undefined;
 
   const begin = async (): Promise<Listening> => {
-    const door = { scheme: 'http', isKnownName: () => false } as const;
-    const server = createPageServer({ door, gate, files: await readFiles(), log });
-    const port = await listenSomewhere(server);
-    const stopLooking = lookRegularly(clock, LOOK_MS, async () => {
-      guests.look();
-      if (!isExpecting(sessions, clock.nowMs())) end();
+    const pageAddress = { scheme: 'http', isKnownName: () => false } as const;
+    const server = createPageServer({ pageAddress, gate, files: await readFiles(), log });
+    const port = await listenOnAnyPort(server);
+    const stopChecking = runPeriodically(clock, CHECK_MS, async () => {
+      pageConnections.check();
+      if (!isExpecting(sessions, clock.nowMs())) await end();
     });
     return {
       port,
       close() {
-        stopLooking();
+        stopChecking();
         server.close();
         server.closeAllConnections();
       },
     };
   };
-  const end = (): void => {
+  const end = async (): Promise<void> => {
     const ending = listening;
     listening = undefined;
-    ending?.then(({ close }) => close()).catch(() => undefined);
+    await ending?.then(({ close }) => close()).catch(() => undefined);
   };
 
   return {
     async open() {
-      if (place.address !== '')
-        team = await openTeamServer({ ...dependencies, place, hostname, guests, files: await readFiles() });
+      if (settings.address !== '')
+        teamServer = await openTeamServer({
+          ...dependencies,
+          settings,
+          hostname,
+          pageConnections,
+          control: services.control,
+          files: await readFiles(),
+        });
     },
     async link(role) {
       membership.requireManager();
@@ -137,11 +145,9 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
       return { url: `http://${LOOPBACK}:${port}${LINK_PATH}${token}`, expiresAtMs: nowMs + LINK_MS };
     },
     async close() {
-      guests.close();
-      team?.close();
-      const ending = listening;
-      listening = undefined;
-      await ending?.then(({ close }) => close()).catch(() => undefined);
+      pageConnections.close();
+      teamServer?.close();
+      await end();
     },
   };
 }

@@ -11,7 +11,7 @@ import {
   type Visitor,
   visitorOf,
 } from './core/sessions.ts';
-import type { Guests } from './guests.ts';
+import type { PageConnections } from './page-connections.ts';
 import type { Gate } from './page-server.ts';
 
 const TOKEN_BYTES = 32;
@@ -28,14 +28,14 @@ export interface GateOptions {
   readonly isKnown: (visitor: Visitor) => boolean;
   /** Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. Absent when only links are accepted. */
   readonly identify?: (name: string, password: string, address: string) => Promise<Visitor>;
-  readonly guests: Guests;
+  readonly pageConnections: PageConnections;
   readonly clock: Clock;
   readonly random: Random;
 }
 
 /** Accepts links and passwords, and identifies browsers by a cookie. */
 export function createGate(options: GateOptions): Gate {
-  const { sessions, cookie, hasManager, isKnown, identify, guests, clock, random } = options;
+  const { sessions, cookie, hasManager, isKnown, identify, pageConnections, clock, random } = options;
   const help =
     identify === undefined ? 'Run skep dashboard on this machine, and open the link that it prints.' : '';
   const cookieOf = (value: string, maxAgeMs: number): string =>
@@ -47,7 +47,7 @@ export function createGate(options: GateOptions): Gate {
       `Max-Age=${Math.floor(maxAgeMs / 1_000)}`,
       ...(cookie.isSecure ? ['Secure'] : []),
     ].join('; ');
-  const letIn = (visitor: Visitor): string => {
+  const createSession = (visitor: Visitor): string => {
     const token = newToken(random);
     beginSession(sessions, token, visitor, clock.nowMs());
     return cookieOf(token, SESSION_MS);
@@ -67,7 +67,7 @@ export function createGate(options: GateOptions): Gate {
   return {
     useLink(token, cookies) {
       const visitor = takeLink(sessions, token, clock.nowMs());
-      if (visitor !== undefined) return letIn(visitor);
+      if (visitor !== undefined) return createSession(visitor);
       if (visitorBy(tokenIn(cookies)) !== undefined) return undefined;
       throw new SkepError('UNAUTHENTICATED', 'This link was already used, or has expired.', { help });
     },
@@ -76,12 +76,12 @@ export function createGate(options: GateOptions): Gate {
       : {
           logIn: async (name: string, password: string, address: string) => {
             requireManager();
-            return letIn(await identify(name, password, address));
+            return createSession(await identify(name, password, address));
           },
         }),
     logOut(cookies) {
       endSession(sessions, tokenIn(cookies));
-      guests.look();
+      pageConnections.check();
       return cookieOf('', 0);
     },
     requireVisitor(cookies) {
@@ -91,7 +91,7 @@ export function createGate(options: GateOptions): Gate {
     },
     receive(socket: WebSocket, { headers, socket: { remoteAddress = '' } }) {
       const token = tokenIn(headers.cookie);
-      guests.receive(socket, remoteAddress, () => visitorBy(token));
+      pageConnections.receive(socket, remoteAddress, () => visitorBy(token));
     },
   };
 }

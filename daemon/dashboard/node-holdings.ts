@@ -2,7 +2,7 @@ import { loadavg } from 'node:os';
 import { dirname } from 'node:path';
 import { diskSpaceOf } from '../../agent/image/upkeep.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { folderBytes } from '../../platform/folder-bytes.ts';
+import { runToEnd } from '../../platform/run-program.ts';
 import { sharedAnswer } from '../../platform/slots.ts';
 import type {
   HeldContainer,
@@ -26,11 +26,10 @@ import type {
 export const MAX_ENTRIES = 500;
 /** The limit for users of a volume, or members of a network. */
 export const MAX_NAMES = 50;
-/** The time for measuring volumes. Others are listed without their size. */
+/** The time for measuring all volumes. The remaining ones are listed without their size. */
 const VOLUMES_PATIENCE_MS = 2_000;
 const DISK_PATIENCE_MS = 10_000;
 
-/** The handlers that provide the data. */
 export interface HoldingsSources {
   readonly containers: Pick<Handlers<typeof containerMethods>, 'list'>;
   readonly volumes: Pick<Handlers<typeof localMethods>, 'listVolumes' | 'createVolume' | 'removeVolume'>;
@@ -46,7 +45,15 @@ function toContainer({ spec, ...container }: LocalContainerMessage): HeldContain
   const { id, name, state, createdAtMs, startedAtMs, finishedAtMs, exitCode, health, error, ports } =
     container;
   return {
-    ...{ id, name, image: spec.container.image, state, createdAtMs, exitCode, health, error, ports },
+    id,
+    name,
+    image: spec.container.image,
+    state,
+    createdAtMs,
+    exitCode,
+    health,
+    error,
+    ports,
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     ...(finishedAtMs === undefined ? {} : { finishedAtMs }),
   };
@@ -59,15 +66,21 @@ function toVolume({ name, driver, anonymous, createdAtMs, users }: VolumeMessage
 function toNetwork({ network, members }: NodeNetworkMessage, ofCluster: boolean): HeldNetwork {
   const { id, spec, subnet, subnet6 = '', moreSubnets = [], problem = '' } = network;
   return {
-    ...{ id, name: spec.name, driver: spec.driver, ofCluster, problem },
+    id,
+    name: spec.name,
+    driver: spec.driver,
+    ofCluster,
+    problem,
     subnets: [subnet, ...moreSubnets, subnet6].filter((one) => one !== ''),
-    ...{ members: members.slice(0, MAX_NAMES), totalMembers: members.length },
+    members: members.slice(0, MAX_NAMES),
+    totalMembers: members.length,
   };
 }
 
-/** A call by the node itself. */
-const OF_ITSELF: Call = {
-  ...{ peerCertificate: null, peerAddress: 'the dashboard', header: () => undefined },
+const CALL_OF_NODE: Call = {
+  peerCertificate: null,
+  peerAddress: 'the dashboard',
+  header: () => undefined,
   signal: new AbortController().signal,
 };
 
@@ -89,9 +102,9 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   const { dataRoot, layerFolders } = sources;
   const [space, images, { containers }, { volumes }] = await Promise.all([
     diskSpaceOf(dataRoot),
-    sources.images.diskUsage({}, OF_ITSELF),
-    sources.containers.list({ all: true, size: false }, OF_ITSELF),
-    sources.volumes.listVolumes({}, OF_ITSELF),
+    sources.images.diskUsage({}, CALL_OF_NODE),
+    sources.containers.list({ all: true, size: false }, CALL_OF_NODE),
+    sources.volumes.listVolumes({}, CALL_OF_NODE),
   ]);
   const logsOf = (isOfTask: boolean) =>
     containers
@@ -107,7 +120,9 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   const used = (usedBytes: number | undefined) => (usedBytes === undefined ? {} : { usedBytes });
   const { layersBytes, reclaimableBytes, buildCacheBytes } = images;
   return {
-    ...{ folder: dataRoot, sizeBytes: space.totalBytes, freeBytes: space.freeBytes },
+    folder: dataRoot,
+    sizeBytes: space.totalBytes,
+    freeBytes: space.freeBytes,
     shares: [
       { kind: 'images', usedBytes: layersBytes, reclaimableBytes },
       { kind: 'volumes', ...used(data) },
@@ -124,10 +139,9 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   };
 }
 
-/** Returns this node's answers for the dashboard. */
 export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
   const volumes = sharedAnswer(async () => {
-    const all = (await sources.volumes.listVolumes({}, OF_ITSELF)).volumes;
+    const all = (await sources.volumes.listVolumes({}, CALL_OF_NODE)).volumes;
     return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };
   });
   const disk = sharedAnswer(() => measureDisk(sources));
@@ -158,4 +172,23 @@ export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdin
     removeNodeVolume: async ({ name }, call) =>
       sources.volumes.removeVolume({ reference: name, force: false }, call),
   };
+}
+
+/** The length of the output line without its path. */
+const LINE_CHARACTERS = 32;
+
+/** Returns the disk usage of all folders together; undefined after a timeout. A missing folder counts as empty. */
+export async function folderBytes(
+  folders: readonly string[],
+  timeoutMs: number,
+): Promise<number | undefined> {
+  if (folders.length === 0) return 0;
+  // `du` gets the lowest priority, because it reads the whole disk.
+  const words = ['-n', '19', 'du', '-sx', '--block-size=1', '--null', '--files0-from=-'];
+  const input = folders.join('\0');
+  const maxCharacters = input.length + folders.length * LINE_CHARACTERS;
+  // `du` fails if files disappear meanwhile, but still prints a size.
+  const { signal, stdout } = await runToEnd('nice', words, { input, timeoutMs, maxCharacters });
+  if (signal !== null) return undefined;
+  return stdout.split('\0').reduce((sum, line) => sum + (Number.parseInt(line, 10) || 0), 0);
 }

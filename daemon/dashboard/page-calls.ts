@@ -1,25 +1,25 @@
 import { CALLS, type CallName, type ClientMessage, type Role } from '../../dashboard/protocol.ts';
+import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { endSource } from '../../proto/send-requests.ts';
 import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
-import { withoutPasswords } from './core/hidden-secrets.ts';
+import { hasHidden, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
 import { messageText, readMessage } from './core/message-json.ts';
-import { restorePasswords } from './restore-passwords.ts';
 
 /** The limit for concurrent calls and streams of a page. */
 const MAX_CALLS = 64;
 /** The timeout of calls with one answer, which may involve a registry. */
 const ANSWER_TIMEOUT_MS = 60_000;
-/** The limit for unread messages of a call. */
 const MAX_UNREAD_MESSAGES = 1_000;
 
 /** The handlers that also serve the node's socket. */
 export interface PageServices {
   readonly control: Handlers<typeof controlMethods>;
   readonly containers: Handlers<typeof containerMethods>;
-  /** Returns what the named node holds. */
+  /** Returns the containers, volumes and disk usage of a node. */
   readonly holdings: Handlers<typeof holdingsMethods>;
 }
 
@@ -27,15 +27,15 @@ export interface PageCallsOptions {
   readonly services: PageServices;
   readonly role: Role;
   readonly peerAddress: string;
-  /** Sends a message. Resolves when the connection has accepted it. */
+  /** Resolves when the connection has accepted the message. */
   readonly send: (text: string) => Promise<void>;
   readonly clock: Clock;
 }
 
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
-const OF_CONTAINERS: readonly CallName[] = ['inspect', 'stats', 'exec'];
-const OF_NODES: readonly string[] = Object.keys(holdingsMethods);
+const CONTAINER_CALLS: readonly CallName[] = ['inspect', 'stats', 'exec'];
+const NODE_CALLS: readonly string[] = Object.keys(holdingsMethods);
 
 /** Throws PERMISSION_DENIED or UNIMPLEMENTED when the role may not call the method. */
 export function requireCall(name: string, role: Role): CallName {
@@ -54,8 +54,8 @@ export function requireCall(name: string, role: Role): CallName {
 }
 
 function serviceOf({ control, containers, holdings }: PageServices, name: CallName) {
-  if (OF_CONTAINERS.includes(name)) return [containerMethods, containers] as const;
-  if (OF_NODES.includes(name)) return [holdingsMethods, holdings] as const;
+  if (CONTAINER_CALLS.includes(name)) return [containerMethods, containers] as const;
+  if (NODE_CALLS.includes(name)) return [holdingsMethods, holdings] as const;
   return [controlMethods, control] as const;
 }
 
@@ -103,22 +103,13 @@ interface Running {
   readonly say: (value: unknown) => void;
 }
 
-/** Rejects when the signal aborts, even if the handler continues for a while. */
-function untilAborted(signal: AbortSignal): Promise<never> {
-  return new Promise((_, reject) => {
-    const stop = () => reject(toSkepError(signal.reason));
-    if (signal.aborted) stop();
-    else signal.addEventListener('abort', stop, { once: true });
-  });
-}
-
 async function answerStream(
   answers: AsyncIterable<unknown>,
   signal: AbortSignal,
   onItem: (item: unknown) => Promise<void>,
 ): Promise<void> {
   const iterator = answers[Symbol.asyncIterator]();
-  const aborted = untilAborted(signal);
+  const aborted = rejectWhenAborted(signal);
   aborted.catch(() => undefined);
   try {
     for (;;) {
@@ -134,7 +125,6 @@ async function answerStream(
 export interface PageCalls {
   /** Throws INVALID_ARGUMENT for an invalid message. Other errors are sent to the page. */
   receive(text: string): void;
-  /** Cancels all calls. */
   close(): void;
 }
 
@@ -147,7 +137,7 @@ function readClientMessage(text: string): ClientMessage {
   }
   const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';
   if (isKnown && Number.isSafeInteger(message?.call)) return message as ClientMessage;
-  throw new SkepError('INVALID_ARGUMENT', 'malformed message');
+  throw new SkepError('INVALID_ARGUMENT', 'invalid message: expected JSON with "kind" and the number "call"');
 }
 
 export function createPageCalls(options: PageCallsOptions): PageCalls {
@@ -165,15 +155,16 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     signal: AbortSignal,
     input: Input,
   ): Promise<void> => {
-    const about: Call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    const context: Call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
     if (method.kind === 'unary') {
-      const whole = await restorePasswords(services.control, name, request, about);
-      const value = await Promise.race([handler(whole, about), untilAborted(signal)]);
+      const complete = await restorePasswords(services.control, name, request, context);
+      // The handler may continue for a while after the signal has aborted.
+      const value = await Promise.race([handler(complete, context), rejectWhenAborted(signal)]);
       await send(messageText({ kind: 'answer', call, value: withoutPasswords(value) }));
       return;
     }
     const isBidi = method.kind === 'bidi';
-    const answers = handler(isBidi ? input.messages : request, about) as AsyncIterable<unknown>;
+    const answers = handler(isBidi ? input.messages : request, context) as AsyncIterable<unknown>;
     await answerStream(answers, signal, (value) => send(messageText({ kind: 'item', call, value })));
     await send(messageText({ kind: 'end', call }));
   };
@@ -188,7 +179,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     const abort = new AbortController();
     const input = createInput(request, abort.signal);
     const end = (reason = new SkepError('CANCELLED', 'the page ended the call')) => abort.abort(reason);
-    const cancelBound =
+    const cancelTimeout =
       method.kind === 'unary'
         ? clock.schedule(ANSWER_TIMEOUT_MS, () =>
             end(new SkepError('DEADLINE_EXCEEDED', `"${name}" was not answered in time`)),
@@ -203,7 +194,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     void run(found, { call, name: known, request }, abort.signal, input)
       .catch((thrown: unknown) => refuse(call, thrown))
       .finally(() => {
-        cancelBound();
+        cancelTimeout();
         running.delete(call);
         end();
       });
@@ -228,5 +219,45 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     close() {
       for (const { end } of running.values()) end(new SkepError('CANCELLED', 'the page was closed'));
     },
+  };
+}
+
+interface ServiceRequest {
+  readonly spec?: ServiceSpec;
+  /** Absent for a new service. */
+  readonly reference?: string;
+}
+
+type Control = Pick<Handlers<typeof controlMethods>, 'getService'>;
+
+async function restore<Request extends ServiceRequest>(
+  control: Control,
+  request: Request,
+  call: Call,
+): Promise<Request> {
+  const { spec, reference } = request;
+  if (spec === undefined || !hasHidden(spec)) return request;
+  const current = reference === undefined ? undefined : await control.getService({ reference }, call);
+  return { ...request, spec: withPasswords(spec, current?.spec) };
+}
+
+/** Returns a request of the page, which sees no passwords of volumes, with those that its service has. */
+async function restorePasswords(
+  control: Control,
+  name: CallName,
+  request: unknown,
+  call: Call,
+): Promise<unknown> {
+  if (name === 'createService' || name === 'updateService') {
+    return restore(control, request as ServiceRequest, call);
+  }
+  if (name !== 'planChange') return request;
+  const { createService, updateService, ...rest } = request as Readonly<
+    Partial<Record<'createService' | 'updateService', ServiceRequest>>
+  >;
+  return {
+    ...rest,
+    ...(createService && { createService: await restore(control, createService, call) }),
+    ...(updateService && { updateService: await restore(control, updateService, call) }),
   };
 }

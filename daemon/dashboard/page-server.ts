@@ -9,7 +9,7 @@ import { brotliCompress, constants, gzip } from 'node:zlib';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { type Door, findRoute, type RequestHead, type Route } from './core/request-rules.ts';
+import { findRoute, type PageAddress, type RequestHead, type Route } from './core/request-rules.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const MAX_CONNECTIONS = 1_000;
@@ -18,10 +18,9 @@ const MAX_MESSAGE_BYTES = 4 * 1024 ** 2;
 const MAX_FORM_BYTES = 4_096;
 const MIN_TLS_VERSION = 'TLSv1.2';
 
-/** The content security policy of the page. */
 export const PAGE_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; frame-ancestors 'none'; base-uri 'none'; form-action 'self'";
-const ON_EVERY_ANSWER = {
+const COMMON_HEADERS = {
   'X-Content-Type-Options': 'nosniff',
   'Cross-Origin-Opener-Policy': 'same-origin',
   'Cross-Origin-Resource-Policy': 'same-origin',
@@ -38,7 +37,6 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   FAILED_PRECONDITION: 503,
 };
 
-/** Authenticates browsers. */
 export interface Gate {
   /**
    * Returns the cookie for the user of a link; undefined for a browser with a session, because some pages are loaded
@@ -50,7 +48,7 @@ export interface Gate {
    * are accepted.
    */
   readonly logIn?: (name: string, password: string, address: string) => Promise<string>;
-  /** Ends a session. Returns the cookie that replaces the old one. */
+  /** Returns the cookie that replaces the old one. */
   logOut(cookies: string | undefined): string;
   /** Throws UNAUTHENTICATED without a valid session, and UNAVAILABLE without a manager. */
   requireVisitor(cookies: string | undefined): void;
@@ -59,10 +57,12 @@ export interface Gate {
 }
 
 export interface PageServerOptions {
-  readonly door: Door;
+  readonly pageAddress: PageAddress;
   readonly gate: Gate;
   readonly files: ReadonlyMap<string, PageFile>;
   readonly log: Log;
+  /** Receives webhooks; absent = none are accepted. */
+  readonly onHook?: (repositoryId: string, peerAddress: string) => Promise<void>;
 }
 
 function headOf({ method = '', url = '', headers }: IncomingMessage, isUpgrade: boolean): RequestHead {
@@ -76,7 +76,7 @@ function sendPlain(
   more: Readonly<Record<string, string>> = {},
 ): void {
   response.writeHead(status, {
-    ...ON_EVERY_ANSWER,
+    ...COMMON_HEADERS,
     'Content-Type': 'text/html; charset=utf-8',
     'Content-Length': Buffer.byteLength(text),
     'Content-Security-Policy': PLAIN_POLICY,
@@ -90,9 +90,9 @@ function sendPlain(
 
 function sendFile(request: IncomingMessage, response: ServerResponse, file: PageFile): void {
   const headers = {
-    ...ON_EVERY_ANSWER,
+    ...COMMON_HEADERS,
     'Content-Security-Policy': PAGE_POLICY,
-    // The same applies to the button that ends a session.
+    // Without a referrer, browsers would not send the origin of the logout form.
     'Referrer-Policy': 'same-origin',
     // Browsers cache files, but check them each time, because another version of Skep has other files.
     'Cache-Control': 'private, no-cache',
@@ -128,7 +128,7 @@ async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
 const HOME = { Location: '/' };
 
 async function answer(
-  { gate, files }: PageServerOptions,
+  { gate, files, onHook }: PageServerOptions,
   route: Route,
   request: IncomingMessage,
   response: ServerResponse,
@@ -136,20 +136,25 @@ async function answer(
   const { cookie } = request.headers;
   switch (route.kind) {
     case 'link': {
-      const made = gate.useLink(route.token, cookie);
-      sendPlain(response, 200, ENTRANCE, made === undefined ? {} : { 'Set-Cookie': made });
+      const newCookie = gate.useLink(route.token, cookie);
+      sendPlain(response, 200, CONTINUE_PAGE, newCookie === undefined ? {} : { 'Set-Cookie': newCookie });
       return;
     }
     case 'login': {
       if (gate.logIn === undefined) throw new SkepError('NOT_FOUND', 'this dashboard has no login');
       const form = await readForm(request);
       const address = request.socket.remoteAddress ?? '';
-      const made = await gate.logIn(form.get('name') ?? '', form.get('password') ?? '', address);
-      sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': made });
+      const newCookie = await gate.logIn(form.get('name') ?? '', form.get('password') ?? '', address);
+      sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': newCookie });
       return;
     }
     case 'logout':
       sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': gate.logOut(cookie) });
+      return;
+    case 'hook':
+      if (onHook === undefined) throw new SkepError('NOT_FOUND', 'no such page');
+      await onHook(route.repositoryId, request.socket.remoteAddress ?? '');
+      sendPlain(response, 202, '');
       return;
     case 'live':
       throw new SkepError('INVALID_ARGUMENT', 'this path only accepts WebSockets');
@@ -190,7 +195,7 @@ function refuseUpgrade(socket: Socket, thrown: unknown): void {
 }
 
 function serveOn(server: Server | SecureServer, options: PageServerOptions): void {
-  const { door, gate } = options;
+  const { pageAddress, gate } = options;
   const sockets = new WebSocketServer({
     noServer: true,
     clientTracking: false,
@@ -201,14 +206,15 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
     // The client is gone, so nobody needs an answer.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
-    void (async () => answer(options, findRoute(headOf(request, false), door), request, response))().catch(
+    void (async () =>
+      answer(options, findRoute(headOf(request, false), pageAddress), request, response))().catch(
       (thrown: unknown) => refuse(options, response, thrown),
     );
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => undefined);
     try {
-      findRoute(headOf(request, true), door);
+      findRoute(headOf(request, true), pageAddress);
       gate.requireVisitor(request.headers.cookie);
       sockets.handleUpgrade(request, socket, head, (opened) => gate.receive(opened, request));
     } catch (thrown) {
@@ -226,7 +232,7 @@ export function createPageServer(options: PageServerOptions): Server {
   return server;
 }
 
-/** Creates the HTTPS server. Handshakes fail until it has a certificate from `setSecureContext`. */
+/** Handshakes fail until the server has a certificate from `setSecureContext`. */
 export function createSecurePageServer(options: PageServerOptions): SecureServer {
   const server = createSecureServer({
     ...HTTP_OPTIONS,
@@ -322,9 +328,11 @@ function escapeText(text: string): string {
 }
 
 /** The page after a link. A redirect would arrive without the new cookie if another site shows the link. */
-const ENTRANCE = page('<meta http-equiv="refresh" content="0;url=/">', '<p><a href="/">Continue</a></p>');
+const CONTINUE_PAGE = page(
+  '<meta http-equiv="refresh" content="0;url=/">',
+  '<p><a href="/">Continue</a></p>',
+);
 
-/** Returns an error page. */
 function refusalPage(message: string, help: string): string {
   return page('', `<p>${escapeText(message)}</p><p>${escapeText(help)}</p>`);
 }

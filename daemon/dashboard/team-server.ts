@@ -4,79 +4,67 @@ import type { Server } from 'node:https';
 import type { DashboardAccess } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
 import { isPassword } from '../../manager/ca/dashboard-users.ts';
 import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
+import { listenOnAddress } from '../control/local-socket.ts';
 import { createCertifier } from '../identity/node-identity.ts';
 import { noSessions, type Visitor } from './core/sessions.ts';
-import type { DashboardPlace } from './dashboard-options.ts';
+import type { DashboardSettings } from './dashboard-options.ts';
 import { createGate } from './gate.ts';
-import type { Guests } from './guests.ts';
+import type { PageServices } from './page-calls.ts';
+import type { PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
 
 const DEFAULT_PORT = 8443;
-const LOOK_MS = 1_000;
+const CHECK_MS = 1_000;
+const HOOK_TIMEOUT_MS = 20_000;
 const EVERYWHERE = '0.0.0.0';
 
 export interface TeamServerOptions extends Seams {
-  readonly place: DashboardPlace;
-  /** The host name of this node. */
+  readonly settings: DashboardSettings;
   readonly hostname: string;
   readonly membership: Pick<Membership, 'active'>;
-  readonly guests: Guests;
+  readonly pageConnections: PageConnections;
+  readonly control: PageServices['control'];
   readonly files: ReadonlyMap<string, PageFile>;
 }
 
-function listen(server: Server, address: string): Promise<void> {
-  const { host, port } = splitHostPort(address, DEFAULT_PORT);
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      reject(
-        new SkepError('FAILED_PRECONDITION', `cannot serve the dashboard on ${host}:${port}`, {
-          help: 'choose another address with --dashboard',
-          cause,
-        }),
-      );
-    });
-    server.listen(port, host, resolve);
-  });
-}
-
 /** Reloads the user's certificate files when they change. */
-function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardPlace) {
-  let shown = '';
+function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
+  let loaded = '';
   let certificate: X509Certificate | undefined;
   return {
     knows: (name: string): boolean => certificate?.checkHost(name) !== undefined,
-    async look(): Promise<void> {
+    async check(): Promise<void> {
       const [cert, key] = await Promise.all([readFile(certificateFile, 'utf8'), readFile(keyFile, 'utf8')]);
-      if (shown === cert + key) return;
+      if (loaded === cert + key) return;
       const next = new X509Certificate(cert);
       server.setSecureContext({ cert, key });
-      [shown, certificate] = [cert + key, next];
+      [loaded, certificate] = [cert + key, next];
     },
   };
 }
 
 /** Returns the server's certificate, and the host names that browsers may use. */
 function certificateOf(server: Server, options: TeamServerOptions) {
-  const { place, hostname, membership } = options;
-  const own = [hostname.toLowerCase(), ...place.names.map((name) => name.toLowerCase())];
-  if (place.certificateFile !== '') {
-    const { knows, look } = createFileCertifier(server, place);
-    return { look, knows: (name: string) => own.includes(name) || knows(name) };
+  const { settings, hostname, membership } = options;
+  const own = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
+  if (settings.certificateFile !== '') {
+    const { knows, check } = createFileCertifier(server, settings);
+    return { check, knows: (name: string) => own.includes(name) || knows(name) };
   }
   const certify = createCertifier(server, options);
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const active = membership.active();
-    const { host } = splitHostPort(place.address, DEFAULT_PORT);
+    const { host } = splitHostPort(settings.address, DEFAULT_PORT);
     const reached = splitHostPort(active?.state.advertiseAddress ?? EVERYWHERE, DEFAULT_PORT).host;
     const cluster = active?.manager?.replica.store.view().cluster;
     await certify(cluster?.dashboardAccess?.authority, [host === EVERYWHERE ? reached : host, ...own]);
   };
-  return { look, knows: (name: string) => own.includes(name) };
+  return { check, knows: (name: string) => own.includes(name) };
 }
 
 /**
@@ -84,7 +72,7 @@ function certificateOf(server: Server, options: TeamServerOptions) {
  * a file is unreadable.
  */
 export async function openTeamServer(options: TeamServerOptions): Promise<{ close(): void }> {
-  const { place, membership, guests, files, clock, random, log } = options;
+  const { settings, membership, pageConnections, files, clock, random, log } = options;
   const access = () => membership.active()?.manager?.replica.store.view().cluster?.dashboardAccess;
   const gate = createGate({
     sessions: noSessions(),
@@ -92,22 +80,32 @@ export async function openTeamServer(options: TeamServerOptions): Promise<{ clos
     hasManager: () => (membership.active()?.manager ?? null) !== null,
     isKnown: (visitor) => isStillUser(access(), visitor),
     identify: createIdentification(access, clock),
-    ...{ guests, clock, random },
+    pageConnections,
+    clock,
+    random,
   });
-  const door = { scheme: 'https', isKnownName: (name: string) => certificate.knows(name) } as const;
-  const server = createSecurePageServer({ door, gate, files, log });
+  const pageAddress = { scheme: 'https', isKnownName: (name: string) => certificate.knows(name) } as const;
+  const onHook = async (reference: string, peerAddress: string): Promise<void> => {
+    const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
+    const call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    await options.control.checkRepository({ reference }, call);
+  };
+  const server = createSecurePageServer({ pageAddress, gate, files, log, onHook });
   const certificate = certificateOf(server, options);
-  await certificate.look().catch((cause: unknown) => {
+  await certificate.check().catch((cause: unknown) => {
     throw new SkepError('FAILED_PRECONDITION', 'cannot load the certificate of the dashboard', {
       help: 'check the files of --dashboard-cert and --dashboard-key',
       cause,
     });
   });
-  await listen(server, place.address);
+  await listenOnAddress(server, splitHostPort(settings.address, DEFAULT_PORT), {
+    subject: 'the dashboard',
+    help: 'choose another address with --dashboard',
+  });
   let lastError = '';
-  const stopLooking = lookRegularly(clock, LOOK_MS, async () => {
-    guests.look();
-    await certificate.look().then(
+  const stopChecking = runPeriodically(clock, CHECK_MS, async () => {
+    pageConnections.check();
+    await certificate.check().then(
       () => {
         lastError = '';
       },
@@ -121,7 +119,7 @@ export async function openTeamServer(options: TeamServerOptions): Promise<{ clos
   });
   return {
     close() {
-      stopLooking();
+      stopChecking();
       server.close();
       server.closeAllConnections();
     },
@@ -129,7 +127,7 @@ export async function openTeamServer(options: TeamServerOptions): Promise<{ clos
 }
 
 /** The hash for unknown users. Checking it takes as long as for others, so that user names cannot be probed. */
-const NOBODY = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
+const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
 
 /** Reports whether the user still exists with the same role and password. */
 function isStillUser(access: DashboardAccess | undefined, visitor: Visitor): boolean {
@@ -143,20 +141,20 @@ function createIdentification(
   access: () => DashboardAccess | undefined,
   clock: Clock,
 ): (name: string, password: string, address: string) => Promise<Visitor> {
-  const turns = noTurns();
+  const attempts = noAttempts();
   let last: Promise<unknown> = Promise.resolve();
   return async (name, password, address) => {
     const attempt = { name, address };
-    const refusal = beginTurn(turns, attempt, clock.nowMs());
+    const refusal = beginAttempt(attempts, attempt, clock.nowMs());
     if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
     const user = access()?.users.find((one) => one.name === name);
-    const looking = last.then(() => isPassword(password, user?.passwordHash ?? NOBODY));
-    last = looking.catch(() => undefined);
-    const isRight = await looking.then(
+    const checking = last.then(() => isPassword(password, user?.passwordHash ?? UNKNOWN_USER_HASH));
+    last = checking.catch(() => undefined);
+    const isRight = await checking.then(
       (same) => same && user !== undefined,
       () => false,
     );
-    endTurn(turns, attempt, isRight, clock.nowMs());
+    endAttempt(attempts, attempt, isRight, clock.nowMs());
     if (!isRight || user === undefined) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
     return { user: name, role: user.role, passwordHash: user.passwordHash };
   };
@@ -171,7 +169,7 @@ const MAX_WAITING_FROM_ADDRESS = 4;
  * Login attempts. Failures count for a name and address together, so that an attacker cannot lock out a user. Only
  * functions in this file modify it.
  */
-interface LoginTurns {
+interface LoginAttempts {
   readonly failures: FailureTable;
   readonly waiting: Map<string, number>;
 }
@@ -185,16 +183,16 @@ function callerOf({ name, address }: Attempt): string {
   return `${address} ${name}`;
 }
 
-export function noTurns(): LoginTurns {
+export function noAttempts(): LoginAttempts {
   return { failures: new Map(), waiting: new Map() };
 }
 
 /**
  * Starts an attempt. Returns why it is refused; undefined when the password will be checked, followed by {@link
- * endTurn}.
+ * endAttempt}.
  */
-export function beginTurn(
-  { failures, waiting }: LoginTurns,
+export function beginAttempt(
+  { failures, waiting }: LoginAttempts,
   attempt: Attempt,
   nowMs: number,
 ): string | undefined {
@@ -208,9 +206,8 @@ export function beginTurn(
   return undefined;
 }
 
-/** Records the result of a check. */
-export function endTurn(
-  { failures, waiting }: LoginTurns,
+export function endAttempt(
+  { failures, waiting }: LoginAttempts,
   attempt: Attempt,
   isRight: boolean,
   nowMs: number,

@@ -2,7 +2,6 @@ import type { Event } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { EventsMessage, EventsRequest } from '../../proto/messages.ts';
 
-/** The number of past events that are kept. */
 const MAX_REMEMBERED = 1_000;
 /** A reader with more unread events is disconnected. */
 const MAX_WAITING = 10_000;
@@ -65,7 +64,6 @@ export function createEventLog(): EventLog {
   };
 }
 
-/** Returns the events that a request asks for. */
 export async function* messagesOf(
   read: EventLog['read'],
   { sinceMs, untilMs }: EventsRequest,

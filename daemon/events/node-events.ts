@@ -10,7 +10,7 @@ import {
 import { builtInNetworks } from '../../agent/local-network/core/built-in.ts';
 import { LOCAL_POOL } from '../../agent/network/core/names.ts';
 import type { Event, Labels, Network } from '../../lib/domain/objects.ts';
-import { type NodeThing, nodeEvents, type Use } from '../../lib/events/node-event.ts';
+import { type NodeObject, nodeEvents, type Use } from '../../lib/events/node-event.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import type { EventsMessage, EventsRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/rpc.ts';
@@ -34,9 +34,8 @@ export interface NodeEvents {
 }
 
 /** The interval at which containers of tasks are checked while somebody reads events. */
-const LOOK_MS = 500;
+const CHECK_MS = 500;
 
-/** Returns the networks and volumes of a container for events. */
 function usesOf(
   { containers, networks }: Pick<NodeEventsDependencies, 'containers' | 'networks'>,
   { stored }: LocalRecord,
@@ -72,10 +71,10 @@ function attributesOf({ stored: { spec } }: LocalRecord): Labels {
   return { ...spec.container.labels, image: spec.container.image, name: spec.name };
 }
 
-function localThing(
+function containerObject(
   dependencies: Pick<NodeEventsDependencies, 'containers' | 'networks'>,
   record: LocalRecord,
-): NodeThing {
+): NodeObject {
   const { stored, isPaused, health } = record;
   const isRunning = runs(record);
   return {
@@ -90,7 +89,7 @@ function localThing(
   };
 }
 
-function taskThings({ active }: NodeEventsDependencies['membership']): readonly NodeThing[] {
+function taskObjects({ active }: NodeEventsDependencies['membership']): readonly NodeObject[] {
   const containers = active()?.agent.worker.containers() ?? [];
   return containers.map(({ task, container }) => ({
     type: 'container',
@@ -111,29 +110,29 @@ function taskThings({ active }: NodeEventsDependencies['membership']): readonly 
 
 const PLAIN = { state: '', health: '' };
 
-function volumeThing(name: string): NodeThing {
+function volumeObject(name: string): NodeObject {
   return { type: 'volume', id: name, attributes: { driver: 'local' }, ...PLAIN };
 }
 
-function networkThing({ id, spec }: Network): NodeThing {
+function networkObject({ id, spec }: Network): NodeObject {
   return { type: 'network', id, attributes: { name: spec.name, type: spec.driver }, ...PLAIN };
 }
 
 /** Returns all objects of the node that are compared as a whole. */
-function otherThings({ engine, networks, membership }: NodeEventsDependencies): readonly NodeThing[] {
+function otherObjects({ engine, networks, membership }: NodeEventsDependencies): readonly NodeObject[] {
   return [
-    ...taskThings(membership),
+    ...taskObjects(membership),
     ...engine.images
       .list()
       .flatMap(({ id, references }) =>
         references.map((name) => ({ type: 'image' as const, id, attributes: { name }, ...PLAIN })),
       ),
-    ...engine.volumes.list().map(({ name }) => volumeThing(name)),
-    ...networks.own.list().map(networkThing),
+    ...engine.volumes.list().map(({ name }) => volumeObject(name)),
+    ...networks.own.list().map(networkObject),
   ];
 }
 
-function keyOf({ type, id, attributes }: NodeThing): string {
+function keyOf({ type, id, attributes }: NodeObject): string {
   return type === 'image' ? `${type} ${id} ${attributes.name}` : `${type} ${id}`;
 }
 
@@ -142,50 +141,50 @@ export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
   const log = createEventLog();
   const known = new Map(
     [
-      ...[...containers.records.values()].map((record) => localThing(dependencies, record)),
-      ...otherThings(dependencies),
-    ].map((thing) => [keyOf(thing), thing]),
+      ...[...containers.records.values()].map((record) => containerObject(dependencies, record)),
+      ...otherObjects(dependencies),
+    ].map((object) => [keyOf(object), object]),
   );
-  const note = (key: string, after: NodeThing | undefined): readonly Event[] => {
+  const note = (key: string, after: NodeObject | undefined): readonly Event[] => {
     const before = known.get(key);
     if (after === undefined) known.delete(key);
     else known.set(key, after);
     return nodeEvents(before, after, nowMs());
   };
-  const look = (): void => {
-    const now = new Map(otherThings(dependencies).map((thing) => [keyOf(thing), thing]));
+  const check = (): void => {
+    const now = new Map(otherObjects(dependencies).map((object) => [keyOf(object), object]));
     const gone = [...known].filter(([key, { id }]) => !now.has(key) && !containers.records.has(id));
     log.add([
       ...gone.flatMap(([key]) => note(key, undefined)),
-      ...[...now].flatMap(([key, thing]) => note(key, thing)),
+      ...[...now].flatMap(([key, object]) => note(key, object)),
     ]);
   };
-  const lookAt = (thing: NodeThing, isThere: boolean): void => {
-    log.add(note(keyOf(thing), isThere ? thing : undefined));
+  const recordObject = (object: NodeObject, exists: boolean): void => {
+    log.add(note(keyOf(object), exists ? object : undefined));
   };
-  const lookAtContainer = (record: LocalRecord): void => {
-    const thing = localThing(dependencies, record);
-    log.add(note(keyOf(thing), record.isGone ? undefined : thing));
+  const recordContainer = (record: LocalRecord): void => {
+    const object = containerObject(dependencies, record);
+    log.add(note(keyOf(object), record.isGone ? undefined : object));
   };
   const logAction = ({ record, action, attributes }: ContainerAction): void => {
     const all = { ...attributesOf(record), ...attributes };
     const { id } = record.stored;
     log.add([{ type: 'container', action, id, attributes: all, scope: 'local', timeMs: nowMs() }]);
   };
-  containers.watchers.add(lookAtContainer);
+  containers.watchers.add(recordContainer);
   containers.actionWatchers.add(logAction);
   const unwatch = [
-    engine.images.onChange(look),
-    engine.volumes.onChange((name, isThere) => lookAt(volumeThing(name), isThere)),
-    networks.onChange((network, isThere) => lookAt(networkThing(network), isThere)),
+    engine.images.onChange(check),
+    engine.volumes.onChange((name, exists) => recordObject(volumeObject(name), exists)),
+    networks.onChange((network, exists) => recordObject(networkObject(network), exists)),
   ];
   const timer = setInterval(() => {
-    if (log.readers() > 0) look();
-  }, LOOK_MS);
+    if (log.readers() > 0) check();
+  }, CHECK_MS);
   timer.unref();
   return {
     stream(request, call) {
-      look();
+      check();
       const here = messagesOf(log.read, request, call.signal);
       if (membership.active()?.manager === null || membership.active() === null) return here;
       return merged([here, clusterMessages(membership, request, call)]);
@@ -193,7 +192,7 @@ export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
     close() {
       clearInterval(timer);
       for (const end of unwatch) end();
-      containers.watchers.delete(lookAtContainer);
+      containers.watchers.delete(recordContainer);
       containers.actionWatchers.delete(logAction);
     },
   };
@@ -207,7 +206,7 @@ async function* clusterMessages(
   yield* (await requireManager().answerControl('events', request, call)) as AsyncIterable<EventsMessage>;
 }
 
-/** Merges two streams. Ends with the last, or with the first error. */
+/** Merges streams. Ends with the last, or with the first error. */
 async function* merged<Message>(streams: readonly AsyncGenerator<Message>[]): AsyncGenerator<Message> {
   const next = (stream: AsyncGenerator<Message>) => stream.next().then((result) => ({ stream, result }));
   const waiting = new Map(streams.map((stream) => [stream, next(stream)]));

@@ -8,9 +8,9 @@ import {
   type KeyedMember,
 } from '../../manager/raft/keys/manager-keys.ts';
 import type { Replica } from '../../manager/store/replica.ts';
+import { mayAffect } from '../../manager/store/store.ts';
 import type { NodeSecrets } from './node-secrets.ts';
 
-/** The pause after a failure. */
 const RETRY_MS = 5_000;
 
 /** Without encrypted data, old keys are not needed. */
@@ -40,7 +40,7 @@ export function followClusterLock(options: ClusterLockOptions): ClusterLockFollo
   const { secrets, replica, member, clock, log } = options;
   let hasCaughtUp = false;
 
-  const files = createRepeated(
+  const fileUpdate = createRepeated(
     clock,
     async () => {
       if (!hasCaughtUp) await replica.readBarrier();
@@ -51,13 +51,13 @@ export function followClusterLock(options: ClusterLockOptions): ClusterLockFollo
       await secrets.follow(lockOf(cluster));
       const isLocked = secrets.keys()?.isLocked() === true;
       if (isLocked !== wasLocked) log('info', 'The lock of this manager was changed.', { isLocked });
-      data.wake();
+      dataUpdate.wake();
       if (secrets.mustRenew()) await options.renew();
     },
     failed('Cannot update the lock of this manager; retrying.'),
   );
 
-  const data = createRepeated(
+  const dataUpdate = createRepeated(
     clock,
     async () => {
       const keys = secrets.keys();
@@ -71,27 +71,21 @@ export function followClusterLock(options: ClusterLockOptions): ClusterLockFollo
   }
 
   const unwatch = replica.store.watch((changes) => {
-    // Without changes, a snapshot replaced the whole state.
-    const mayMatter = changes.length === 0 || changes.some(isOfCluster);
-    if (mayMatter) files.wake();
+    if (mayAffect(changes, 'cluster')) fileUpdate.wake();
   });
-  files.wake();
+  fileUpdate.wake();
   return {
     close: () => {
       unwatch();
-      files.close();
-      data.close();
+      fileUpdate.close();
+      dataUpdate.close();
     },
   };
 }
 
-/** Returns the cluster's lock. Throws INVALID_ARGUMENT for an invalid unlock key. */
+/** Throws INVALID_ARGUMENT for an invalid unlock key. */
 export function lockOf({ unlockKey, version }: Cluster): ClusterLock {
   return { unlockKey: unlockKey === '' ? null : parseUnlockKey(unlockKey), version };
-}
-
-function isOfCluster(change: Parameters<Parameters<Replica['store']['watch']>[0]>[0][number]): boolean {
-  return (change.kind === 'put' ? change.object.kind : change.objectKind) === 'cluster';
 }
 
 /** Work that runs after each wake, one run at a time, and again after a failure. */

@@ -1,7 +1,7 @@
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RootAuthority } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
 import { signNodeCertificate } from '../../manager/ca/sign-certificate.ts';
 import { createSealer, KEY_CHECK_BYTES, newSalt, SALT_BYTES, sealerOfFile } from '../../manager/raft/seal.ts';
@@ -12,7 +12,7 @@ const FOLDER = 'certificates';
 /** One file for root certificates, node certificate and key, so that a crash cannot separate them. */
 const FILE = 'node.pem';
 const SECTION_PATTERN = /-----BEGIN ([A-Z ]+)-----[\s\S]+?-----END \1-----\n?/g;
-/** The header of an encrypted key: salt, key check and PEM text in base64. */
+/** The lines around an encrypted key in base64: salt, key check and encrypted PEM text. */
 const SEALED_BEGIN = '-----BEGIN SEALED KEY-----\n';
 const SEALED_END = '\n-----END SEALED KEY-----\n';
 
@@ -32,7 +32,6 @@ export async function saveIdentity(
   await replaceFile(join(folder, FILE), identity.rootCertificatePem + certificatePem + keyText);
 }
 
-/** An identity on disk. */
 export interface StoredIdentity {
   readonly identity: NodeIdentity;
   /** True when its private key is encrypted. */
@@ -54,7 +53,7 @@ export async function loadStoredIdentity(
   try {
     text = await readFile(path, 'utf8');
   } catch (thrown) {
-    if (thrown instanceof Error && 'code' in thrown && thrown.code === 'ENOENT') return undefined;
+    if (systemCodeOf(thrown) === 'ENOENT') return undefined;
     throw new SkepError('DATA_LOSS', `cannot read the identity of this node in ${dataRoot}`, {
       cause: thrown,
     });

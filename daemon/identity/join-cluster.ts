@@ -32,8 +32,8 @@ export interface JoinedNode extends NodeIdentity {
 }
 
 /**
- * Joins the cluster at `address`. The root certificate must match the hash in the token, which is sent only after that.
- * Throws INVALID_ARGUMENT for an invalid token, PERMISSION_DENIED for a wrong root or token, and UNAVAILABLE.
+ * The root certificate must match the hash in the token, which is sent only after that. Throws
+ * INVALID_ARGUMENT for an invalid token, PERMISSION_DENIED for a wrong root or token, and UNAVAILABLE.
  */
 export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   const { address, token } = request;
@@ -46,13 +46,13 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   const { keyPem, signingRequestPem } = await createSigningRequest();
   const credentials = joiningCredentials(rootCertificatePem);
   return withManager(certificateAuthorityMethods, address, credentials, async (calls) => {
-    const asked = {
+    const certificateRequest = {
       signingRequestPem,
       token: token.trim(),
       availability: request.availability ?? '',
       trustedRoots: rootHashes(rootCertificatePem),
     };
-    const { certificatePem, dataPathPort } = await calls.issueCertificate(asked, settings);
+    const { certificatePem, dataPathPort } = await calls.issueCertificate(certificateRequest, settings);
     return { ...readIdentity(rootCertificatePem, certificatePem, keyPem), dataPathPort };
   });
 }
@@ -83,13 +83,15 @@ export async function renewIdentity(
   const { keyPem, signingRequestPem } = await createSigningRequest();
   return withAnyManager(certificateAuthorityMethods, managerAddresses, identities, async (calls) => {
     const { rootCertificatePem } = identities.current();
-    const asked = {
+    const certificateRequest = {
       signingRequestPem,
       token: '',
       availability: '',
       trustedRoots: rootHashes(rootCertificatePem),
     };
-    const { certificatePem } = await calls.issueCertificate(asked, { timeoutMs: CALL_TIMEOUT_MS });
+    const { certificatePem } = await calls.issueCertificate(certificateRequest, {
+      timeoutMs: CALL_TIMEOUT_MS,
+    });
     return readIdentity(identities.current().rootCertificatePem, certificatePem, keyPem);
   });
 }

@@ -3,6 +3,7 @@ import type { Server } from 'node:https';
 import { MIN_TLS_VERSION } from '../../docker-api/server/docker-server.ts';
 import type { NodeRole, RootAuthority } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { createListeners } from '../../lib/listeners.ts';
 import type { Clock, Random } from '../../lib/seams.ts';
 import { roleOfUnit, subjectOf } from '../../manager/ca/authenticate.ts';
 import { certifyDockerServer } from '../../manager/ca/docker-access.ts';
@@ -14,7 +15,6 @@ import {
   SIGNING_ALGORITHM,
 } from '../../manager/ca/x509.ts';
 
-/** The node's identity in its cluster, with its credentials. */
 export interface NodeIdentity {
   readonly nodeId: string;
   readonly clusterId: string;
@@ -28,10 +28,7 @@ export interface NodeIdentity {
   readonly expiresAtMs: number;
 }
 
-/**
- * Creates an identity from three PEM texts. Throws DATA_LOSS when they are invalid, do not match, or are not those of a
- * node.
- */
+/** Throws DATA_LOSS when the texts are invalid, do not match, or are not those of a node. */
 export function readIdentity(
   rootCertificatePem: string,
   certificatePem: string,
@@ -71,7 +68,6 @@ export function rootHashes(rootsPem: string): readonly string[] {
   return certificatesIn(rootsPem).map(rootCertificateHash);
 }
 
-/** Returns the root that signed the node's certificate. */
 export function ownRoot({ certificatePem, rootCertificatePem }: NodeIdentity): string {
   return signerOf(new X509Certificate(certificatePem), rootCertificatePem) ?? '';
 }
@@ -93,25 +89,22 @@ export interface IdentityHolder {
   /** Applies to all new connections. */
   replace(next: NodeIdentity): void;
   /**
-   * Calls the listener after each replacement. Open connections keep their old certificate, which managers refuse when
-   * it expires, so they must be reopened. Returns a function that removes the listener.
+   * Calls the listener after each replacement. Open connections keep their old certificate, which managers
+   * refuse when it expires, so they must be reopened.
    */
   watch(listener: (identity: NodeIdentity) => void): () => void;
 }
 
 export function createIdentityHolder(identity: NodeIdentity): IdentityHolder {
   let current = identity;
-  const listeners = new Set<(identity: NodeIdentity) => void>();
+  const listeners = createListeners<[identity: NodeIdentity]>();
   return {
     current: () => current,
     replace: (next) => {
       current = next;
-      for (const listener of [...listeners]) listener(next);
+      listeners.call(next);
     },
-    watch: (listener) => {
-      listeners.add(listener);
-      return () => void listeners.delete(listener);
-    },
+    watch: listeners.add,
   };
 }
 
@@ -125,21 +118,21 @@ export function createCertifier(
   server: Server,
   { clock, random }: { readonly clock: Clock; readonly random: Random },
 ): (authority: RootAuthority | undefined, names: readonly string[]) => Promise<void> {
-  let shown = { key: '', renewAtMs: 0 };
+  let loaded = { key: '', renewAtMs: 0 };
   return async (authority, names) => {
     const nowMs = clock.nowMs();
     const ca = authority?.certificatePem ?? '';
     const hosts = [...new Set(['localhost', '127.0.0.1', ...names])];
     const key = [ca, ...hosts].join(' ');
-    if (shown.key === key && nowMs < shown.renewAtMs) return;
+    if (loaded.key === key && nowMs < loaded.renewAtMs) return;
     if (authority === undefined) {
       server.setSecureContext({ minVersion: MIN_TLS_VERSION });
-      shown = { key, renewAtMs: Number.POSITIVE_INFINITY };
+      loaded = { key, renewAtMs: Number.POSITIVE_INFINITY };
       return;
     }
     const made = await certifyDockerServer({ authority }, { hosts, nowMs, random });
     server.setSecureContext({ ca, cert: made.certificatePem, key: made.keyPem, minVersion: MIN_TLS_VERSION });
-    shown = { key, renewAtMs: made.expiresAtMs - RENEW_BEFORE_MS };
+    loaded = { key, renewAtMs: made.expiresAtMs - RENEW_BEFORE_MS };
   };
 }
 
@@ -157,5 +150,5 @@ export async function createSigningRequest(): Promise<SigningRequest> {
     keys,
     signingAlgorithm: SIGNING_ALGORITHM,
   });
-  return { keyPem: await exportPrivateKey(keys.privateKey), signingRequestPem: request.toString('pem') };
+  return { keyPem: exportPrivateKey(keys.privateKey), signingRequestPem: request.toString('pem') };
 }

@@ -76,64 +76,62 @@ export async function openNodeSecrets(
   return { kind: 'open', secrets, identity };
 }
 
-interface Kept {
+interface StoredSecrets {
   keys: ManagerKeys | null;
-  /** The identity on disk. */
   identity: NodeIdentity | null;
   isSealed: boolean;
   /** The last private key that was stored unencrypted. */
   openKeyPem: string;
 }
 
-function runningSecrets({ dataRoot, keyFile }: SecretsPlace, kept: Kept): NodeSecrets {
+function runningSecrets({ dataRoot, keyFile }: SecretsPlace, state: StoredSecrets): NodeSecrets {
   const inTurn = createTurns();
   const write = async (identity: NodeIdentity, sealingKey: Uint8Array | null): Promise<void> => {
     await saveIdentity(dataRoot, identity, sealingKey);
-    kept.identity = identity;
-    kept.isSealed = sealingKey !== null;
-    if (sealingKey === null) kept.openKeyPem = identity.keyPem;
+    state.identity = identity;
+    state.isSealed = sealingKey !== null;
+    if (sealingKey === null) state.openKeyPem = identity.keyPem;
   };
   const sealingKey = (): Uint8Array | null =>
-    kept.keys?.isLocked() === true ? kept.keys.current().identityKey : null;
-  /** Data that is encrypted with the old keys would be lost with new ones. */
-  const open = async (): Promise<void> => {
-    if (kept.isSealed && kept.identity !== null) await write(kept.identity, null);
+    state.keys?.isLocked() === true ? state.keys.current().identityKey : null;
+  /** Stores the identity unencrypted while its encryption key changes, so that a crash cannot make it unreadable. */
+  const saveUnencrypted = async (): Promise<void> => {
+    if (state.isSealed && state.identity !== null) await write(state.identity, null);
   };
-  const settle = async (): Promise<void> => {
-    if (kept.identity !== null && kept.isSealed !== (sealingKey() !== null)) {
-      await write(kept.identity, sealingKey());
+  const updateEncryption = async (): Promise<void> => {
+    if (state.identity !== null && state.isSealed !== (sealingKey() !== null)) {
+      await write(state.identity, sealingKey());
     }
   };
 
   return {
-    keys: () => kept.keys,
+    keys: () => state.keys,
     save: (identity) => inTurn(() => write(identity, sealingKey())),
     addKeys: (unlockKey) =>
       inTurn(async () => {
-        await open();
+        await saveUnencrypted();
         const keys = await createManagerKeys(keyFile, unlockKey);
-        kept.keys = keys;
-        await settle();
+        state.keys = keys;
+        await updateEncryption();
         return keys;
       }),
     dropKeys: () =>
       inTurn(async () => {
-        await open();
-        kept.keys = null;
+        await saveUnencrypted();
+        state.keys = null;
       }),
     follow: (lock) =>
       inTurn(async () => {
-        const { keys } = kept;
+        const { keys } = state;
         if (keys === null) return;
-        if (!keys.isLocked() && lock.unlockKey !== null) await open();
+        if (!keys.isLocked() && lock.unlockKey !== null) await saveUnencrypted();
         await keys.follow(lock);
-        await settle();
+        await updateEncryption();
       }),
-    mustRenew: () => kept.keys?.isLocked() === true && kept.identity?.keyPem === kept.openKeyPem,
+    mustRenew: () => state.keys?.isLocked() === true && state.identity?.keyPem === state.openKeyPem,
   };
 }
 
-/** Returns the error for calls to a locked manager. */
 export function managerIsLocked(): SkepError {
   return new SkepError(
     'FAILED_PRECONDITION',

@@ -12,7 +12,7 @@ const LATEST_PART = 0.8;
 /** Checks at least once a day, because timers are limited to 24 days and clocks change. */
 const MAX_WAIT_MS = 24 * 3_600_000;
 const RETRIES: RetryPauses = { firstMs: 1_000, longestMs: 300_000 };
-/** The pause before roots that could not be saved are tried again. */
+/** The pause before another attempt to save the roots. */
 const FOLLOW_RETRY_MS = 5_000;
 
 export interface RenewalOptions extends Seams {
@@ -92,15 +92,15 @@ export function startRenewal(options: RenewalOptions): Renewal {
     cancel = clock.schedule(waitMs, () => {
       if (clock.nowMs() < dueAtMs) return schedule();
       renewNow().catch((thrown: unknown) => {
-        log('warn', 'The certificate of this node could not be renewed; it will be tried again.', {
+        log('warn', 'The certificate of this node could not be renewed; retrying.', {
           expiresAt: new Date(identities.current().expiresAtMs).toISOString(),
-          reason: thrown instanceof Error ? thrown.message : String(thrown),
+          reason: describeError(thrown),
         });
       });
     });
   }
 
-  async function believe({ certificatesPem, signingRoot, renewWithinMs }: ClusterRoots): Promise<void> {
+  async function trustRoots({ certificatesPem, signingRoot, renewWithinMs }: ClusterRoots): Promise<void> {
     await change((current) => withRoots(current, certificatesPem));
     const { certificateRoot } = describeRoots(identities.current());
     const latestMs = clock.nowMs() + renewWithinMs;
@@ -112,8 +112,8 @@ export function startRenewal(options: RenewalOptions): Renewal {
   function follow(roots: ClusterRoots): void {
     cancelFollowing();
     if (isStopped) return;
-    believe(roots).catch((thrown: unknown) => {
-      log('warn', 'The roots of the cluster could not be kept; it will be tried again.', {
+    trustRoots(roots).catch((thrown: unknown) => {
+      log('warn', 'The roots of the cluster could not be saved; retrying.', {
         reason: describeError(thrown),
       });
       cancelFollowing();
@@ -147,7 +147,6 @@ export function renewAtMs(issuedAtMs: number, expiresAtMs: number, fraction: num
   return issuedAtMs + lifetimeMs * (EARLIEST_PART + (LATEST_PART - EARLIEST_PART) * fraction);
 }
 
-/** Returns the time until the next attempt. */
 export function nextAttemptMs(nowMs: number, dueAtMs: number, failures: number): number {
   const untilDueMs = Math.max(0, dueAtMs - nowMs);
   const retryMs = failures === 0 ? 0 : pauseAfterMs(RETRIES, failures);

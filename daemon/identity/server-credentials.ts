@@ -52,11 +52,11 @@ const shownCertificates = new WeakMap<object, AuthContext>();
  * This returns the certificate of the handshake, which `authenticatePeer` checks.
  */
 const showPeerCertificate: ServerInterceptor = (_method, call) => {
-  const shown = new ServerInterceptingCall(call);
+  const wrapped = new ServerInterceptingCall(call);
   const session = (call as unknown as CallOnStream).stream?.session;
   const socket = session?.socket;
-  if (session === undefined || !(socket instanceof TLSSocket)) return shown;
-  shown.getAuthContext = () => {
+  if (session === undefined || !(socket instanceof TLSSocket)) return wrapped;
+  wrapped.getAuthContext = () => {
     const known = shownCertificates.get(session);
     if (known !== undefined) return known;
     const certificate = socket.getPeerCertificate();
@@ -65,7 +65,7 @@ const showPeerCertificate: ServerInterceptor = (_method, call) => {
     shownCertificates.set(session, context);
     return context;
   };
-  return shown;
+  return wrapped;
 };
 
 /**

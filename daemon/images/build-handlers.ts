@@ -74,10 +74,10 @@ async function openInput(
   if (first.done === true || first.value.header === undefined) {
     throw new SkepError('INVALID_ARGUMENT', 'a build must begin with its header');
   }
+  const firstInput = first.value;
   const { header } = first.value;
-  const start = first.value;
   async function* context(): AsyncGenerator<Uint8Array> {
-    for (let input = start; ; ) {
+    for (let input = firstInput; ; ) {
       if (input.data.length > 0) yield input.data;
       if (input.end) return;
       const next = await iterator.next();
@@ -99,12 +99,12 @@ async function* build(
   const { header, context } = await openInput(inputs);
   const leaving = new AbortController();
   const queue = createMessageQueue<BuildMessage>();
-  async function* askedFor(): AsyncGenerator<Uint8Array> {
+  async function* requestedContext(): AsyncGenerator<Uint8Array> {
     if (header.contextKey !== '') await queue.push({ ...NOTHING, contextWanted: true });
     yield* context;
   }
   const built = builder
-    .build(header, askedFor(), queue.push, AbortSignal.any([signal, leaving.signal]))
+    .build(header, requestedContext(), queue.push, AbortSignal.any([signal, leaving.signal]))
     .finally(() => queue.end());
   built.catch(() => undefined);
   try {
@@ -120,7 +120,6 @@ export function buildHandlers(builder: Builder): Pick<Handlers<typeof imageMetho
   return { build: (inputs, { signal }) => build(builder, inputs, signal) };
 }
 
-/** Returns the build cache for calls about images. */
 export function buildCacheOf(builder: Builder): NonNullable<ImageDependencies['buildCache']> {
   return {
     async prune({ all, untilMs }) {

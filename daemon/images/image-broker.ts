@@ -8,6 +8,7 @@ import type { Store } from '../../manager/store/store.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import { sealLogin } from '../../proto/sealed-login.ts';
 import type { imageBrokerMethods } from '../../proto/services.ts';
+import { requireSession } from '../cluster/cluster-handlers.ts';
 import type { ToLeader } from '../control/to-leader.ts';
 
 const TURNS = 2 ** 20;
@@ -17,7 +18,6 @@ export interface ImageBrokerOptions {
   readonly random: Random;
 }
 
-/** Returns the image calls for nodes with a session. */
 export function imageBrokerHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -25,14 +25,12 @@ export function imageBrokerHandlers(
 ): Handlers<typeof imageBrokerMethods> {
   return {
     locate: async ({ sessionId, digest, reference }, call) => {
-      const { nodeId } = authorize.node(call, 'Locate');
-      toLeader.requireLeading().dispatcher.requireSession(nodeId, sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Locate');
       const turn = Math.floor(random.fraction() * TURNS);
       return { sources: locateImage(store.view(), { digest, reference }, nodeId, turn) };
     },
     taskLogin: async ({ sessionId, taskId }, call) => {
-      const { nodeId } = authorize.node(call, 'TaskLogin');
-      toLeader.requireLeading().dispatcher.requireSession(nodeId, sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'TaskLogin');
       const login = loginOfTask(store.view(), nodeId, taskId);
       if (login === null) return {};
       const { peerCertificate } = call;
@@ -43,8 +41,7 @@ export function imageBrokerHandlers(
       return { sealed: sealLogin(login, taskId, peerCertificate) };
     },
     taskFile: async ({ sessionId, taskId, fileId }, call) => {
-      const { nodeId } = authorize.node(call, 'TaskFile');
-      toLeader.requireLeading().dispatcher.requireSession(nodeId, sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'TaskFile');
       const { data, spec } = fileOfTask(store.view(), nodeId, taskId, fileId);
       const { templateDriver } = spec;
       return { data, ...(templateDriver === undefined ? {} : { templateDriver }) };

@@ -25,7 +25,7 @@ export interface DistributionDependencies {
 }
 
 /** See {@link NodeCalls}. Throws INVALID_ARGUMENT for an invalid reference. */
-export function findOwnImages(images: Pick<Engine['images'], 'list'>): NodeCalls['ownImageId'] {
+export function findOwnImages(images: Pick<Engine['images'], 'list'>): NodeCalls['localImageId'] {
   return (reference) => {
     const name = formatReference(parseReference(reference));
     return images.list().find(({ localReferences }) => localReferences.includes(name))?.id;
@@ -67,10 +67,7 @@ async function platformOf(
   };
 }
 
-/**
- * Asks registries about a reference. Throws NOT_FOUND for names of the nodes' own images, because services use those
- * instead.
- */
+/** Throws NOT_FOUND for names of the nodes' own images, because services use those instead. */
 export function findDistributions(dependencies: DistributionDependencies): NodeCalls['distribution'] {
   return async (reference, login, call): Promise<ImageDistribution> => {
     const parsed = parseReference(reference);

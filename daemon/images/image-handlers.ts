@@ -20,7 +20,6 @@ export interface ImageDependencies {
   };
 }
 
-/** Calls about registries and builds. */
 export type OtherImageHandlers = Pick<
   Handlers<typeof imageMethods>,
   'pull' | 'push' | 'search' | 'checkLogin' | 'build'
@@ -55,7 +54,6 @@ async function prune(dependencies: ImageDependencies, request: PruneImagesReques
   };
 }
 
-/** Returns the handlers for images. */
 export function imageHandlers(dependencies: ImageDependencies, others: OtherImageHandlers): ImageHandlers {
   const { images } = dependencies.engine;
   return {
@@ -69,9 +67,7 @@ export function imageHandlers(dependencies: ImageDependencies, others: OtherImag
         throw new SkepError(
           'INVALID_ARGUMENT',
           `cannot save images in the format ${JSON.stringify(format)}`,
-          {
-            help: 'omit the format, or use docker-archive, which is also a valid OCI layout',
-          },
+          { help: 'omit the format, or use docker-archive, which is also a valid OCI layout' },
         );
       }
       return chunks(images.save(references, signal));

@@ -6,7 +6,6 @@ import { parseByteCount } from '../../lib/text/units.ts';
 import { checkRegistrySettings } from '../../registry/core/endpoints.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
 
-/** The daemon's options for images. */
 export interface ImageOptions {
   /** When unused images are removed. */
   readonly imageCollection: CollectionPolicy;
@@ -61,36 +60,41 @@ export function addImageOptions(command: Command): Command {
   return command
     .option(
       '--insecure-registry <host|network>',
-      'speak to it without TLS or its checks (repeatable)',
+      'use this registry without TLS, or without verifying its certificate (repeatable)',
       append,
       [],
     )
-    .option('--registry-mirror <url>', 'ask it before docker.io (repeatable)', append, [])
+    .option('--registry-mirror <url>', 'mirror that is tried before docker.io (repeatable)', append, [])
     .option(
       '--transfer-port <port>',
-      'where images go from node to node; 0 = this node gives none',
+      'port for images between nodes; 0 = do not serve images to other nodes',
       parsePort,
       DEFAULT_TRANSFER_PORT,
     )
     .option(
       '--transfer-rate <bytes>',
-      'of images to other nodes, each second (50m); 0 = no bound',
+      'maximum rate of images to other nodes, in bytes per second (50m); 0 = unlimited',
       parseRate,
       0,
     )
     .option(
       '--image-gc-high <percent>',
-      'use of the disk from which unused images are removed',
+      'disk usage above which unused images are removed',
       parsePercent,
       DEFAULT_HIGH_PERCENT,
     )
     .option(
       '--image-gc-low <percent>',
-      'use of the disk that is then aimed at',
+      'disk usage down to which unused images are removed',
       parsePercent,
       DEFAULT_LOW_PERCENT,
     )
-    .option('--image-gc-min-age <time>', 'images used since are kept', parseAge, parseAge(DEFAULT_MIN_AGE));
+    .option(
+      '--image-gc-min-age <time>',
+      'keep images that were used within this time',
+      parseAge,
+      parseAge(DEFAULT_MIN_AGE),
+    );
 }
 
 interface ImageFlags {
@@ -103,7 +107,7 @@ interface ImageFlags {
   readonly transferRate: number;
 }
 
-/** Reads the options. Exits with usage when they are invalid. */
+/** Exits with usage when the options are invalid. */
 export function imageOptionsOf(command: Command): ImageOptions {
   const flags = command.opts<ImageFlags>();
   const { imageGcHigh: highPercent, imageGcLow: lowPercent, imageGcMinAge: minAgeMs } = flags;

@@ -1,14 +1,13 @@
 import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { trackImageRule } from '../../manager/api/core/image-pinning.ts';
-import { dueLooks, type Look } from '../../manager/images/tracking.ts';
+import { dueLookups, type TagLookup } from '../../manager/images/tracking.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { ImageResolver } from './registry-answers.ts';
 
 /** How often the leader checks which tags are due. */
 const CHECK_PERIOD_MS = 15_000;
-/** The number of concurrent questions to registries. */
-const MAX_LOOKS_AT_ONCE = 4;
+const MAX_CONCURRENT_LOOKUPS = 4;
 
 export interface TrackingDependencies {
   readonly store: Store;
@@ -17,17 +16,14 @@ export interface TrackingDependencies {
   readonly log: Log;
 }
 
-/**
- * Follows the tags of services with the image policy `track` while this manager leads. Returns a function that stops
- * this.
- */
+/** Follows the tags of services with the image policy `track` while this manager leads. */
 export function startImageTracking(dependencies: TrackingDependencies): () => void {
   const { store, resolve, clock, log } = dependencies;
-  const asked = new Set<string>();
+  const pending = new Set<string>();
   const stop = new AbortController();
   let cancel: () => void = () => undefined;
 
-  async function look({ reference, login, serviceIds }: Look): Promise<void> {
+  async function lookUp({ reference, login, serviceIds }: TagLookup): Promise<void> {
     const answer = await resolve(reference, login, stop.signal);
     if (stop.signal.aborted) return;
     for (const serviceId of serviceIds) {
@@ -42,15 +38,15 @@ export function startImageTracking(dependencies: TrackingDependencies): () => vo
   }
   function check(): void {
     cancel = clock.schedule(CHECK_PERIOD_MS, check);
-    for (const each of dueLooks(store.view(), clock.nowMs(), asked)) {
-      if (asked.size >= MAX_LOOKS_AT_ONCE) return;
-      asked.add(each.key);
-      look(each)
+    for (const each of dueLookups(store.view(), clock.nowMs(), pending)) {
+      if (pending.size >= MAX_CONCURRENT_LOOKUPS) return;
+      pending.add(each.key);
+      lookUp(each)
         .catch((thrown: unknown) => {
           const error = describeError(thrown);
           log('warn', 'Cannot store the digest that a registry returned for a tag.', { error });
         })
-        .finally(() => asked.delete(each.key));
+        .finally(() => pending.delete(each.key));
     }
   }
   cancel = clock.schedule(CHECK_PERIOD_MS, check);

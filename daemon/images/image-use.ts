@@ -7,17 +7,15 @@ import { requireKnownUsers } from '../containers/volume-handlers.ts';
 import { type Engine, imageFolder } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 
-/** The users of images on this node. */
 export interface ImageUse {
-  /** Tasks of this node. */
   readonly tasks: () => readonly { readonly spec: { readonly container: TaskImage } }[];
-  /** Reports whether a standalone container uses the image. */
-  readonly containerUses: (imageId: string) => boolean;
+  /** Reports whether a standalone container or a prepared task uses the image. */
+  readonly isHeld: (imageId: string) => boolean;
 }
 
 interface TaskImage {
   readonly image: string;
-  /** Absent when the specification has a digest or name. */
+  /** The pinned image; absent when `image` must be looked up. */
   readonly imageId?: string;
 }
 
@@ -34,7 +32,7 @@ function idOf(images: Pick<ImageStore, 'inspect'>, { image, imageId }: TaskImage
 /** Returns a function that reports whether a task or container uses an image now. */
 export function imageUsers(images: Pick<ImageStore, 'inspect'>, use: ImageUse): (imageId: string) => boolean {
   const ofTasks = new Set(use.tasks().map(({ spec }) => idOf(images, spec.container)));
-  return (imageId) => ofTasks.has(imageId) || use.containerUses(imageId);
+  return (imageId) => ofTasks.has(imageId) || use.isHeld(imageId);
 }
 
 export function imageUsersOf(node: {
@@ -44,14 +42,14 @@ export function imageUsersOf(node: {
 }): (imageId: string) => boolean {
   return imageUsers(node.engine.images, {
     tasks: () => node.membership.active()?.agent.worker.tasks() ?? [],
-    // A prepared task knows its image by ID, even if the name has moved.
-    containerUses: (imageId) =>
+    // A prepared task keeps its image by ID, even if the name now belongs to another image.
+    isHeld: (imageId) =>
       node.containers.usesImage(imageId) ||
       (node.membership.active()?.agent.worker.usesImage(imageId) ?? false),
   });
 }
 
-interface UpkeepDependencies {
+export interface UpkeepDependencies {
   readonly options: DaemonOptions;
   readonly engine: Engine;
   readonly membership: Membership;

@@ -42,12 +42,12 @@ export interface NodeTransfer {
   readonly reach: PeerClient['reach'];
   /** Returns the bytes of layers that were exchanged since the node joined. */
   exchangedBytes(): { readonly sent: number; readonly received: number };
-  /** Runs while a session with the leader is open, which knows the nodes with an image. */
+  /** Runs while a session with the leader is open. The leader knows which nodes have an image. */
   whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Listens on the address for other nodes, unless the node listens on all. */
+/** Returns all addresses if the cluster API listens on all, or else the address for traffic between nodes. */
 function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
   const { host } = splitHostPort(listenAddress, DEFAULT_API_PORT);
   return host === '0.0.0.0' ? host : dataPathAddress;
@@ -80,12 +80,11 @@ async function serve({
       log,
     });
   } catch (thrown) {
-    log('warn', 'This node gives no images to others.', { error: describeError(thrown) });
+    log('warn', 'This node cannot serve images to other nodes.', { error: describeError(thrown) });
     return null;
   }
 }
 
-/** Counts the layer parts that were received. */
 function countingClient(client: PeerClient): { readonly client: PeerClient; receivedBytes(): number } {
   let receivedBytes = 0;
   return {
@@ -101,7 +100,6 @@ function countingClient(client: PeerClient): { readonly client: PeerClient; rece
   };
 }
 
-/** Starts serving images, and creates the fetcher. */
 export async function startNodeTransfer(parts: NodeTransferOptions): Promise<NodeTransfer> {
   const { images, identities, clock, random, log } = parts;
   const server = await serve(parts);

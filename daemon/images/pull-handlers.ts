@@ -39,7 +39,6 @@ function pull(
   return reportProgress<PullImageMessage['result']>(work, { clock, signal });
 }
 
-/** Returns the names of a repository on this node. */
 function tagsHere(images: ImageStore, reference: string): readonly string[] {
   const wanted = repositoryOf(parseReference(reference));
   const names = images.list().flatMap((image) => image.references);
@@ -68,7 +67,6 @@ function push(
   return reportProgress<PushImageMessage['result']>(work, { clock, signal });
 }
 
-/** Returns the handlers for requests to registries. */
 export function pullHandlers(
   dependencies: PullHandlerDependencies,
 ): Pick<Handlers<typeof imageMethods>, 'pull' | 'push' | 'search' | 'checkLogin'> {
@@ -86,9 +84,7 @@ export function pullHandlers(
   };
 }
 
-/** The interval of progress messages. */
 const REPORT_INTERVAL_MS = 100;
-/** Sentences that wait for the next message. Of each layer only the latest state is kept. */
 const MAX_WAITING_SENTENCES = 100;
 
 interface ProgressMessage<Result> {
@@ -123,13 +119,13 @@ export async function* reportProgress<Result>(
   work: (options: TransferOptions) => Promise<readonly NonNullable<Result>[]>,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): AsyncGenerator<ProgressMessage<Result>> {
-  const left = new AbortController();
+  const leaving = new AbortController();
   const gathering = createGathering();
   let isOver = false;
   let wake = () => {};
   const results = work({
     onProgress: (progress) => gathering.add(progress),
-    signal: AbortSignal.any([signal, left.signal]),
+    signal: AbortSignal.any([signal, leaving.signal]),
   }).finally(() => {
     isOver = true;
     wake();
@@ -149,7 +145,7 @@ export async function* reportProgress<Result>(
     if (!gathering.isEmpty()) yield { progress: gathering.take() };
     for (const result of await results) yield { progress: [], result };
   } finally {
-    left.abort();
+    leaving.abort();
     await results.catch(() => undefined);
   }
 }

@@ -9,11 +9,12 @@ import { findService } from '../../manager/api/core/references.ts';
 import { imageQuestion } from '../../manager/api/core/service-rules.ts';
 import { imageQuestions, type StackAnswers } from '../../manager/api/core/stack-services.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
+import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { CreateServiceRequest, DeployStackRequest, UpdateServiceRequest } from '../../proto/messages.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
 
 /** The longest time until nodes report new images. */
-const NODES_SAY_MS = 400;
+const NODE_REPORT_MS = 400;
 
 /** Asks the registry for the current digest of a reference. Never throws; the answer has the reason of a failure. */
 export type ImageResolver = (
@@ -34,13 +35,13 @@ function untilTrue(store: Store, isTrue: () => boolean, signal: AbortSignal): Pr
     const unwatch = store.watch(() => {
       if (isTrue()) end();
     });
-    const timer = setTimeout(end, NODES_SAY_MS);
+    const timer = setTimeout(end, NODE_REPORT_MS);
     signal.addEventListener('abort', end);
     if (signal.aborted || isTrue()) end();
   });
 }
 
-/** Returns the image ID in a request besides the name; undefined when it has not changed. */
+/** Returns the new image ID that a request contains in addition to the name; undefined when it has not changed. */
 function namedId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
   const imageId = task?.container?.imageId;
   return imageId === before?.spec.task.container.imageId ? undefined : imageId;
@@ -74,31 +75,29 @@ export async function answerForRequest(
   return resolve(question, registryLogin ?? before?.registryLogin ?? null, signal);
 }
 
-/** Returns the registries' answers for a stack, by service. Each image is requested once. */
 export async function answersForStack(
   store: Store,
   resolve: ImageResolver,
   request: DeployStackRequest,
   signal: AbortSignal,
 ): Promise<StackAnswers> {
-  // As above, for images from a registry.
-  if (imageQuestions(store.view(), request).some(({ isAgain }) => !isAgain)) {
-    await new Promise((resume) => setTimeout(resume, NODES_SAY_MS));
+  // Nodes may have received images just now, and not have reported them yet.
+  if (imageQuestions(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
+    await new Promise((resume) => setTimeout(resume, NODE_REPORT_MS));
   }
-  const asked = new Map<string, Promise<RegistryAnswer>>();
+  const known = new Map<string, Promise<RegistryAnswer>>();
   const answers = imageQuestions(store.view(), request).map(async ({ service, reference, login }) => {
     const key = `${login?.username ?? ''} ${reference}`;
-    const answer = asked.get(key) ?? resolve(reference, login ?? null, signal);
-    asked.set(key, answer);
+    const answer = known.get(key) ?? resolve(reference, login ?? null, signal);
+    known.set(key, answer);
     return [service, await answer] as const;
   });
   return new Map(await Promise.all(answers));
 }
 
-/** The timeout for resolving a tag. */
 export const RESOLVE_TIMEOUT_MS = 8_000;
 
-/** Creates the resolver. Logins are sent only to their own registry. */
+/** Logins are sent only to their own registry. */
 export function createImageResolver(
   registry: Pick<RegistryClient, 'resolve'>,
   clock: Clock,
@@ -117,10 +116,10 @@ export function createImageResolver(
     try {
       abort.signal.throwIfAborted();
       const parsed = parseReference(reference);
-      const fitting = login !== null && login.server === parsed.domain ? login : null;
-      const asked = registry.resolve(parsed, { login: fitting, signal: abort.signal });
+      const ownLogin = login !== null && login.server === parsed.domain ? login : null;
+      const resolving = registry.resolve(parsed, { login: ownLogin, signal: abort.signal });
       // Limits the user's wait even if the client ignores the signal.
-      const digest = await Promise.race([asked, rejection(abort.signal)]);
+      const digest = await Promise.race([resolving, rejectWhenAborted(abort.signal)]);
       return { kind: 'digest', reference, digest };
     } catch (thrown) {
       return { kind: 'failed', reference, reason: describeError(thrown) };
@@ -129,10 +128,4 @@ export function createImageResolver(
       signal?.removeEventListener('abort', end);
     }
   };
-}
-
-function rejection(signal: AbortSignal): Promise<never> {
-  return new Promise((_resolve, reject) => {
-    signal.addEventListener('abort', () => reject(signal.reason), { once: true });
-  });
 }

@@ -1,36 +1,55 @@
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { followAccessLog } from '../../agent/ingress/access-log.ts';
-import { createIngress } from '../../agent/ingress/ingress.ts';
+import { type AccessLog, followAccessLog } from '../../agent/ingress/access-log.ts';
+import { createIngress, type Ingress } from '../../agent/ingress/ingress.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
-import type { Seams } from '../../lib/seams.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { idInTaskName } from '../../lib/identifiers.ts';
+import { createListeners } from '../../lib/listeners.ts';
+import type { Clock, Seams } from '../../lib/seams.ts';
+import { NO_REQUESTS, type RequestCounts } from '../../lib/services/load-windows.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import type { IngressFacts } from '../../metrics/ingress.ts';
 import { pathExists } from '../../platform/files.ts';
 import { readHaproxyVersion } from '../../platform/host-facts/read-host-facts.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
+import type { TaskRequests } from '../../proto/messages.ts';
 import type { DaemonOptions } from '../options.ts';
 
-/** How often the node looks whether HAProxy was installed, upgraded or removed. */
+/** The interval of checks whether HAProxy was installed, upgraded or removed. */
 const VERSION_PERIOD_MS = 30_000;
 
 /** The web requests at this node. Outlives the membership in a swarm. */
 export interface NodeIngress {
-  /** Sets the managers' latest state. */
   apply(state: IngressState): void;
   /** Resolves when requests are treated as in the latest state. */
   applied(): Promise<void>;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
-  /** Calls the listener when the web server has changed. Returns a function that removes it. */
+  /** Calls the listener when the web server has changed. */
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
+  /**
+   * Returns the requests for some services by ID and task, which are counted from the first call on. Services without
+   * web requests at this node are left out.
+   */
+  load(serviceIds: readonly string[]): Promise<ReadonlyMap<string, IngressLoad>>;
+  /**
+   * Calls the listener with the ID of a service while web requests wait for its first task, again every
+   * second.
+   */
+  onNeeded(listener: (serviceId: string) => void): () => void;
   /** Ends the web server. The next state starts it again. */
   leave(): Promise<void>;
   /** Stops the updates. The web server continues. */
   close(): Promise<void>;
+}
+
+/** The web requests for a service that arrived at this node. */
+export interface IngressLoad {
+  readonly countedForMs: number;
+  readonly tasks: ReadonlyMap<string, TaskRequests>;
 }
 
 export interface NodeIngressOptions extends Seams {
@@ -40,7 +59,7 @@ export interface NodeIngressOptions extends Seams {
 }
 
 /** The usual limit, when the kernel reports none. */
-const FEWEST_FILES = 4_096;
+const DEFAULT_MAX_OPEN_FILES = 4_096;
 
 async function readVersion(): Promise<string | undefined> {
   const version = await readHaproxyVersion();
@@ -48,8 +67,13 @@ async function readVersion(): Promise<string | undefined> {
 }
 
 /** Opens the ingress after it has looked for HAProxy. */
-export async function createNodeIngress(given: NodeIngressOptions): Promise<NodeIngress> {
-  const { options, keeperBinaryPath, clock, random, log } = given;
+export async function createNodeIngress({
+  options,
+  keeperBinaryPath,
+  clock,
+  random,
+  log,
+}: NodeIngressOptions): Promise<NodeIngress> {
   const accessLogPath = join(options.dataRoot, 'web', 'access.log');
   const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
   const [hasIpv6, users, limits, firstVersion, accessLog] = await Promise.all([
@@ -60,29 +84,34 @@ export async function createNodeIngress(given: NodeIngressOptions): Promise<Node
     followAccessLog(accessLogPath, clock),
   ]);
   const facts = {
-    ...{ hasIpv6, hasOwnUser: /^haproxy:/m.test(users ?? ''), memoryBytes: totalmem() },
-    maxOpenFiles: Number(/^Max open files +\S+ +(\d+)/m.exec(limits ?? '')?.[1] ?? FEWEST_FILES),
+    hasIpv6,
+    hasOwnUser: /^haproxy:/m.test(users ?? ''),
+    memoryBytes: totalmem(),
+    maxOpenFiles: Number(/^Max open files +\S+ +(\d+)/m.exec(limits ?? '')?.[1] ?? DEFAULT_MAX_OPEN_FILES),
     ...options.web,
   };
   const createNodeCertificate = async () => {
     const { keyPem, certificatePem } = await createRootAuthority({
-      ...{ nowMs: clock.nowMs(), random },
+      nowMs: clock.nowMs(),
+      random,
       commonName: 'no certificate for this domain yet',
     });
     return `${keyPem.trim()}\n${certificatePem}`;
   };
-  const open = () => createIngress({ place, facts, createNodeCertificate, clock, log });
+  const neededServices = createListeners<[serviceId: string]>();
+  const onNeeded = neededServices.call;
+  const open = () => createIngress({ place, facts, createNodeCertificate, onNeeded, clock, log });
   let ingress = open();
   let version = firstVersion;
   let latest: IngressState | undefined;
-  const listeners = new Set<() => void>();
-  const stopLooking = lookRegularly(clock, VERSION_PERIOD_MS, async () => {
+  const listeners = createListeners<[]>();
+  const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {
     const before = version;
     version = await readVersion();
     if (version === before) return;
     if (before !== undefined && version !== undefined) ingress.restart();
     if (version !== undefined && latest !== undefined) ingress.apply(latest);
-    for (const listener of listeners) listener();
+    listeners.call();
   });
   return {
     apply(state) {
@@ -91,17 +120,17 @@ export async function createNodeIngress(given: NodeIngressOptions): Promise<Node
     },
     applied: () => ingress.applied(),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
-    onChange(listener) {
-      listeners.add(listener);
-      return () => void listeners.delete(listener);
-    },
+    onChange: listeners.add,
+    onNeeded: neededServices.add,
     async facts() {
-      const [counted, open] = await Promise.all([
+      const [counted, openCounts] = await Promise.all([
         accessLog.requests(),
         ingress.openRequests().catch(() => new Map<string, number>()),
       ]);
-      return counted.map((each) => ({ ...each, open: open.get(each.service) ?? 0 }));
+      return counted.map((each) => ({ ...each, open: openCounts.get(each.service) ?? 0 }));
     },
+    load: (serviceIds) =>
+      loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),
     async leave() {
       latest = undefined;
       const before = ingress;
@@ -109,10 +138,41 @@ export async function createNodeIngress(given: NodeIngressOptions): Promise<Node
       await before.end();
     },
     async close() {
-      stopLooking();
-      listeners.clear();
+      stopChecking();
       await ingress.close();
       await accessLog.close();
     },
   };
+}
+
+interface LoadSources {
+  readonly accessLog: AccessLog;
+  readonly ingress: Ingress;
+  readonly clock: Clock;
+}
+
+async function loadOf(
+  { accessLog, ingress, clock }: LoadSources,
+  state: IngressState | undefined,
+  serviceIds: readonly string[],
+): Promise<ReadonlyMap<string, IngressLoad>> {
+  const services = (state?.balancers ?? []).filter(({ id }) => serviceIds.includes(id));
+  const names = services.map(({ name }) => name);
+  const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
+  const [counted, open] = await Promise.all([
+    accessLog.requestsByTask(names, (id) => liveTaskIds.has(id)),
+    names.length === 0 ? new Map<string, number>() : ingress.openRequestsByTask(new Set(names)),
+  ]);
+  return new Map(
+    services.map(({ id, name }) => {
+      const { sinceMs = clock.nowMs(), tasks = new Map<string, RequestCounts>() } = counted.get(name) ?? {};
+      const load = new Map([...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]));
+      for (const [task, count] of open) {
+        if (!task.startsWith(`${name}.`) || count === 0) continue;
+        const taskId = idInTaskName(task);
+        load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open: count });
+      }
+      return [id, { countedForMs: clock.nowMs() - sinceMs, tasks: load }];
+    }),
+  );
 }

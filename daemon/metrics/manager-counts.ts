@@ -15,7 +15,6 @@ export interface ManagerCounts {
   close(): void;
 }
 
-/** Starts counting. */
 export function countAtManager({
   store,
   leadership,

@@ -11,8 +11,8 @@ const OFF = 'off';
 export interface MetricsOptions {
   /** In the form `host:port`; empty when metrics are off. */
   readonly address: string;
-  /** False for the default address, which is given up when it is in use. */
-  readonly isAskedFor: boolean;
+  /** False for the default address: without it, the daemon starts even if the port is in use. */
+  readonly isExplicit: boolean;
   readonly certificate: string;
   readonly key: string;
   readonly tokenFile: string;
@@ -25,9 +25,9 @@ export function addMetricsOptions(command: Command): Command {
   );
   return command
     .addOption(address.default(DEFAULT_ADDRESS))
-    .option('--metrics-cert <file>', 'certificate that it is shown there; turns TLS on', '')
-    .option('--metrics-key <file>', 'key of that certificate', '')
-    .option('--metrics-token-file <file>', 'file with the token that it has to send', '');
+    .option('--metrics-cert <file>', 'TLS certificate for the metrics', '')
+    .option('--metrics-key <file>', 'key of the certificate in --metrics-cert', '')
+    .option('--metrics-token-file <file>', 'file with the token that Prometheus must send', '');
 }
 
 /** Reports whether only programs on this machine can use an address. */
@@ -43,7 +43,7 @@ function hostOf(command: Command, address: string): string {
   }
 }
 
-/** Reads the options. Exits when the metrics would be open to others. */
+/** Exits when the metrics would be open to others. */
 export function metricsOptionsOf(command: Command): MetricsOptions {
   const {
     metrics: address,
@@ -51,13 +51,14 @@ export function metricsOptionsOf(command: Command): MetricsOptions {
     metricsKey: key,
     metricsTokenFile: tokenFile,
   } = command.opts();
-  const isAskedFor = command.getOptionValueSource('metrics') !== 'default';
-  if ((certificate === '') !== (key === '')) command.error('--metrics-cert and --metrics-key go together');
-  if (address === OFF) return { address: '', isAskedFor, certificate, key, tokenFile };
+  const isExplicit = command.getOptionValueSource('metrics') !== 'default';
+  if ((certificate === '') !== (key === ''))
+    command.error('--metrics-cert and --metrics-key must be used together');
+  if (address === OFF) return { address: '', isExplicit, certificate, key, tokenFile };
   if (!isLoopback(hostOf(command, address)) && (certificate === '' || tokenFile === '')) {
     command.error(
-      `--metrics ${address} can be reached from elsewhere: it needs --metrics-cert, --metrics-key and --metrics-token-file`,
+      `--metrics ${address} is open to other machines, and needs --metrics-cert, --metrics-key and --metrics-token-file`,
     );
   }
-  return { address, isAskedFor, certificate, key, tokenFile };
+  return { address, isExplicit, certificate, key, tokenFile };
 }

@@ -19,7 +19,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
 import { serviceStatus } from '../../manager/api/core/service-status.ts';
-import { isServing } from '../../manager/dispatcher/core/assignment-set.ts';
+import { isServing } from '../../manager/dispatcher/core/traffic-shares.ts';
 import type { MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
 import {
@@ -39,6 +39,7 @@ import { type HostPort, splitHostPort } from '../cluster/addresses.ts';
 import type { ManagerRole } from '../cluster/manager-role.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { membersOf } from '../cluster/raft-quorum.ts';
+import { listenOnAddress } from '../control/local-socket.ts';
 import { type Engine, VERSION } from '../engine.ts';
 import { readOptionFile } from '../option-file.ts';
 import type { DaemonOptions } from '../options.ts';
@@ -50,13 +51,10 @@ export interface OpenMetricsOptions extends MetricsSources {
   readonly log: Log;
 }
 
-/**
- * Serves the metrics of this node. Throws FAILED_PRECONDITION when a requested address is unavailable; the default
- * address is optional.
- */
+/** Throws FAILED_PRECONDITION when a requested address is unavailable; the default address is optional. */
 export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(): Promise<void> }> {
   const { options, log } = sources;
-  const { address, isAskedFor } = options.metrics;
+  const { address, isExplicit } = options.metrics;
   const nothing = { close: async () => undefined };
   if (address === '') return nothing;
   const access = await readScrapeAccess(options.metrics);
@@ -64,8 +62,8 @@ export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(
   try {
     return await serveMetrics({ listen, access, gather: () => gatherMetrics(sources), log });
   } catch (thrown) {
-    if (isAskedFor) throw thrown;
-    log('warn', 'This node tells no metrics.', { error: describeError(thrown) });
+    if (isExplicit) throw thrown;
+    log('warn', 'The metrics of this node are not available.', { error: describeError(thrown) });
     return nothing;
   }
 }
@@ -85,7 +83,7 @@ function networkItems({ peers, networks, balancers, backends }: NetworkState): N
   return Object.entries(kinds).map(([kind, { length: count }]) => ({ kind, count }));
 }
 
-/** Without services that had no connections, because every node knows all services. */
+/** Omits services without connections, because every node knows all services. */
 async function serviceConnections(network: Engine['network']): Promise<NodeFacts['serviceConnections']> {
   const counted = await network.serviceConnections().catch(() => new Map<string, number>());
   return network.networkState().balancers.flatMap(({ id, name: service }) => {
@@ -94,7 +92,6 @@ async function serviceConnections(network: Engine['network']): Promise<NodeFacts
   });
 }
 
-/** A number of connection tracking; undefined without it. */
 async function trackingNumber(name: 'count' | 'max'): Promise<number | undefined> {
   const text = await readFile(`/proc/sys/net/netfilter/nf_conntrack_${name}`, 'utf8').catch(() => undefined);
   return text === undefined ? undefined : Number(text);
@@ -160,7 +157,6 @@ async function gatherAtManager({ replica, consensus, counts }: ManagerRole): Pro
   return [...own, ...clusterFamilies(await readClusterFacts(replica.store, status, counts))];
 }
 
-/** Returns all metrics of this node. */
 async function gatherMetrics(sources: MetricsSources): Promise<readonly Family[]> {
   const manager = sources.membership.active()?.manager ?? null;
   const families = await Promise.all([
@@ -211,7 +207,7 @@ export async function readClusterFacts(
 ): Promise<ClusterFacts> {
   const services: ServiceTally[] = [];
   const taskStates = new Map<TaskState, number>();
-  let looked = 0;
+  let objectsInTurn = 0;
   const view = store.view();
   // Tasks outlive their service.
   for (const serviceId of new Set([...view.services.keys(), ...view.servicesWithTasks()])) {
@@ -220,9 +216,9 @@ export async function readClusterFacts(
     for (const { status: seen } of tasks) taskStates.set(seen.state, (taskStates.get(seen.state) ?? 0) + 1);
     const tallied = tally(latestView, serviceId);
     if (tallied !== undefined) services.push(tallied);
-    looked += 1 + tasks.length;
-    if (looked < TASKS_IN_A_TURN) continue;
-    looked = 0;
+    objectsInTurn += 1 + tasks.length;
+    if (objectsInTurn < TASKS_IN_A_TURN) continue;
+    objectsInTurn = 0;
     await nextTurn();
   }
   const voters = status === null ? undefined : membersOf(status).filter(({ isVoter }) => isVoter);
@@ -312,22 +308,7 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
   };
 }
 
-function listen(server: Server, { host, port }: HostPort): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (cause) => {
-      reject(
-        new SkepError(
-          'FAILED_PRECONDITION',
-          `cannot serve metrics on ${host}:${port}: ${describeError(cause)}`,
-          { help: 'choose another address with --metrics, or turn metrics off with --metrics off', cause },
-        ),
-      );
-    });
-    server.listen(port, host, resolve);
-  });
-}
-
-/** Serves `/metrics`. Throws FAILED_PRECONDITION when the address is unavailable. */
+/** Throws FAILED_PRECONDITION when the address is unavailable. */
 export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
   const { access, log } = options;
   const bounds = {
@@ -342,7 +323,10 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
       ? createServer(bounds, listener)
       : createSecureServer({ ...bounds, ...access.tls, handshakeTimeout: REQUEST_TIMEOUT_MS }, listener);
   server.maxConnections = MAX_CONNECTIONS;
-  await listen(server, options.listen);
+  await listenOnAddress(server, options.listen, {
+    subject: 'metrics',
+    help: 'choose another address with --metrics, or turn metrics off with --metrics off',
+  });
   server.on('error', (error) => log('warn', 'The port for metrics failed.', { error: describeError(error) }));
   return {
     port: (server.address() as AddressInfo).port,
@@ -358,7 +342,6 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
 const MIN_TOKEN_LENGTH = 16;
 const MIN_TLS_VERSION: SecureVersion = 'TLSv1.2';
 
-/** The TLS settings and authentication of scrapes. */
 export interface ScrapeAccess {
   /** Null for plain HTTP. */
   readonly tls: {
@@ -370,7 +353,7 @@ export interface ScrapeAccess {
   admits(authorization: string | undefined): boolean;
 }
 
-const HELP = 'see to it, then restart skepd; --metrics off does without';
+const HELP = 'correct the file and restart skepd, or turn metrics off with --metrics off';
 
 const read = (option: string, path: string): Promise<string> => readOptionFile(option, path, HELP);
 
@@ -388,7 +371,7 @@ async function readToken(path: string): Promise<string> {
   );
 }
 
-/** Reads the files. Throws FAILED_PRECONDITION with the invalid one. */
+/** Throws FAILED_PRECONDITION with the invalid file. */
 export async function readScrapeAccess({
   certificate,
   key,

@@ -1,6 +1,7 @@
 import type { Attachment } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { createListeners } from '../../lib/listeners.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { attachRule, detachRule, keepAttachmentsRule } from '../../manager/api/core/fixed-addresses.ts';
 import { commit } from '../../manager/api/rule.ts';
@@ -8,8 +9,9 @@ import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { untilAborted } from '../../platform/system-clock.ts';
 import type { AttachRequest } from '../../proto/messages.ts';
-import type { Call, Handlers, RpcClient } from '../../proto/rpc.ts';
+import type { Handlers, RpcClient } from '../../proto/rpc.ts';
 import { networkBrokerMethods } from '../../proto/services.ts';
+import { requireSession } from '../cluster/cluster-handlers.ts';
 import { until } from '../cluster/until.ts';
 import type { ToLeader } from '../control/to-leader.ts';
 import { withManager } from '../identity/ask-managers.ts';
@@ -32,7 +34,7 @@ async function withAddress(
   const now = () => store.view().attachments.get(id);
   try {
     await until(clock, ADDRESS_WAIT_MS, {
-      isSo: () => now() === undefined || now()?.address !== '' || now()?.problem !== undefined,
+      condition: () => now() === undefined || now()?.address !== '' || now()?.problem !== undefined,
       watch: (look) => store.watch(look),
       error: () =>
         new SkepError('UNAVAILABLE', `container "${containerName}" did not get an address in time`, {
@@ -59,28 +61,23 @@ export function networkBrokerHandlers(
   options: NetworkBrokerOptions,
 ): Handlers<typeof networkBrokerMethods> {
   const { store, clock, random, log } = options;
-  const callerOf = (call: Call, method: string, sessionId: string): string => {
-    const { nodeId } = authorize.node(call, method);
-    toLeader.requireLeading().dispatcher.requireSession(nodeId, sessionId);
-    return nodeId;
-  };
   return {
     attach: async (request, call) => {
-      const nodeId = callerOf(call, 'Attach', request.sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, request.sessionId, call, 'Attach');
       const context = { nowMs: clock.nowMs(), newId: () => newId(random) };
       const attachment = await commit(store, (view) => attachRule(view, context, nodeId, request));
       return withAddress(options, attachment);
     },
     detach: async ({ sessionId, containerId, networkId }, call) => {
-      const nodeId = callerOf(call, 'Detach', sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Detach');
       await commit(store, (view) => detachRule(view, nodeId, { containerId, networkId }));
       return {};
     },
     keep: async ({ sessionId, containerIds }, call) => {
-      const nodeId = callerOf(call, 'Keep', sessionId);
+      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Keep');
       const gone = await commit(store, (view) => keepAttachmentsRule(view, nodeId, containerIds));
       if (gone.length > 0)
-        log('info', 'Addresses of containers that are gone are free.', { count: gone.length });
+        log('info', 'Released the addresses of removed containers.', { count: gone.length });
       return {};
     },
   };
@@ -103,9 +100,7 @@ export interface NetworkBrokerClient {
    * of the call, and no container is attached meanwhile.
    */
   keep(containerIds: () => readonly string[]): Promise<void>;
-  /**
-   * Calls the listener when a session has opened, which is the time to call `keep`. Returns a function that removes it.
-   */
+  /** Calls the listener when a session has opened, which is the time to call `keep`. */
   onOpen(listener: () => void): () => void;
   /** Starts using a session. The returned function stops that. */
   open(session: NetworkBrokerSession): () => void;
@@ -114,7 +109,7 @@ export interface NetworkBrokerClient {
 }
 
 export function createNetworkBrokerClient(identities: IdentityHolder): NetworkBrokerClient {
-  const listeners = new Set<() => void>();
+  const listeners = createListeners<[]>();
   const attaching = new Map<string, number>();
   let current: NetworkBrokerSession | null = null;
   let keeping: Promise<unknown> = Promise.resolve();
@@ -124,9 +119,7 @@ export function createNetworkBrokerClient(identities: IdentityHolder): NetworkBr
     throw new SkepError(
       'UNAVAILABLE',
       'this node is not connected to a manager, so it cannot get an address in a network of the cluster',
-      {
-        help: 'skep info shows whether this node is connected to the managers',
-      },
+      { help: 'skep info shows whether this node is connected to the managers' },
     );
   };
   const count = (containerId: string, by: number): void => {
@@ -155,13 +148,10 @@ export function createNetworkBrokerClient(identities: IdentityHolder): NetworkBr
       keeping = call;
       await call;
     },
-    onOpen(listener) {
-      listeners.add(listener);
-      return () => void listeners.delete(listener);
-    },
+    onOpen: listeners.add,
     open(opened) {
       current = opened;
-      for (const listener of listeners) listener();
+      listeners.call();
       return () => {
         if (current === opened) current = null;
       };

@@ -24,7 +24,6 @@ export interface NetworkHandlersOptions {
   readonly containers: LocalContext;
 }
 
-/** Returns the MAC address of a running container. */
 function deviceOf({ id, runBy, spec }: StoredContainer): Pick<NetworkMember, 'macAddress'> {
   return runBy === '' ? {} : { macAddress: spec.macAddress ?? taskMac(taskLinkName(id)) };
 }
@@ -93,7 +92,7 @@ function clusterMembers(
   });
 }
 
-/** Returns the node's networks. One that overlaps with a network of the swarm is disabled, and says so. */
+/** A network that overlaps with a network of the swarm is disabled, with a warning. */
 function ownNetworks(networks: NodeNetworks, networkState: NetworkState): readonly Network[] {
   const own = networks.own.list();
   const overlapped = new Set(
@@ -136,7 +135,6 @@ function find(all: readonly NodeNetworkMessage[], reference: string): NodeNetwor
   return findNetwork(all, ({ network }) => ({ id: network.id, name: network.spec.name }), reference);
 }
 
-/** Returns a network that can be removed. Throws for others. */
 function removable(options: NetworkHandlersOptions, reference: string): Network {
   const { network } = find(everyNetwork(options), reference);
   const { name } = network.spec;
@@ -157,9 +155,7 @@ function recordOf(containers: LocalContext, reference: string): LocalRecord {
   throw new SkepError(
     'FAILED_PRECONDITION',
     `container ${found.name} belongs to a service, and its networks can only be changed there`,
-    {
-      help: 'use skep service update --network-add NETWORK SERVICE',
-    },
+    { help: 'use skep service update --network-add NETWORK SERVICE' },
   );
 }
 
@@ -206,9 +202,7 @@ export function refuseNamesOfNode(
       throw new SkepError(
         'ALREADY_EXISTS',
         `this node already has a local network named ${taken.spec.name} (${shortId(taken.id)})`,
-        {
-          help: 'choose another name; skep network ls shows both kinds',
-        },
+        { help: 'choose another name; skep network ls shows both kinds' },
       );
     },
   };

@@ -15,7 +15,7 @@ import type { Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { type AskerResolvers, createAskerResolvers } from './asker-resolvers.ts';
+import { type ContainerResolvers, createContainerResolvers } from './container-resolvers.ts';
 
 /** The address of the node for all its containers: gateway and name server. */
 export const RESOLVER_ADDRESS = GATEWAY_ADDRESS;
@@ -34,11 +34,10 @@ export interface NodeNetwork {
   join(facts: NodeFacts): void;
   /** Called when the node is in a swarm, but cannot take part yet. The swarm's kernel state stays. */
   expectSwarm(): void;
-  /** Sets the managers' latest network state. */
   apply(networkState: NetworkState): void;
   /** Resolves when the latest network state is in the kernel. */
   applied(): Promise<void>;
-  /** Returns the link of a task. Throws UNAVAILABLE before the first network state is in the kernel. */
+  /** Throws UNAVAILABLE before the first network state is in the kernel. */
   linkFor(task: Task): ContainerNetwork;
   /** Removes the swarm's part, or everything when no standalone container has a link. */
   leave(): Promise<void>;
@@ -67,7 +66,7 @@ export interface NodeNetwork {
   /** Returns the last known resolv.conf, which may change with the host network. */
   hostResolvConf(): string;
   /** The name servers by client. */
-  readonly askers: AskerResolvers;
+  readonly resolvers: ContainerResolvers;
   /** Stops the updates. The kernel's state stays. */
   close(): Promise<void>;
 }
@@ -88,15 +87,19 @@ interface OpenNetwork {
 interface State {
   readonly options: NodeNetworkOptions;
   encryption: Encryption | null;
-  readonly askers: AskerResolvers;
+  readonly resolvers: ContainerResolvers;
   current: OpenNetwork | null;
   facts: NodeFacts;
+  /** The last applied state, without `localPart`. */
   managed: NetworkState;
+  /** The state with `localPart`. */
   networkState: NetworkState;
   localPart: (() => Omit<LocalPart, 'nodeId'>) | null;
-  /** True when a network state was applied; from the managers if `isManaged`. */
+  /** True when any network state was applied. */
   hasNetworkState: boolean;
+  /** True when the managers have sent a network state. */
   isManaged: boolean;
+  /** True when the managers will send one. */
   isExpecting: boolean;
   readonly links: Set<string>;
   ports: readonly LocalPort[];
@@ -111,7 +114,7 @@ function open(state: State): OpenNetwork {
     address: RESOLVER_ADDRESS,
     network,
     networkState: () => state.networkState,
-    resolvers: state.askers.of,
+    resolvers: state.resolvers.of,
     clock,
     log,
   });
@@ -135,8 +138,8 @@ function apply(state: State, networkState: NetworkState): void {
  * Without a network state the kernel gets an empty one, unless it has an overlay of an earlier daemon. The managers
  * will send their state, and tasks continue until then.
  */
-async function firstLook(state: State, { network, dns }: OpenNetwork): Promise<void> {
-  const kernel = await network.look();
+async function prepareFirstState(state: State, { network, dns }: OpenNetwork): Promise<void> {
+  const kernel = await network.readState();
   if (state.hasNetworkState) return network.applied();
   const hasOverlay = kernel.links.some(({ name }) => name === OVERLAY_LINK);
   if (hasOverlay && (state.isExpecting || state.facts !== NO_SWARM)) return dns.start();
@@ -146,20 +149,18 @@ async function firstLook(state: State, { network, dns }: OpenNetwork): Promise<v
 
 function noNetworkState(task: Task): SkepError {
   return new SkepError('UNAVAILABLE', `the network is not ready for task ${task.id}`, {
-    help: 'it will be when the managers have sent the state of the network',
+    help: 'the task starts once the managers have sent the state of the network',
   });
 }
 
-function within(clock: Clock, what: string, work: Promise<void>): Promise<void> {
+function withTimeout(clock: Clock, what: string, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     const cancel = clock.schedule(READY_TIMEOUT_MS, () =>
       reject(
         new SkepError(
           'UNAVAILABLE',
           `${what}: the network of this node was not ready within ${READY_TIMEOUT_MS / 1_000} s`,
-          {
-            help: 'see the log of skepd; containers with --network host or none do not need it',
-          },
+          { help: 'see the log of skepd; containers with --network host or none do not need it' },
         ),
       ),
     );
@@ -169,16 +170,16 @@ function within(clock: Clock, what: string, work: Promise<void>): Promise<void> 
 
 async function ready(state: State, what: string): Promise<Network> {
   const current = open(state);
-  current.opening ??= firstLook(state, current).catch((thrown: unknown) => {
+  current.opening ??= prepareFirstState(state, current).catch((thrown: unknown) => {
     current.opening = null;
     throw thrown;
   });
-  await within(state.options.clock, what, current.opening);
+  await withTimeout(state.options.clock, what, current.opening);
   return current.network;
 }
 
 /** From now on, leaving a swarm must keep the links. */
-async function giveLink<Link>(
+async function reserveLink<Link>(
   state: State,
   containerId: string,
   make: (network: Network) => Promise<Link>,
@@ -192,7 +193,7 @@ async function giveLink<Link>(
   }
 }
 
-/** The leader may know a network a moment before this node. A missing one is reported elsewhere. */
+/** Waits for networks that the leader knows a moment before this node. The caller reports networks that stay unknown. */
 async function untilKnown(state: State, { attachments }: LinkMembership): Promise<void> {
   const { clock } = state.options;
   const deadlineMs = clock.nowMs() + KNOWN_TIMEOUT_MS;
@@ -224,10 +225,10 @@ async function leave(state: State): Promise<void> {
   await current.network.removeAll();
 }
 
-/** Creates the node's network. The kernel stays unchanged until there is a network state or a container with a link. */
+/** The kernel stays unchanged until there is a network state or a container with a link. */
 export async function createNodeNetwork(options: NodeNetworkOptions): Promise<NodeNetwork> {
   const hostResolvConf = await readFile(HOST_RESOLV_CONF, 'utf8').catch(() => '');
-  const askers = createAskerResolvers({
+  const resolvers = createContainerResolvers({
     hostResolvConf,
     path: HOST_RESOLV_CONF,
     ownAddress: RESOLVER_ADDRESS,
@@ -236,7 +237,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
   const state: State = {
     options,
     encryption: null,
-    askers,
+    resolvers,
     current: null,
     facts: NO_SWARM,
     managed: EMPTY_NETWORK_STATE,
@@ -249,8 +250,8 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     ports: [],
   };
   return {
-    hostResolvConf: askers.hostResolvConf,
-    askers,
+    hostResolvConf: resolvers.hostResolvConf,
+    resolvers,
     join: (facts) => {
       state.facts = facts;
       open(state).network.moveTo(facts);
@@ -272,9 +273,12 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       return open(state).network.linkFor(task);
     },
     leave: () => leave(state),
-    link: (containerId) => giveLink(state, containerId, async (network) => network.localLink(containerId)),
+    link: (containerId) =>
+      reserveLink(state, containerId, async (network) =>
+        network.memberLink(containerId, { attachments: [], local: true }),
+      ),
     memberLink: (containerId, membership) =>
-      giveLink(state, containerId, async (network) => {
+      reserveLink(state, containerId, async (network) => {
         await untilKnown(state, membership);
         return network.memberLink(containerId, membership);
       }),
@@ -302,7 +306,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       state.ports = ports;
       const network = await ready(state, 'published ports');
       network.publish(ports);
-      await within(options.clock, 'published ports', network.applied());
+      await withTimeout(options.clock, 'published ports', network.applied());
     },
     encryption: () => state.encryption,
     networkState: () => state.networkState,
@@ -310,7 +314,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       (await state.current?.network.serviceConnections(serviceIds)) ?? new Map(),
     nodeId: () => state.facts.nodeId,
     close: async () => {
-      askers.close();
+      resolvers.close();
       await state.encryption?.close();
       await state.current?.dns.close();
       await state.current?.network.close();
@@ -321,14 +325,14 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
 const DNS_PORT = 53;
 const RETRY_MS = 1_000;
 /** The longest delay of an answer for the kernel, which usually takes milliseconds. */
-const MAX_SETTLING_MS = 250;
+const MAX_ROUTE_WAIT_MS = 250;
 
 interface NodeDnsOptions {
   readonly address: string;
   readonly network: Network;
   readonly networkState: () => NetworkState;
   /** The name servers for other names. */
-  readonly resolvers: (asker: string) => readonly Resolver[];
+  readonly resolvers: (client: string) => readonly Resolver[];
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -339,16 +343,16 @@ interface NodeDns {
   close(): Promise<void>;
 }
 
-/** Creates the node's name server. It starts when its address exists, and retries until it listens. */
+/** The name server starts when its address exists, and retries until it listens. */
 function createNodeDns(options: NodeDnsOptions): NodeDns {
   const { address, network, networkState, resolvers, clock, log } = options;
   const closing = new AbortController();
   let started = false;
   let running: DnsServer | null = null;
 
-  const settled = (): Promise<void> =>
+  const routesApplied = (): Promise<void> =>
     new Promise((resolve) => {
-      const cancel = clock.schedule(MAX_SETTLING_MS, resolve);
+      const cancel = clock.schedule(MAX_ROUTE_WAIT_MS, resolve);
       void network.applied().then(() => {
         cancel();
         resolve();
@@ -362,7 +366,7 @@ function createNodeDns(options: NodeDnsOptions): NodeDns {
         address,
         port: DNS_PORT,
         networkState,
-        settled,
+        routesApplied,
         resolvers,
         clock,
         log,
@@ -373,7 +377,7 @@ function createNodeDns(options: NodeDnsOptions): NodeDns {
         else running = server;
         return;
       } catch (thrown) {
-        log('warn', 'The name server could not start and is tried again.', { error: describeError(thrown) });
+        log('warn', 'The name server could not start; retrying.', { error: describeError(thrown) });
         await server.close();
         await pause(clock, RETRY_MS);
       }

@@ -6,8 +6,7 @@ import {
 } from '../../agent/container/container-networks.ts';
 import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
 import type { JoinableNetwork } from '../../agent/container/core/joined-networks.ts';
-import type { LocalContext } from '../../agent/container/local-context.ts';
-import type { NamedNetworks } from '../../agent/container/named-networks.ts';
+import type { LocalContext, NamedNetworks } from '../../agent/container/local-context.ts';
 import { BUILT_IN_NAMES } from '../../agent/local-network/core/built-in.ts';
 import { macvlanLink, removeVlan } from '../../agent/local-network/core/macvlan.ts';
 import type { HostRoute } from '../../agent/local-network/core/network-rules.ts';
@@ -20,30 +19,30 @@ import { parseLinks, parseRoutes } from '../../agent/network/netlink/core/netlin
 import type { NetworkItem } from '../../lib/domain/assignment.ts';
 import type { Network } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { createListeners } from '../../lib/listeners.ts';
 import { findNetwork, findOneNamed } from '../../lib/text/same-name.ts';
-import { lookRegularly } from '../../lib/time/timing.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { Engine, NodeSeams } from '../engine.ts';
 import type { NetworkBrokerClient } from './network-broker.ts';
 
 /** The interval at which the leader learns which containers keep their addresses. */
 const KEEP_PERIOD_MS = 60_000;
-/** A new leader is told immediately. */
+/** A new leader is informed within this time. */
 const BROKER_POLL_MS = 1_000;
 
 export interface NodeNetworksDependencies extends NodeSeams {
   readonly membership: Membership;
 }
 
-export type NetworkListener = (network: Network, isThere: boolean) => void;
+export type NetworkListener = (network: Network, exists: boolean) => void;
 
 /** The networks of this node, and the information that its containers need about all networks. */
 export interface NodeNetworks {
   readonly own: LocalNetworks;
   readonly named: NamedNetworks;
-  /** Returns the swarm's networks. */
   cluster(): readonly NetworkItem[];
-  /** Calls the listener for each created or removed network. Returns a function that removes it. */
+  /** Calls the listener for each created or removed network. */
   onChange(listener: NetworkListener): () => void;
   /** Called when the containers were loaded, which adds them to the network state. */
   begin(containers: Pick<LocalContext, 'records'>): void;
@@ -105,7 +104,7 @@ function keepAttachments(dependencies: NodeNetworksDependencies, ids: () => read
   let known: NetworkBrokerClient | null = null;
   let unsubscribe: () => void = () => undefined;
   let dueMs = 0;
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     const broker = membership.active()?.agent.networkBroker ?? null;
     if (broker !== known) {
       unsubscribe();
@@ -117,9 +116,11 @@ function keepAttachments(dependencies: NodeNetworksDependencies, ids: () => read
     await broker.keep(ids);
     dueMs = clock.nowMs() + KEEP_PERIOD_MS;
   };
-  const stop = lookRegularly(clock, BROKER_POLL_MS, () =>
-    look().catch((thrown: unknown) =>
-      log('debug', 'The leader could not be told of attached containers.', { error: describeError(thrown) }),
+  const stop = runPeriodically(clock, BROKER_POLL_MS, () =>
+    check().catch((thrown: unknown) =>
+      log('debug', 'Cannot send the list of attached containers to the leader.', {
+        error: describeError(thrown),
+      }),
     ),
   );
   return () => {
@@ -128,12 +129,12 @@ function keepAttachments(dependencies: NodeNetworksDependencies, ids: () => read
   };
 }
 
-/** Opens the networks of this node. They join the network state after `begin`. */
+/** The networks join the network state after `begin`. */
 export async function openNodeNetworks(dependencies: NodeNetworksDependencies): Promise<NodeNetworks> {
   const { options, engine, membership, clock, random, log } = dependencies;
   const { network, executor } = engine;
   let containers: Pick<LocalContext, 'records'> = { records: new Map() };
-  const listeners = new Set<NetworkListener>();
+  const listeners = createListeners<Parameters<NetworkListener>>();
   const cluster = () =>
     network
       .networkState()
@@ -143,9 +144,9 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     cluster,
     hostRoutes: () => hostRoutesOf(engine),
     usersOf: (networkId) => usersOfNetwork(containers, networkId),
-    changed: (changed, isThere) => {
+    changed: (changed, exists) => {
       network.refresh();
-      for (const listener of listeners) listener(changed, isThere);
+      listeners.call(changed, exists);
     },
     removed: async (gone, others) => {
       const messages = removeVlan(gone, others, await linksOf(engine));
@@ -170,10 +171,7 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     own,
     named,
     cluster,
-    onChange: (listener) => {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
+    onChange: listeners.add,
     begin: (found) => {
       containers = found;
       network.addToNetworkState(() => ({

@@ -13,9 +13,9 @@ import {
 } from '../../manager/api/core/backup-rules.ts';
 import { findNode } from '../../manager/api/core/references.ts';
 import { commit } from '../../manager/api/rule.ts';
-import { requireHome, userOfHeld } from '../../manager/store/core/volume-holds.ts';
+import { requireNodeOfVolume, serviceUsingVolume } from '../../manager/store/core/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../manager/store/store.ts';
-import type { BackupState, NodeProgress, VolumeProgress } from '../../proto/backup-messages.ts';
+import type { BackupState, NodeProgress, RestoreOrder, VolumeProgress } from '../../proto/backup-messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../proto/services.ts';
 import { askNode, callNode } from './call-node.ts';
@@ -38,7 +38,8 @@ export type BackupControl = Pick<
 /** Returns what users see of a backup: everything but the credentials. */
 function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupState {
   return {
-    ...{ id, spec },
+    id,
+    spec,
     ...(nextAtMs === undefined ? {} : { nextAtMs }),
     ...(run === undefined ? {} : { run }),
     ...(last === undefined ? {} : { last }),
@@ -46,7 +47,7 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
   };
 }
 
-/** Returns the node that can read the backups of a volume: where it is, or where the last backup was made. */
+/** Returns the node that can read the backups of a volume: the node of the volume, or that of the last backup. */
 function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
   if (reference !== '') return findNode(view, reference);
   const known = [...view.backups.values()].find(
@@ -58,7 +59,7 @@ function readerOf(view: StoreView, volume: string, to: string, reference = ''): 
   const isFolder = known !== undefined && parseDestination(known.spec.to).kind === 'folder';
   if (isFolder && last?.status.state === 'ready') return last;
   try {
-    return requireHome(view, volume);
+    return requireNodeOfVolume(view, volume);
   } catch (thrown) {
     if (last?.status.state === 'ready') return last;
     if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') {
@@ -73,10 +74,10 @@ function readerOf(view: StoreView, volume: string, to: string, reference = ''): 
 
 /** Refuses to replace the content of a volume that tasks use. */
 function requireUnused(view: StoreView, volume: string): void {
-  const user = userOfHeld(view, volume);
+  const user = serviceUsingVolume(view, volume);
   if (user === undefined) return;
   throw new SkepError('FAILED_PRECONDITION', `service ${user} uses volume ${volume}`, {
-    help: '--stop stops it for the moment of the restore; --to NAME restores into a new volume',
+    help: '--stop stops it during the restore; --to NAME restores into a new volume',
   });
 }
 
@@ -85,8 +86,7 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
   const { store, leading, clock, random, log } = options;
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
 
-  /** Lets a node work, and passes its progress on. */
-  async function* work<Request>(
+  async function* callWithProgress<Request>(
     node: Node,
     method: ServerStreamMethod<Request, NodeProgress>,
     request: Request,
@@ -99,7 +99,6 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
     }
   }
 
-  /** The same, while the services of a volume are stopped. */
   async function* whileStopped(
     volume: string,
     reason: string,
@@ -107,7 +106,7 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
     steps: () => AsyncGenerator<VolumeProgress>,
   ): AsyncGenerator<VolumeProgress> {
     const stopping = { volume, id: newId(random), reason, signal };
-    yield { ...NOTHING, doing: 'stopping', volume };
+    yield { ...NO_PROGRESS, doing: 'stopping', volume };
     const resume = await leading().volumeBackups.stopServices(stopping);
     try {
       yield* steps();
@@ -116,11 +115,27 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
     }
   }
 
+  /** Restores into a new volume, or replaces the content of a volume while no service uses it. */
+  async function* restore(
+    node: Node,
+    order: RestoreOrder,
+    stop: boolean,
+    signal: AbortSignal,
+  ): AsyncGenerator<VolumeProgress> {
+    const { volume, into, verify, snapshot } = order;
+    const target = { volume: into === '' ? volume : into, signal };
+    const steps = () => callWithProgress(node, volumeCopiesMethods.restoreVolume, order, target);
+    if (verify || into !== '') return yield* steps();
+    requireSameNode(store.view(), volume, node, snapshot);
+    if (!stop) requireUnused(store.view(), volume);
+    yield* stop ? whileStopped(volume, `volume ${volume} is being restored`, signal, steps) : steps();
+  }
+
   return {
     async backUpVolume(request) {
       leading();
       const { backup, newKey } = await commit(store, (view) => backUpVolumeRule(view, context(), request));
-      log('info', 'Stored a backup of a volume.', { volume: backup.spec.volume, to: backup.spec.to });
+      log('info', 'Stored the settings of a backup.', { volume: backup.spec.volume, to: backup.spec.to });
       return { ...stateOf(backup), ...(newKey === undefined ? {} : { newKey }) };
     },
     async listBackups() {
@@ -140,7 +155,12 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
       const { volume, to, timeZone } = backup.spec;
       const storage = storageOf(store.view(), backup.spec, NO_CREDENTIALS);
       const node = readerOf(store.view(), volume, to);
-      yield* work(node, volumeCopiesMethods.removeBackups, { storage, ids, timeZone }, { volume, signal });
+      yield* callWithProgress(
+        node,
+        volumeCopiesMethods.removeBackups,
+        { storage, ids, timeZone },
+        { volume, signal },
+      );
     },
     async *restoreBackup({ backup, id, into, stop, verify, environment, secret, node: wanted }, { signal }) {
       const place = { volume: backup?.volume ?? '', to: backup?.to ?? '' };
@@ -150,23 +170,19 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
       const storage = storageOf(view, place, { secret, environment });
       const node = readerOf(view, volume, storage.to, wanted);
       const order = { volume, into, verify, storage, backupId: id, snapshot: '' };
-      const steps = () =>
-        work(node, volumeCopiesMethods.restoreVolume, order, { volume: into === '' ? volume : into, signal });
-      if (verify || into !== '') return yield* steps();
-      requireSameNode(view, volume, node);
-      if (!stop) requireUnused(view, volume);
-      yield* stop ? whileStopped(volume, `volume ${volume} is being restored`, signal, steps) : steps();
+      yield* restore(node, order, stop, signal);
     },
     async backupKey({ key }) {
       if (key !== '') return { key: await commit(store, (view) => setBackupKeyRule(view, key)) };
       return { key: requireCluster(store.view()).backupKey ?? '' };
     },
     async *snapshotVolume({ volume, name, during }, { signal }) {
-      const node = requireHome(store.view(), volume);
+      const node = requireNodeOfVolume(store.view(), volume);
       const into = `${volume}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
       requireVolumeName('volume', into);
       const order = { id: '', volume, during, before: '', into };
-      const steps = () => work(node, volumeCopiesMethods.copyVolume, order, { volume: into, signal });
+      const steps = () =>
+        callWithProgress(node, volumeCopiesMethods.copyVolume, order, { volume: into, signal });
       if (during !== 'stop') return yield* steps();
       yield* whileStopped(volume, `a snapshot of volume ${volume} is being made`, signal, steps);
     },
@@ -184,27 +200,26 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
       return { snapshots: snapshots.sort((left, right) => right.createdAtMs - left.createdAtMs) };
     },
     async *restoreSnapshot({ volume, snapshot, into, stop }, { signal }) {
-      const view = store.view();
       if (into !== '') requireVolumeName('volume', into);
-      const node = requireHome(view, snapshot);
-      const order = { volume, into, verify: false, backupId: '', snapshot };
-      const steps = () =>
-        work(node, volumeCopiesMethods.restoreVolume, order, { volume: into === '' ? volume : into, signal });
-      if (into !== '') return yield* steps();
-      requireSameNode(view, volume, node, snapshot);
-      if (!stop) requireUnused(view, volume);
-      yield* stop ? whileStopped(volume, `volume ${volume} is being restored`, signal, steps) : steps();
+      const node = requireNodeOfVolume(store.view(), snapshot);
+      yield* restore(node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
     },
   };
 }
 
 const NO_CREDENTIALS = { secret: '', environment: {} };
-const NOTHING: VolumeProgress = {
-  ...{ doing: '', copiedBytes: 0, totalBytes: 0, volume: '', former: '', backupId: '', fileCount: 0 },
+const NO_PROGRESS: VolumeProgress = {
+  doing: '',
+  copiedBytes: 0,
+  totalBytes: 0,
+  volume: '',
+  former: '',
+  backupId: '',
+  fileCount: 0,
 };
 
 /** Refuses to restore on another node than the one that has the volume. */
-function requireSameNode(view: StoreView, volume: string, node: Node, snapshot?: string): void {
+function requireSameNode(view: StoreView, volume: string, node: Node, snapshot: string): void {
   const known = view.volumes.get(volume);
   if (known === undefined || known.nodeId === '' || known.nodeId === node.id) return;
   const [home, source] = [view.nodes.get(known.nodeId), node].map(
@@ -215,9 +230,9 @@ function requireSameNode(view: StoreView, volume: string, node: Node, snapshot?:
     `volume ${volume} is on ${home}, and its copies are on ${source}`,
     {
       help:
-        snapshot === undefined
+        snapshot === ''
           ? `restore into a new volume with --to NAME; if ${home} reaches the storage, add --node ${home}`
-          : `bring the snapshot there first: skep volume move ${snapshot} --to ${home}`,
+          : `first move the snapshot there: skep volume move ${snapshot} --to ${home}`,
     },
   );
 }

@@ -4,7 +4,6 @@ import type { TunnelFrame } from '../../proto/messages.ts';
 import type { ServerStreamMethod, UnaryMethod } from '../../proto/method.ts';
 import { BLANK_FRAME, END_FRAME, messagesOf, piecesOf } from '../../proto/tunnel-frames.ts';
 
-/** A node that the leader calls. */
 export interface CalledNode {
   readonly tunnels: Pick<TunnelBroker, 'open'>;
   readonly nodeId: string;
@@ -32,5 +31,5 @@ export async function askNode<Request, Response>(
   request: Request,
 ): Promise<Response> {
   for await (const answer of callNode(node, method, request)) return answer;
-  throw new SkepError('INTERNAL', 'the node gave no answer');
+  throw new SkepError('INTERNAL', 'the node did not answer');
 }

@@ -1,30 +1,26 @@
 import type { Backup, BackupResult } from '../../lib/domain/objects.ts';
 import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
 import { storageOf } from '../../manager/api/core/backup-rules.ts';
 import { endRun } from '../../manager/orchestrator/volume-backups.ts';
-import { beginHold, endHolds, requireHome, userOfHeld } from '../../manager/store/core/volume-holds.ts';
-import type { Store } from '../../manager/store/store.ts';
-import type { TunnelBroker } from '../../manager/tunnel/tunnel-broker.ts';
+import {
+  beginHold,
+  endHolds,
+  requireNodeOfVolume,
+  serviceUsingVolume,
+} from '../../manager/store/core/volume-holds.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../proto/method.ts';
 import { volumeCopiesMethods } from '../../proto/services.ts';
 import { callNode } from './call-node.ts';
+import type { VolumeMoverOptions } from './volume-mover.ts';
 
 /** A service that takes longer to stop keeps running. */
 const MAX_STOP_MS = 10 * 60_000;
-const LOOK_AGAIN_MS = 100;
-/** A lost connection to the node is tried again. */
+const CHECK_AGAIN_MS = 100;
+/** The number of attempts when the connection to the node is lost. */
 const MAX_TRIES = 3;
 const TRY_AGAIN_MS = 1_000;
-
-export interface VolumeBackupsOptions {
-  readonly store: Store;
-  readonly tunnels: Pick<TunnelBroker, 'open'>;
-  readonly clock: Clock;
-  readonly log: Log;
-}
 
 export interface BackupProgress {
   readonly doing: string;
@@ -35,7 +31,7 @@ export interface BackupProgress {
 /** Stops the services of a volume for a while. */
 export interface Stopping {
   readonly volume: string;
-  /** The ID of the hold. */
+  /** Identifies this request, so that several can stop the same services. */
   readonly id: string;
   /** Why the tasks stop: `volume data is being restored`. */
   readonly reason: string;
@@ -45,21 +41,24 @@ export interface Stopping {
 export interface VolumeBackups {
   progressOf(backupId: string): BackupProgress | undefined;
   /**
-   * Resolves when the services of a volume have no tasks. They start again when the returned function is called, or when
-   * this manager no longer leads.
+   * Resolves when the services of a volume have no tasks. They start again when the returned function is called, or
+   * when this manager no longer leads.
    */
   stopServices(stopping: Stopping): Promise<() => Promise<void>>;
   close(): void;
 }
 
-interface Runner extends VolumeBackupsOptions {
+interface Runner extends VolumeMoverOptions {
   readonly signal: AbortSignal;
   readonly progress: Map<string, BackupProgress>;
   readonly stopServices: VolumeBackups['stopServices'];
 }
 
-/** Carries out the backups that the store has begun, also those of an earlier leader, and ends holds that nobody needs. */
-export function startVolumeBackups(options: VolumeBackupsOptions): VolumeBackups {
+/**
+ * Makes the backups that the store lists as started, also those of an earlier leader. Restarts services that were
+ * stopped for a backup that has ended.
+ */
+export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const { store, clock, log } = options;
   const running = new Set<string>();
   const holds = new Set<string>();
@@ -79,13 +78,15 @@ export function startVolumeBackups(options: VolumeBackupsOptions): VolumeBackups
       await store.update((view) => beginHold(view, volume, id, reason, clock.nowMs()));
       const untilMs = clock.nowMs() + MAX_STOP_MS;
       for (;;) {
-        const user = userOfHeld(store.view(), volume);
-        if (signal.aborted) throw new SkepError('CANCELLED', 'canceled before it finished');
+        const user = serviceUsingVolume(store.view(), volume);
+        if (signal.aborted)
+          throw new SkepError('CANCELLED', `cancelled while the services of volume ${volume} were stopping`);
         if (user === undefined) return release;
         if (clock.nowMs() >= untilMs) {
-          throw new SkepError('DEADLINE_EXCEEDED', `service ${user} did not stop in time`);
+          const problem = `service ${user} did not stop within ${MAX_STOP_MS / 60_000} minutes`;
+          throw new SkepError('DEADLINE_EXCEEDED', problem, { help: 'stop the service, then try again' });
         }
-        await pause(clock, LOOK_AGAIN_MS, signal);
+        await pause(clock, CHECK_AGAIN_MS, signal);
       }
     } catch (thrown) {
       await release();
@@ -93,7 +94,7 @@ export function startVolumeBackups(options: VolumeBackupsOptions): VolumeBackups
     }
   };
 
-  const look = (): void => {
+  const check = (): void => {
     if (abort.signal.aborted) return;
     const view = store.view();
     if (endHolds(view, isOver).length > 0) {
@@ -106,18 +107,18 @@ export function startVolumeBackups(options: VolumeBackupsOptions): VolumeBackups
       const runner: Runner = { ...options, signal: abort.signal, progress, stopServices };
       runBackup(runner, backup, run.id)
         .catch((thrown: unknown) => {
-          log('warn', 'A backup is not continued by this manager.', { error: describeError(thrown) });
+          log('warn', 'This manager stopped working on a backup.', { error: describeError(thrown) });
           return pause(clock, TRY_AGAIN_MS, abort.signal);
         })
         .finally(() => {
           running.delete(run.id);
           progress.delete(backup.id);
-          if (!abort.signal.aborted) setImmediate(look);
+          if (!abort.signal.aborted) setImmediate(check);
         });
     }
   };
-  const unwatch = store.watch(look);
-  look();
+  const unwatch = store.watch(check);
+  check();
   return {
     progressOf: (id) => progress.get(id),
     stopServices,
@@ -128,21 +129,21 @@ export function startVolumeBackups(options: VolumeBackupsOptions): VolumeBackups
   };
 }
 
-/** Calls a node that works for a while, and returns its last message. */
+/** Runs a long operation on a node, and returns its last message. */
 async function callCopies<Request>(
   { tunnels, signal, clock }: Pick<Runner, 'tunnels' | 'signal' | 'clock'>,
   nodeId: string,
   method: ServerStreamMethod<Request, NodeProgress>,
   request: Request,
-  tell: (progress: NodeProgress) => void,
+  reportProgress: (progress: NodeProgress) => void,
 ): Promise<NodeProgress> {
   for (let attempt = 1; ; attempt++) {
     try {
       for await (const news of callNode({ tunnels, nodeId, signal }, method, request)) {
         if (news.done) return news;
-        tell(news);
+        reportProgress(news);
       }
-      throw new SkepError('UNAVAILABLE', 'the node ended the copy');
+      throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
     } catch (thrown) {
       if (toSkepError(thrown).code !== 'UNAVAILABLE' || signal.aborted || attempt >= MAX_TRIES) throw thrown;
       await pause(clock, TRY_AGAIN_MS, signal);
@@ -152,14 +153,13 @@ async function callCopies<Request>(
 
 type MadeBackup = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
 
-/** Makes the backup on the node of the volume. */
 async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): Promise<MadeBackup> {
   const { store, stopServices, signal, progress } = runner;
   const { volume, during, before, keep, timeZone } = spec;
-  const node = requireHome(store.view(), volume);
+  const node = requireNodeOfVolume(store.view(), volume);
   const storage: Storage = storageOf(store.view(), spec, { secret: '', environment: {} });
   const order: CopyOrder = { id: runId, volume, during, before, storage, into: '' };
-  const tell =
+  const reportProgress =
     (doing: string) =>
     ({ copiedBytes, totalBytes }: Pick<NodeProgress, 'copiedBytes' | 'totalBytes'>): void => {
       progress.set(id, { doing, copiedBytes, totalBytes });
@@ -169,8 +169,8 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
     request: Request,
     doing: string,
   ): Promise<NodeProgress> => {
-    tell(doing)({ copiedBytes: 0, totalBytes: 0 });
-    return callCopies(runner, node.id, method, request, tell(doing));
+    reportProgress(doing)({ copiedBytes: 0, totalBytes: 0 });
+    return callCopies(runner, node.id, method, request, reportProgress(doing));
   };
   const { prepareBackup, makeBackup: make, removeBackups } = volumeCopiesMethods;
   const removal = { storage, ids: [], keep, timeZone };
@@ -187,12 +187,15 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
     );
     const warnings = [warning, problem].filter((one) => one !== undefined).join('; ');
     return {
-      ...{ nodeId: node.id, backupId, totalBytes, fileCount },
+      nodeId: node.id,
+      backupId,
+      totalBytes,
+      fileCount,
       ...(warnings === '' ? {} : { warning: warnings }),
     };
   } catch (thrown) {
     if (signal.aborted) throw thrown;
-    // What was copied takes space.
+    // The incomplete copy takes space.
     if (toSkepError(thrown).code === 'RESOURCE_EXHAUSTED') {
       await call(removeBackups, removal, 'cleaning up').catch(() => undefined);
     }

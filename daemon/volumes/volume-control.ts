@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
@@ -26,7 +26,6 @@ export interface VolumeControlOptions extends Seams {
   readonly leading: () => Pick<Leading, 'tunnels' | 'volumeMover' | 'volumeBackups'>;
 }
 
-/** Returns the calls for volumes of the cluster, which run on the leader. */
 export function volumeControl({ store, leading, clock, random, log }: VolumeControlOptions): VolumeControl {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
@@ -42,8 +41,8 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
       const { nodeId, spec } = createVolumeRule(store.view(), context(), request).result;
       if (nodeId !== '') {
         const { name, labels } = spec;
-        const asked = { reference: nodeId, name, labels };
-        await askNode({ ...leading(), nodeId, signal }, holdingsMethods.createNodeVolume, asked);
+        const volumeRequest = { reference: nodeId, name, labels };
+        await askNode({ ...leading(), nodeId, signal }, holdingsMethods.createNodeVolume, volumeRequest);
       }
       const volume = await commit(store, (view) => createVolumeRule(view, context(), request));
       log('info', 'Created a volume.', { name: spec.name, nodeId });
@@ -54,16 +53,17 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
       const known = store.view().volumes.get(name);
       const row =
         known === undefined ? rows[0] : (rows.find(({ nodeId }) => nodeId === known.nodeId) ?? rows[0]);
-      if (row === undefined) throw new SkepError('NOT_FOUND', `no such volume: ${name}`);
+      if (row === undefined)
+        throw new SkepError('NOT_FOUND', `no such volume: ${name}`, {
+          help: 'skep volume ls lists the volumes',
+        });
       if (known?.nodeId === '' || (known === undefined && rows.length > 1)) {
         const names = rows.map(({ nodeName: node }) => node).filter((node) => node !== '');
         if (names.length > 0) {
           throw new SkepError(
             'FAILED_PRECONDITION',
             `several nodes have a volume ${name}: ${names.join(', ')}`,
-            {
-              help: 'remove it on each of them',
-            },
+            { help: 'remove it on each of them' },
           );
         }
       }
@@ -74,18 +74,18 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
         );
       }
       const node = store.view().nodes.get(row.nodeId);
-      if (node !== undefined && (node.status.state === 'ready' || !force)) {
-        if (node.status.state !== 'ready') {
-          throw new SkepError(
-            'FAILED_PRECONDITION',
-            `volume ${name} is on ${nodeName(node)}, which is ${node.status.state}`,
-            {
-              help: 'with --force the cluster forgets it, and its content stays on that node',
-            },
-          );
-        }
-        const asked = { reference: node.id, name, labels: {} };
-        await askNode({ ...leading(), nodeId: node.id, signal }, holdingsMethods.removeNodeVolume, asked);
+      const isReady = node?.status.state === 'ready';
+      if (node !== undefined && !isReady && !force) {
+        throw new SkepError(
+          'FAILED_PRECONDITION',
+          `volume ${name} is on ${nodeName(node)}, which is ${node.status.state}`,
+          { help: 'to remove it only from the cluster, use --force; its content stays on that node' },
+        );
+      }
+      if (node !== undefined && isReady) {
+        const target = { ...leading(), nodeId: node.id, signal };
+        const volumeRequest = { reference: node.id, name, labels: {} };
+        await askNode(target, holdingsMethods.removeNodeVolume, volumeRequest);
       }
       await commit(store, (view) => removeVolumeRule(view, name));
       log('info', 'Removed a volume.', { name, nodeId: row.nodeId });

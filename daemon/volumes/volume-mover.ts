@@ -16,10 +16,10 @@ import type { OfferedVolume } from '../../proto/messages.ts';
 import { volumeMovesMethods } from '../../proto/services.ts';
 import { askNode, callNode } from './call-node.ts';
 
-/** Copies of a volume in use, before its tasks stop. The last one takes less than this, if possible. */
+/** A volume in use is copied repeatedly until a copy takes less than this. Then its tasks stop for the last copy. */
 const SHORT_COPY_MS = 1_000;
 const MAX_ROUNDS = 6;
-/** A lost connection is tried again. */
+/** The number of attempts when the connection to a node is lost. */
 const MAX_TRIES = 3;
 const TRY_AGAIN_MS = 1_000;
 const CLEAN_UP_MS = 30_000;
@@ -37,7 +37,6 @@ export interface CopyProgress {
 }
 
 export interface VolumeMover {
-  /** Returns the progress of a volume that is being copied. */
   progressOf(name: string): CopyProgress | undefined;
   close(): void;
 }
@@ -48,30 +47,30 @@ interface Move extends VolumeMoverOptions {
   readonly progress: Map<string, CopyProgress>;
 }
 
-/** Carries out the moves of volumes that the store has, also those that an earlier leader began. */
+/** Runs the moves of volumes in the store, also those of an earlier leader. */
 export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
   const { store, log } = options;
   const running = new Set<string>();
   const progress = new Map<string, CopyProgress>();
   const abort = new AbortController();
-  const look = (): void => {
+  const check = (): void => {
     for (const { move } of store.view().volumes.values()) {
       if (move === undefined || running.has(move.id) || abort.signal.aborted) continue;
       running.add(move.id);
-      const one: Move = { ...options, id: move.id, signal: abort.signal, progress };
-      runMove(one)
+      const runningMove: Move = { ...options, id: move.id, signal: abort.signal, progress };
+      runMove(runningMove)
         .catch((thrown: unknown) => {
-          log('warn', 'A volume is not moved further by this manager.', { error: describeError(thrown) });
+          log('warn', 'This manager stopped moving a volume.', { error: describeError(thrown) });
           return pause(options.clock, TRY_AGAIN_MS, abort.signal);
         })
         .finally(() => {
-          running.delete(one.id);
-          if (!abort.signal.aborted) setImmediate(look);
+          running.delete(runningMove.id);
+          if (!abort.signal.aborted) setImmediate(check);
         });
     }
   };
-  const unwatch = store.watch(look);
-  look();
+  const unwatch = store.watch(check);
+  check();
   return {
     progressOf: (name) => progress.get(name),
     close() {
@@ -81,15 +80,11 @@ export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
   };
 }
 
-/** Resolves at the next change of the store, or at `untilMs`. */
 async function nextChange({ store, clock, signal }: Move, untilMs: number): Promise<void> {
   const changed = new AbortController();
-  const end = (): void => changed.abort();
-  const unwatch = store.watch(end);
-  signal.addEventListener('abort', end, { once: true });
-  if (signal.aborted) end();
-  await pause(clock, Math.max(0, untilMs - clock.nowMs()), changed.signal);
-  signal.removeEventListener('abort', end);
+  const unwatch = store.watch(() => changed.abort());
+  const either = AbortSignal.any([signal, changed.signal]);
+  await pause(clock, Math.max(0, untilMs - clock.nowMs()), either);
   unwatch();
 }
 
@@ -118,7 +113,6 @@ async function runMove(move: Move): Promise<void> {
   }
 }
 
-/** Does what the next step asks for. Returns the step once it is done. */
 async function takeStep(move: Move, volumes: readonly Volume[]): Promise<MoveStep> {
   const step = nextMoveStep(move.store.view(), volumes, move.clock.nowMs());
   if (step.kind === 'copy') for (const volume of volumes) await copyInUse(move, volume);
@@ -150,7 +144,6 @@ async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void>
   }
 }
 
-/** Copies what is new, from the old node to the new one. */
 async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<void> {
   const { store, tunnels, progress } = move;
   const { name } = volume.spec;
@@ -158,12 +151,10 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
   const from = store.view().nodes.get(volume.nodeId);
   const fromAddress = from === undefined ? undefined : addressOf(from);
   if (fromAddress === undefined) {
-    throw new SkepError('UNAVAILABLE', 'the node with the volume is currently not reachable');
+    throw new SkepError('UNAVAILABLE', `the node with volume ${name} is not reachable at the moment`);
   }
   const abort = new AbortController();
-  const end = (): void => abort.abort();
-  move.signal.addEventListener('abort', end, { once: true });
-  const { signal } = abort;
+  const signal = AbortSignal.any([move.signal, abort.signal]);
   const node = (nodeId: string) => ({ tunnels, nodeId, signal });
   let loss: SkepError | undefined;
   const lose = (cause?: unknown): void => {
@@ -175,7 +166,7 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
     const offers = callNode(node(volume.nodeId), volumeMovesMethods.offerVolume, request);
     const first = await offers.next();
     const offer: OfferedVolume | undefined = first.done === true ? undefined : first.value;
-    // The offer lasts as long as the copy.
+    // The old node keeps this stream open during the copy, so its end means that the connection was lost.
     offers.next().then(() => lose(), lose);
     const received = { name, moveId: move.id, fromNodeId: volume.nodeId, fromAddress, final: isFinal };
     const copying = callNode(node(toNodeId), volumeMovesMethods.receiveVolume, {
@@ -188,7 +179,6 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
   } catch (thrown) {
     throw loss ?? thrown;
   } finally {
-    move.signal.removeEventListener('abort', end);
     progress.delete(name);
     abort.abort();
   }
@@ -205,7 +195,7 @@ async function cleanUp(move: Move, volume: Volume, isMoved: boolean): Promise<vo
     await askNode({ tunnels, nodeId, signal: abort.signal }, method, { name: volume.spec.name, moveId });
   } catch (thrown) {
     const error = describeError(thrown);
-    log('warn', 'A copy of a volume that moved is left on a node.', {
+    log('warn', 'Cannot clean up a volume after its move.', {
       volume: volume.spec.name,
       nodeId,
       error,

@@ -6,7 +6,7 @@ import { Command } from './parts/notices.tsx';
 import { hrefOf, parseRoute, type Route } from './state/route.ts';
 import { MapView } from './views/map.tsx';
 
-const PLACES = [
+const MENU = [
   ['', 'Map'],
   ['services', 'Services'],
   ['nodes', 'Nodes'],
@@ -23,23 +23,23 @@ const fetchViews = () => import('./views/all-views.tsx');
 
 function View({ route }: { readonly route: Route }) {
   const [views, setViews] = useState<Awaited<ReturnType<typeof fetchViews>>>();
-  const [isLost, setLost] = useState(false);
-  const isMap = !PLACES.some(([view]) => view !== '' && view === route.view) && route.view !== 'tasks';
+  const [isOutdated, setOutdated] = useState(false);
+  const isMap = !MENU.some(([view]) => view !== '' && view === route.view) && route.view !== 'tasks';
   useEffect(() => {
-    fetchViews().then(setViews, () => setLost(true));
+    fetchViews().then(setViews, () => setOutdated(true));
   }, []);
   if (isMap) return <MapView />;
   if (views !== undefined) return views.viewOf(route);
-  // Another version of Skep has other files.
-  return isLost ? (
+  // The files of the other views are missing after an upgrade of the manager.
+  return isOutdated ? (
     <p class="warning">This page is out of date: reload it.</p>
   ) : (
     <p class="faint">Loading …</p>
   );
 }
 
-function Standing({ live: { standing, connection } }: { readonly live: Live }) {
-  if (standing.kind === 'ended') {
+function ConnectionStatus({ live: { status, connection } }: { readonly live: Live }) {
+  if (status.kind === 'ended') {
     return (
       <div class="standing" role="alert">
         <p>
@@ -49,7 +49,7 @@ function Standing({ live: { standing, connection } }: { readonly live: Live }) {
       </div>
     );
   }
-  if (standing.kind !== 'lost') return null;
+  if (status.kind !== 'lost') return null;
   return (
     <div class="standing" role="alert">
       <p>The connection to the manager is lost, so this page may be out of date. Reconnecting …</p>
@@ -70,7 +70,7 @@ function useRoute(): Route {
   return parseRoute(hash);
 }
 
-function Header({ live, present }: { readonly live: Live; readonly present: string }) {
+function Header({ live, current }: { readonly live: Live; readonly current: string }) {
   const { hello } = live;
   return (
     <header class="top">
@@ -78,8 +78,8 @@ function Header({ live, present }: { readonly live: Live; readonly present: stri
         Skep
       </a>
       <nav aria-label="Views">
-        {PLACES.map(([view, title]) => (
-          <a key={view} href={hrefOf(view)} aria-current={view === present ? 'page' : undefined}>
+        {MENU.map(([view, title]) => (
+          <a key={view} href={hrefOf(view)} aria-current={view === current ? 'page' : undefined}>
             {title}
           </a>
         ))}
@@ -104,26 +104,25 @@ function Page() {
   const route = useRoute();
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
-  const place = `${route.view}/${route.subject}`;
   useLayoutEffect(() => {
-    const name = PLACES.find(([view]) => view === route.view)?.[1] ?? '';
+    const name = MENU.find(([view]) => view === route.view)?.[1] ?? '';
     document.title = [route.subject || name, 'Skep'].filter(Boolean).join(' – ');
-    // Screen readers and keyboards continue where the new view begins.
+    // Moves the focus of keyboards and screen readers to the new view.
     if (!isFirst.current) main.current?.focus({ preventScroll: true });
     isFirst.current = false;
-    // The navigation scrolls on small screens.
+    // On small screens, the current item of the menu may be out of sight.
     document.querySelector('.top [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
     scrollTo(0, 0);
-  }, [place]);
+  }, [route.view, route.subject]);
   if (live === undefined) return null;
-  const present = route.view === 'tasks' ? 'services' : route.view;
+  const current = route.view === 'tasks' ? 'services' : route.view;
   return (
     <LiveProvider value={live}>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
         Skip to content
       </button>
-      <Header live={live} present={present} />
-      <Standing live={live} />
+      <Header live={live} current={current} />
+      <ConnectionStatus live={live} />
       <main id="main" ref={main} tabIndex={-1}>
         {live.isLoaded ? <View route={route} /> : <p class="faint">Asking the manager …</p>}
       </main>

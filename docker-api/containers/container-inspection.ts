@@ -4,10 +4,10 @@ import { shortId } from '../../lib/identifiers.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { healthJson } from '../json/health-json.ts';
+import { orNull } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
-import { type ContainerContext, shownLabels } from './container-summary.ts';
+import { type ContainerContext, containerLabels, mountPoints, sizesOf } from './container-summary.ts';
 import { endpointsJson } from './endpoint-json.ts';
-import { mountPoints } from './mount-points.ts';
 import { RUNTIME } from './rows.ts';
 
 const DEFAULT_SHM_BYTES = 67_108_864;
@@ -52,14 +52,14 @@ type PortMap = Readonly<
   Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>
 >;
 
-function portMap(ports: readonly PortBinding[], everyAddress: string): PortMap {
+function portMap(ports: readonly PortBinding[], defaultAddress: string): PortMap {
   const map: Record<string, { HostIp: string; HostPort: string }[]> = {};
   for (const { containerPort, protocol, hostAddress, hostPort } of ports) {
     const key = `${containerPort}/${protocol}`;
     map[key] = [
       ...(map[key] ?? []),
       {
-        HostIp: hostAddress === '' ? everyAddress : hostAddress,
+        HostIp: hostAddress === '' ? defaultAddress : hostAddress,
         HostPort: hostPort === 0 ? '' : String(hostPort),
       },
     ];
@@ -67,7 +67,6 @@ function portMap(ports: readonly PortBinding[], everyAddress: string): PortMap {
   return map;
 }
 
-/** Formats the options of a tmpfs for `--tmpfs`. */
 function tmpfsText({ readOnly, sizeBytes, mode, options }: Extract<Mount, { kind: 'tmpfs' }>): string {
   const words = [
     readOnly ? 'ro' : undefined,
@@ -81,11 +80,10 @@ function tmpfsText({ readOnly, sizeBytes, mode, options }: Extract<Mount, { kind
 function bindText(mount: Mount): readonly string[] {
   if (mount.kind === 'tmpfs' || mount.source === '') return [];
   const relabel = mount.kind === 'bind' ? mount.relabel : undefined;
-  const words = [
-    ...(mount.readOnly ? ['ro'] : []),
-    ...(relabel === undefined ? [] : [relabel === 'shared' ? 'z' : 'Z']),
-  ];
-  return [[mount.source, mount.target, ...(words.length === 0 ? [] : [words.join(',')])].join(':')];
+  const options: string[] = mount.readOnly ? ['ro'] : [];
+  if (relabel !== undefined) options.push(relabel === 'shared' ? 'z' : 'Z');
+  const text = `${mount.source}:${mount.target}`;
+  return [options.length === 0 ? text : `${text}:${options.join(',')}`];
 }
 
 function processorsAndMemory({ spec }: LocalContainerMessage) {
@@ -131,13 +129,12 @@ function securityOptions({
   apparmorProfile,
   selinux,
 }: ContainerSpec): readonly string[] | null {
-  const options = [
+  return orNull([
     ...(noNewPrivileges === true ? ['no-new-privileges'] : []),
     ...(seccompProfile === undefined ? [] : [`seccomp=${seccompProfile}`]),
     ...(apparmorProfile === undefined ? [] : [`apparmor=${apparmorProfile}`]),
     ...labelOptions(selinux),
-  ];
-  return options.length === 0 ? null : options;
+  ]);
 }
 
 /** Converts lines of /etc/hosts, which start with the address, to `name:address`. */
@@ -179,56 +176,60 @@ function linksJson({ name, spec: { network, links = [] } }: LocalContainerMessag
 
 function hostConfigOf(container: LocalContainerMessage) {
   const { spec } = container;
-  const inner = spec.container;
+  const containerSpec = spec.container;
   return {
     ...DEFAULTS,
     Links: linksJson(container),
-    Binds: inner.mounts.flatMap(bindText),
+    Binds: containerSpec.mounts.flatMap(bindText),
     Tmpfs: Object.fromEntries(
-      inner.mounts.flatMap((mount) => (mount.kind === 'tmpfs' ? [[mount.target, tmpfsText(mount)]] : [])),
+      containerSpec.mounts.flatMap((mount) =>
+        mount.kind === 'tmpfs' ? [[mount.target, tmpfsText(mount)]] : [],
+      ),
     ),
     NetworkMode: spec.network === '' ? 'bridge' : spec.network,
     PortBindings: portMap(spec.ports, ''),
     PublishAllPorts: spec.publishAll,
     RestartPolicy: { Name: spec.restart.name, MaximumRetryCount: spec.restart.maxRetries },
     AutoRemove: spec.autoRemove,
-    LogConfig: { Type: inner.logDriver?.name ?? 'json-file', Config: inner.logDriver?.options ?? {} },
-    CapAdd: inner.capabilityAdd.length === 0 ? null : inner.capabilityAdd,
-    CapDrop: inner.capabilityDrop.length === 0 ? null : inner.capabilityDrop,
-    Dns: inner.dns,
-    DnsSearch: inner.dnsSearch,
-    DnsOptions: inner.dnsOptions,
-    ExtraHosts: extraHosts(inner.hosts),
-    GroupAdd: inner.groups,
-    PidMode: inner.pidMode ?? '',
-    IpcMode: inner.ipcMode ?? 'private',
-    UTSMode: inner.utsMode ?? '',
-    UsernsMode: inner.usernsMode ?? '',
-    Privileged: inner.privileged === true,
-    ReadonlyRootfs: inner.readOnlyRoot,
-    Init: inner.init,
-    SecurityOpt: securityOptions(inner),
-    ShmSize: inner.shmSizeBytes ?? DEFAULT_SHM_BYTES,
-    Sysctls: inner.sysctls,
-    OomScoreAdj: inner.oomScoreAdj ?? 0,
-    Ulimits: inner.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
-    Devices: (inner.devices?.mappings ?? []).map((device) => ({
+    LogConfig: {
+      Type: containerSpec.logDriver?.name ?? 'json-file',
+      Config: containerSpec.logDriver?.options ?? {},
+    },
+    CapAdd: orNull(containerSpec.capabilityAdd),
+    CapDrop: orNull(containerSpec.capabilityDrop),
+    Dns: containerSpec.dns,
+    DnsSearch: containerSpec.dnsSearch,
+    DnsOptions: containerSpec.dnsOptions,
+    ExtraHosts: extraHosts(containerSpec.hosts),
+    GroupAdd: containerSpec.groups,
+    PidMode: containerSpec.pidMode ?? '',
+    IpcMode: containerSpec.ipcMode ?? 'private',
+    UTSMode: containerSpec.utsMode ?? '',
+    UsernsMode: containerSpec.usernsMode ?? '',
+    Privileged: containerSpec.privileged === true,
+    ReadonlyRootfs: containerSpec.readOnlyRoot,
+    Init: containerSpec.init,
+    SecurityOpt: securityOptions(containerSpec),
+    ShmSize: containerSpec.shmSizeBytes ?? DEFAULT_SHM_BYTES,
+    Sysctls: containerSpec.sysctls,
+    OomScoreAdj: containerSpec.oomScoreAdj ?? 0,
+    Ulimits: containerSpec.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })),
+    Devices: (containerSpec.devices?.mappings ?? []).map((device) => ({
       PathOnHost: device.pathOnHost,
       PathInContainer: device.pathInContainer,
       CgroupPermissions: device.permissions,
     })),
-    DeviceCgroupRules: inner.devices?.rules ?? null,
+    DeviceCgroupRules: containerSpec.devices?.rules ?? null,
     CgroupParent: spec.cgroupParent ?? '',
     CgroupnsMode: spec.cgroupnsMode ?? 'private',
     Annotations: spec.annotations ?? {},
-    VolumesFrom: spec.volumesFrom === undefined || spec.volumesFrom.length === 0 ? null : spec.volumesFrom,
+    VolumesFrom: orNull(spec.volumesFrom),
     ...processorsAndMemory(container),
   };
 }
 
 /** Returns the container's entrypoint and command, or those of the image. */
 function programOf({ command, args }: ContainerSpec, image: ImageMessage | undefined) {
-  const orNull = (words: readonly string[]) => (words.length === 0 ? null : words);
   if (command.length > 0) return { Cmd: orNull(args), Entrypoint: command };
   const { cmd = [], entrypoint = [] } = image?.config ?? {};
   return { Cmd: orNull(args.length === 0 ? cmd : args), Entrypoint: orNull(entrypoint) };
@@ -239,53 +240,52 @@ function environmentOf({ env }: ContainerSpec, image: ImageMessage | undefined):
   return [...env, ...(image?.config.env ?? []).filter((line) => !settings.has(line.split('=', 1)[0]))];
 }
 
-function portKey({ containerPort, protocol }: PortBinding): string {
-  return `${containerPort}/${protocol}`;
-}
-
-function exposedOf(
+function exposedPorts(
   { ports, spec }: LocalContainerMessage,
   image: ImageMessage | undefined,
 ): readonly string[] {
   const exposed = (image?.config.exposedPorts ?? []).map((port) =>
     port.includes('/') ? port : `${port}/tcp`,
   );
-  return [...exposed, ...[...spec.ports, ...ports].map(portKey)];
+  return [
+    ...exposed,
+    ...[...spec.ports, ...ports].map(({ containerPort, protocol }) => `${containerPort}/${protocol}`),
+  ];
 }
 
-function configOf(container: LocalContainerMessage, known: ContainerContext) {
+function configOf(container: LocalContainerMessage, context: ContainerContext) {
   const { spec } = container;
-  const { image } = known;
-  const inner = spec.container;
-  const exposed = exposedOf(container, image);
-  const health = inner.health ?? image?.config.health;
+  const { image } = context;
+  const containerSpec = spec.container;
+  const exposed = exposedPorts(container, image);
+  const health = containerSpec.health ?? image?.config.health;
   return {
-    Hostname: inner.hostname ?? shortId(container.id),
+    Hostname: containerSpec.hostname ?? shortId(container.id),
     Domainname: spec.domainname ?? '',
-    User: inner.user ?? image?.config.user ?? '',
+    User: containerSpec.user ?? image?.config.user ?? '',
     AttachStdin: false,
     AttachStdout: true,
     AttachStderr: true,
-    Tty: inner.tty,
-    OpenStdin: inner.openStdin === true,
+    Tty: containerSpec.tty,
+    OpenStdin: containerSpec.openStdin === true,
     StdinOnce: spec.stdinOnce === true,
-    Env: environmentOf(inner, image),
-    ...programOf(inner, image),
-    Image: inner.image,
+    Env: environmentOf(containerSpec, image),
+    ...programOf(containerSpec, image),
+    Image: containerSpec.image,
     Volumes: null,
-    WorkingDir: inner.workdir ?? image?.config.workingDir ?? '',
+    WorkingDir: containerSpec.workdir ?? image?.config.workingDir ?? '',
     ...(exposed.length === 0 ? {} : { ExposedPorts: Object.fromEntries(exposed.map((port) => [port, {}])) }),
     OnBuild: null,
-    Labels: shownLabels(container, known),
-    ...(inner.stopSignal === undefined ? {} : { StopSignal: inner.stopSignal }),
-    StopTimeout: inner.stopGracePeriodMs / MS_PER_SECOND,
+    Labels: containerLabels(container, context),
+    ...(containerSpec.stopSignal === undefined ? {} : { StopSignal: containerSpec.stopSignal }),
+    StopTimeout: containerSpec.stopGracePeriodMs / MS_PER_SECOND,
     ...(health === undefined ? {} : { Healthcheck: healthJson(health) }),
   };
 }
 
 function portsOf(container: LocalContainerMessage, image: ImageMessage | undefined): PortMap {
   if (container.pid === 0) return {};
-  const exposed = exposedOf(container, image).map((port) => [port, null] as const);
+  const exposed = exposedPorts(container, image).map((port) => [port, null] as const);
   return { ...Object.fromEntries(exposed), ...portMap(container.ports, '0.0.0.0') };
 }
 
@@ -295,7 +295,7 @@ function networkSettingsOf(container: LocalContainerMessage, { networks, image }
   return {
     Bridge: '',
     SandboxID: '',
-    SandboxKey: ofProcess(container, 'ns/net'),
+    SandboxKey: processPath(container, 'ns/net'),
     HairpinMode: false,
     LinkLocalIPv6Address: '',
     LinkLocalIPv6PrefixLen: 0,
@@ -316,21 +316,15 @@ function networkSettingsOf(container: LocalContainerMessage, { networks, image }
 }
 
 /** Returns a path below /proc/PID, which exists only while the container runs. */
-function ofProcess({ pid }: LocalContainerMessage, path: string): string {
+function processPath({ pid }: LocalContainerMessage, path: string): string {
   return pid === 0 ? '' : `/proc/${pid}/${path}`;
 }
 
-const NOTHING_KNOWN: ContainerContext = { image: undefined, task: undefined, networks: [] };
+const EMPTY_CONTEXT: ContainerContext = { image: undefined, task: undefined, networks: [] };
 
-function sizesOf({ writableBytes }: LocalContainerMessage, { image }: ContainerContext) {
-  if (writableBytes === undefined) return {};
-  return { SizeRw: writableBytes, SizeRootFs: writableBytes + (image?.sizeBytes ?? 0) };
-}
-
-/** Returns a container in the format of Docker's `container inspect`. */
 export function containerInspection(
   container: LocalContainerMessage,
-  known: ContainerContext = NOTHING_KNOWN,
+  context: ContainerContext = EMPTY_CONTEXT,
 ) {
   const [path = '', ...args] = container.argv;
   return {
@@ -340,9 +334,9 @@ export function containerInspection(
     Args: args,
     State: stateOf(container),
     Image: container.imageId,
-    ResolvConfPath: ofProcess(container, 'root/etc/resolv.conf'),
-    HostnamePath: ofProcess(container, 'root/etc/hostname'),
-    HostsPath: ofProcess(container, 'root/etc/hosts'),
+    ResolvConfPath: processPath(container, 'root/etc/resolv.conf'),
+    HostnamePath: processPath(container, 'root/etc/hostname'),
+    HostsPath: processPath(container, 'root/etc/hosts'),
     LogPath: container.logPath,
     Name: `/${container.name}`,
     RestartCount: container.restartCount,
@@ -354,11 +348,11 @@ export function containerInspection(
     HostConfig: hostConfigOf(container),
     GraphDriver: {
       Name: 'overlay',
-      Data: container.pid === 0 ? null : { MergedDir: ofProcess(container, 'root') },
+      Data: container.pid === 0 ? null : { MergedDir: processPath(container, 'root') },
     },
-    ...sizesOf(container, known),
+    ...sizesOf(container, context),
     Mounts: mountPoints(container),
-    Config: configOf(container, known),
-    NetworkSettings: networkSettingsOf(container, known),
+    Config: configOf(container, context),
+    NetworkSettings: networkSettingsOf(container, context),
   };
 }

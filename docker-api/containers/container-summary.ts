@@ -1,30 +1,30 @@
+import type { Mount } from '../../lib/domain/container-spec.ts';
 import type { PortBinding } from '../../lib/domain/local-container.ts';
 import type { Network, Task } from '../../lib/domain/objects.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAge, formatSince, MS_PER_SECOND, parseTruth } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { endpointsJson } from './endpoint-json.ts';
-import { mountPoints } from './mount-points.ts';
 
 /** Data about a container from other sources than its node. */
 export interface ContainerContext {
   /** Undefined when the image no longer exists. */
   readonly image: ImageMessage | undefined;
   readonly task: Task | undefined;
-  /** The networks that the node knows. */
   readonly networks: readonly Network[];
 }
 
 /** Returns the labels of the image, the container, and its task as in Docker. */
-export function shownLabels(container: LocalContainerMessage, { image, task }: ContainerContext) {
+export function containerLabels(container: LocalContainerMessage, { image, task }: ContainerContext) {
   return { ...image?.config.labels, ...container.spec.container.labels, ...swarmLabels(container, task) };
 }
 
 function exposedPorts({ ports }: LocalContainerMessage, image: ImageMessage | undefined) {
-  const isPublished = (port: string) => ports.some((one) => `${one.containerPort}/${one.protocol}` === port);
+  const published = ports.map(({ containerPort, protocol }) => `${containerPort}/${protocol}`);
   return (image?.config.exposedPorts ?? []).flatMap((text) => {
     const [port = '', protocol = 'tcp'] = text.split('/');
-    return isPublished(`${port}/${protocol}`) ? [] : [{ PrivatePort: Number(port), Type: protocol }];
+    const isPublished = published.includes(`${port}/${protocol}`);
+    return isPublished ? [] : [{ PrivatePort: Number(port), Type: protocol }];
   });
 }
 
@@ -45,17 +45,15 @@ function commandText([program = '', ...args]: readonly string[]): string {
   return [program, ...args.map((word) => (word.includes(' ') ? `'${word}'` : word))].join(' ');
 }
 
-/** Returns the current state of the networks without the requested settings. */
+/** Returns the networks of a container without the settings that the user requested, as Docker does in lists. */
 function listedNetworks(container: LocalContainerMessage, { networks }: ContainerContext) {
   const endpoints = Object.entries(endpointsJson(container, networks));
-  const nothingAsked = { Links: null, Aliases: null, DriverOpts: null };
-  return Object.fromEntries(endpoints.map(([name, endpoint]) => [name, { ...endpoint, ...nothingAsked }]));
+  const omitted = { Links: null, Aliases: null, DriverOpts: null };
+  return Object.fromEntries(endpoints.map(([name, endpoint]) => [name, { ...endpoint, ...omitted }]));
 }
 
-/** Returns a container for lists. */
-export function containerSummary(container: LocalContainerMessage, known: ContainerContext, nowMs: number) {
-  const { id, name, state, spec, imageId, createdAtMs, argv, writableBytes } = container;
-  const { image } = known;
+export function containerSummary(container: LocalContainerMessage, context: ContainerContext, nowMs: number) {
+  const { id, name, state, spec, imageId, createdAtMs, argv } = container;
   return {
     Id: id,
     Names: [`/${name}`],
@@ -63,20 +61,23 @@ export function containerSummary(container: LocalContainerMessage, known: Contai
     ImageID: imageId,
     Command: commandText(argv),
     Created: Math.floor(createdAtMs / MS_PER_SECOND),
-    Ports: portsJson(container, image),
-    Labels: shownLabels(container, known),
+    Ports: portsJson(container, context.image),
+    Labels: containerLabels(container, context),
     State: state,
     Status: containerStatus(container, nowMs),
     HostConfig: { NetworkMode: spec.network === '' ? 'bridge' : spec.network },
-    NetworkSettings: { Networks: listedNetworks(container, known) },
+    NetworkSettings: { Networks: listedNetworks(container, context) },
     Mounts: mountPoints(container),
-    ...(writableBytes === undefined
-      ? {}
-      : { SizeRw: writableBytes, SizeRootFs: writableBytes + (image?.sizeBytes ?? 0) }),
+    ...sizesOf(container, context),
   };
 }
 
-/** Returns the labels by which tools find containers of a swarm; none for a local container. */
+/** Returns the sizes of the container's files, which are only measured on request. */
+export function sizesOf({ writableBytes }: LocalContainerMessage, { image }: ContainerContext) {
+  if (writableBytes === undefined) return {};
+  return { SizeRw: writableBytes, SizeRootFs: writableBytes + (image?.sizeBytes ?? 0) };
+}
+
 function swarmLabels(
   { taskId, serviceName, name }: LocalContainerMessage,
   task: Task | undefined,
@@ -93,13 +94,7 @@ function swarmLabels(
   };
 }
 
-/** Tests of a container by filter name. */
 type ContainerTests = Readonly<Record<string, (container: LocalContainerMessage, value: string) => boolean>>;
-
-/** Accepts the start of an ID. */
-function hasIdOrName(container: LocalContainerMessage, value: string): boolean {
-  return container.id.startsWith(value) || container.name === value;
-}
 
 function healthWord(container: LocalContainerMessage): string {
   if (container.health === '') return '';
@@ -138,11 +133,11 @@ export function networkNames({ spec, attachments = [] }: LocalContainerMessage):
 }
 
 /** Matches any part of the name. */
-function holdsName(name: string, value: string): boolean {
+function containsName(name: string, value: string): boolean {
   return name.includes(value.replace(/^\//, ''));
 }
 
-function isImage({ spec, imageId }: LocalContainerMessage, value: string): boolean {
+function usesImage({ spec, imageId }: LocalContainerMessage, value: string): boolean {
   const { image } = spec.container;
   const isIdStart = /^(?:sha256:)?[0-9a-f]{3,64}$/.test(value);
   return (
@@ -161,8 +156,12 @@ function hasPort(ports: readonly PortBinding[], value: string, side: 'hostPort' 
 }
 
 /** Returns the filters of `ps`; `before` and `since` refer to `all`, and `isNamed` compares names. */
-export function containerFilters(all: readonly LocalContainerMessage[], isNamed = holdsName): ContainerTests {
-  const madeAtMs = (reference: string) => all.find((other) => hasIdOrName(other, reference))?.createdAtMs;
+export function containerFilters(
+  all: readonly LocalContainerMessage[],
+  isNamed = containsName,
+): ContainerTests {
+  const creationTimeMs = (reference: string) =>
+    all.find((other) => other.id.startsWith(reference) || other.name === reference)?.createdAtMs;
   return {
     id: ({ id }, value) => id.startsWith(value),
     name: ({ name }, value) => isNamed(name, value),
@@ -170,7 +169,7 @@ export function containerFilters(all: readonly LocalContainerMessage[], isNamed 
     status: ({ state }, value) => state === value,
     exited: ({ state, exitCode }, value) => state === 'exited' && exitCode === Number(value),
     health: ({ health }, value) => (health === '' ? 'none' : health) === value,
-    ancestor: isImage,
+    ancestor: usesImage,
     network: (container, value) => networkNames(container).includes(value),
     volume: ({ spec }, value) =>
       spec.container.mounts.some(
@@ -179,7 +178,44 @@ export function containerFilters(all: readonly LocalContainerMessage[], isNamed 
     publish: ({ ports }, value) => hasPort(ports, value, 'hostPort'),
     expose: ({ ports }, value) => hasPort(ports, value, 'containerPort'),
     'is-task': ({ taskId }, value) => (taskId !== '') === (parseTruth(value) === true),
-    before: ({ createdAtMs }, value) => createdAtMs < (madeAtMs(value) ?? Number.NEGATIVE_INFINITY),
-    since: ({ createdAtMs }, value) => createdAtMs > (madeAtMs(value) ?? Number.POSITIVE_INFINITY),
+    before: ({ createdAtMs }, value) => createdAtMs < (creationTimeMs(value) ?? Number.NEGATIVE_INFINITY),
+    since: ({ createdAtMs }, value) => createdAtMs > (creationTimeMs(value) ?? Number.POSITIVE_INFINITY),
   };
+}
+
+/** Returns the name of a volume, for anonymous ones from the directory: `…/volumes/NAME/data`. */
+function volumeName(source: string, folder: string): string {
+  return source === '' ? (folder.split('/').at(-2) ?? '') : source;
+}
+
+/** Returns the equivalent options of `--volume`; with SELinux, all containers may share a volume. */
+function modeOf(mount: Exclude<Mount, { kind: 'tmpfs' }>): string {
+  if (mount.readOnly) return 'ro';
+  if (mount.kind === 'volume') return mount.source === '' ? '' : 'z';
+  if (mount.relabel === undefined) return '';
+  return mount.relabel === 'shared' ? 'z' : 'Z';
+}
+
+function mountPoint(mount: Exclude<Mount, { kind: 'tmpfs' }>, folders: Readonly<Record<string, string>>) {
+  const common = { Destination: mount.target, Mode: modeOf(mount), RW: !mount.readOnly };
+  if (mount.kind === 'bind') {
+    return { Type: 'bind', Source: mount.source, ...common, Propagation: mount.propagation ?? 'rprivate' };
+  }
+  const Source = folders[mount.target] ?? '';
+  const Name = volumeName(mount.source, Source);
+  return { Type: 'volume', Name, Source, ...common, Driver: 'local', Propagation: '' };
+}
+
+/** Returns the mounts of a container as Docker does, with tmpfs mounts in `HostConfig.Tmpfs` instead. */
+export function mountPoints({ spec, volumeFolders }: LocalContainerMessage) {
+  const { mounts } = spec.container;
+  const requested = mounts.flatMap((mount) =>
+    mount.kind === 'tmpfs' ? [] : [mountPoint(mount, volumeFolders)],
+  );
+  const targets = new Set(mounts.map(({ target }) => target));
+  const declared = Object.keys(volumeFolders).filter((target) => !targets.has(target));
+  const fromImage = declared.map((target) =>
+    mountPoint({ kind: 'volume', source: '', target, readOnly: false }, volumeFolders),
+  );
+  return [...requested, ...fromImage];
 }

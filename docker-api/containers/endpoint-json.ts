@@ -1,6 +1,7 @@
 import type { Network } from '../../lib/domain/objects.ts';
 import { address6WithPrefix, addressWithPrefix } from '../../lib/network/ip-address.ts';
 import type { ContainerAttachmentMessage, LocalContainerMessage } from '../../proto/messages.ts';
+import { orNull } from '../json/json-text.ts';
 
 function prefixLength(addressAndLength: string): number {
   return Number(addressAndLength.split('/')[1] ?? 0);
@@ -9,14 +10,14 @@ function prefixLength(addressAndLength: string): number {
 /** The IPv6 gateway of every container. */
 const GATEWAY_6 = 'fe80::1';
 
-/** Returns the gateway of containers; empty when unknown, and for drivers without one. */
+/** Returns the gateway, which all networks share with `bridge`; empty when unknown, and for drivers without one. */
 function gatewayIn(network: Network | undefined, networks: readonly Network[]): string {
   if (network === undefined || network.spec.internal || network.spec.driver === 'macvlan') return '';
   return networks.find(({ spec }) => spec.name === 'bridge' && spec.driver === 'bridge')?.spec.gateway ?? '';
 }
 
-/** Tools that recreate a container from this data request the same addresses again. */
-function askedAddresses({ wantedAddress, wantedAddress6 }: ContainerAttachmentMessage) {
+/** Returns the addresses that the user requested, so that tools can recreate the container from this data. */
+function requestedAddresses({ wantedAddress, wantedAddress6 }: ContainerAttachmentMessage) {
   if (wantedAddress === undefined && wantedAddress6 === undefined) return null;
   return {
     ...(wantedAddress === undefined ? {} : { IPv4Address: wantedAddress }),
@@ -32,8 +33,8 @@ function endpointJson(
   const { networkId, address, address6 = '', aliases, links = [], driverOpts = {} } = attachment;
   const network = networks.find(({ id }) => id === networkId);
   return {
-    IPAMConfig: askedAddresses(attachment),
-    Links: links.length === 0 ? null : links,
+    IPAMConfig: requestedAddresses(attachment),
+    Links: orNull(links),
     DriverOpts: Object.keys(driverOpts).length === 0 ? null : driverOpts,
     NetworkID: networkId,
     EndpointID: '',
@@ -61,8 +62,10 @@ export function endpointsJson(
 ): Readonly<Record<string, EndpointJson>> {
   const name = spec.network === '' ? 'bridge' : spec.network;
   const networkId = networks.find((network) => network.spec.name === name)?.id ?? '';
-  const own = BUILT_IN.includes(name) ? [{ networkId, network: name, address, aliases: [] }] : [];
-  return Object.fromEntries(
-    [...own, ...attachments].map((one) => [one.network, endpointJson(one, macAddress, networks)]),
-  );
+  const builtIn = BUILT_IN.includes(name) ? [{ networkId, network: name, address, aliases: [] }] : [];
+  const endpoints = [...builtIn, ...attachments].map((attachment) => [
+    attachment.network,
+    endpointJson(attachment, macAddress, networks),
+  ]);
+  return Object.fromEntries(endpoints);
 }

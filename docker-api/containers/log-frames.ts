@@ -2,7 +2,6 @@ import type { ContainerLogLine } from '../../proto/messages.ts';
 
 const HEADER_BYTES = 8;
 const STREAM_NUMBERS: Readonly<Record<string, number>> = { stdin: 0, stdout: 1, stderr: 2 };
-const SPACE = Buffer.from(' ');
 
 /** Adds Docker's header with the stream to a piece of output. */
 export function outputFrame(stream: string, data: Uint8Array): Uint8Array {
@@ -20,7 +19,6 @@ export function outputPart(isTerminal: boolean, stream: string, data: Uint8Array
 
 const FIRST_WITH_MULTIPLEXED_TYPE = 42;
 
-/** Returns the media type of the output for an API version. */
 export function outputType(isTerminal: boolean, version: number): string {
   return isTerminal || version < FIRST_WITH_MULTIPLEXED_TYPE
     ? 'application/vnd.docker.raw-stream'
@@ -33,11 +31,7 @@ export interface LineParts {
   readonly details: string;
 }
 
-/** Formats a log line with the requested prefixes. */
 export function logLine({ time, data }: ContainerLogLine, { timestamps, details }: LineParts): Uint8Array {
-  const before = [
-    ...(timestamps ? [Buffer.from(time), SPACE] : []),
-    ...(details === '' ? [] : [Buffer.from(details), SPACE]),
-  ];
-  return before.length === 0 ? data : Buffer.concat([...before, data]);
+  const prefix = `${timestamps ? `${time} ` : ''}${details === '' ? '' : `${details} `}`;
+  return prefix === '' ? data : Buffer.concat([Buffer.from(prefix), data]);
 }

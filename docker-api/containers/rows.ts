@@ -15,17 +15,19 @@ import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../lib/specification/run-fields.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
 import { type Fields, wrongKind } from '../json/fields.ts';
-import { placeOf } from '../swarm/field-values.ts';
+import { fieldPath } from '../swarm/field-values.ts';
 
-/** Applies a field of the body to a specification; unchanged when it is missing. */
-export type Row<Spec> = (spec: Spec, given: Fields) => Spec;
+/** Applies one field of a request to a specification, which stays the same if the field is missing. */
+export type Row<Spec> = (spec: Spec, fields: Fields) => Spec;
 
 const MAX_SHOWN_LENGTH = 80;
 
-function refuseAt(given: Fields, name: string, text: string): Refuse {
+function errorsFor(fields: Fields, name: string, text: string): Refuse {
   const shown = text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
-  return (why, help) =>
-    new UsageError(`${placeOf(given, name)}: "${shown}"${why === '' ? ' is not allowed' : `: ${why}`}`, help);
+  return (reason, help) => {
+    const problem = reason === '' ? `"${shown}" is not allowed` : `"${shown}": ${reason}`;
+    return new UsageError(`${fieldPath(fields, name)}: ${problem}`, help);
+  };
 }
 
 /** Requests contain the content of files instead of their names. */
@@ -35,19 +37,19 @@ function inputsFor(text: string): Inputs {
 }
 
 /** Formats a field for the flag with the same meaning; undefined when it is missing. */
-type TextOf = (given: Fields, name: string) => string | undefined;
+type TextOf = (fields: Fields, name: string) => string | undefined;
 
 /** Returns a string, number or boolean as text, including zero. */
-export function givenText(given: Fields, name: string): string | undefined {
-  const value = given.raw(name);
+export function scalarText(fields: Fields, name: string): string | undefined {
+  const value = fields.raw(name);
   if (value === undefined || value === '' || value === false) return undefined;
-  if (typeof value === 'object') throw wrongKind(placeOf(given, name), 'a single value', value);
+  if (typeof value === 'object') throw wrongKind(fieldPath(fields, name), 'a single value', value);
   return String(value);
 }
 
 /** Go encodes missing values as zero. */
-function unlessZero(given: Fields, name: string): string | undefined {
-  const text = givenText(given, name);
+function unlessZero(fields: Fields, name: string): string | undefined {
+  const text = scalarText(fields, name);
   return text === '0' ? undefined : text;
 }
 
@@ -57,10 +59,10 @@ export function valueRow<Spec, Value>(
   field: Field<Spec, Value>,
   textOf: TextOf = unlessZero,
 ): Row<Spec> {
-  return (spec, given) => {
-    const text = textOf(given, name);
+  return (spec, fields) => {
+    const text = textOf(fields, name);
     if (text === undefined) return spec;
-    return field.set(spec, field.read(text, refuseAt(given, name, text), inputsFor(text)));
+    return field.set(spec, field.read(text, errorsFor(fields, name, text), inputsFor(text)));
   };
 }
 
@@ -68,37 +70,37 @@ export function valueRow<Spec, Value>(
 export function listRow<Spec, Item>(
   name: string,
   field: GrowingField<Spec, Item>,
-  textsOf: (given: Fields, name: string) => readonly string[] = (given) => given.texts(name),
+  textsOf: (fields: Fields, name: string) => readonly string[] = (fields) => fields.texts(name),
 ): Row<Spec> {
-  return (spec, given) => {
-    if (!given.has(name)) return spec;
-    const items = textsOf(given, name).flatMap((text) =>
-      field.read(text, refuseAt(given, name, text), inputsFor(text)),
+  return (spec, fields) => {
+    if (!fields.has(name)) return spec;
+    const items = textsOf(fields, name).flatMap((text) =>
+      field.read(text, errorsFor(fields, name, text), inputsFor(text)),
     );
     return items.length === 0 ? spec : field.add(spec, items, inputsFor(''));
   };
 }
 
 /** Converts `{"a": "b"}` to `a=b`. */
-export function pairs(given: Fields, name: string): readonly string[] {
-  return Object.entries(given.textMap(name)).map(([key, value]) => `${key}=${value}`);
+export function pairs(fields: Fields, name: string): readonly string[] {
+  return Object.entries(fields.textMap(name)).map(([key, value]) => `${key}=${value}`);
 }
 
 export function rowsOf<Whole, Part>(place: Place<Whole, Part>, rows: readonly Row<Part>[]): Row<Whole> {
-  return (whole, given) => {
+  return (whole, fields) => {
     const part = place.get(whole);
-    return part === undefined ? whole : place.put(whole, applyRows(part, rows, given));
+    return part === undefined ? whole : place.put(whole, applyRows(part, rows, fields));
   };
 }
 
-/** Applies all rows. Throws INVALID_ARGUMENT. */
-export function applyRows<Spec>(spec: Spec, rows: readonly Row<Spec>[], given: Fields): Spec {
-  return rows.reduce((changed, row) => row(changed, given), spec);
+/** Throws INVALID_ARGUMENT. */
+export function applyRows<Spec>(spec: Spec, rows: readonly Row<Spec>[], fields: Fields): Spec {
+  return rows.reduce((changed, row) => row(changed, fields), spec);
 }
 
 /** Formats a duration for flags; zero means the image's default. */
-export function durationText(given: Fields, name: string): string | undefined {
-  const durationMs = given.durationMs(name) ?? 0;
+export function durationText(fields: Fields, name: string): string | undefined {
+  const durationMs = fields.durationMs(name) ?? 0;
   return durationMs === 0 ? undefined : `${durationMs}ms`;
 }
 
@@ -106,25 +108,25 @@ export function durationText(given: Fields, name: string): string | undefined {
 export const RUNTIME = 'skep';
 
 /** Returns `ConsoleSize` (rows, columns); undefined when it is missing or zero. */
-export function consoleSize(given: Fields): TerminalSize | undefined {
-  const value = given.raw('ConsoleSize');
+export function consoleSize(fields: Fields): TerminalSize | undefined {
+  const value = fields.raw('ConsoleSize');
   if (value === undefined) return undefined;
   const [rows, columns] = Array.isArray(value) ? value : [];
   if (!Number.isInteger(rows) || !Number.isInteger(columns))
-    throw wrongKind(placeOf(given, 'ConsoleSize'), 'two numbers', value);
+    throw wrongKind(fieldPath(fields, 'ConsoleSize'), 'two numbers', value);
   return rows === 0 && columns === 0 ? undefined : { rows, columns };
 }
 
 const namespaces = namespaceFields(true);
 
 /** Returns pairs of device and number. */
-function rates(number: string) {
-  return (given: Fields, name: string) =>
-    given.list(name).map((item) => `${item.text('Path')}:${item.number(number) ?? 0}`);
+function rates(valueName: string) {
+  return (fields: Fields, name: string) =>
+    fields.list(name).map((item) => `${item.text('Path')}:${item.number(valueName) ?? 0}`);
 }
 
-function devices(given: Fields, name: string): readonly string[] {
-  return given.list(name).map((device) => {
+function devices(fields: Fields, name: string): readonly string[] {
+  return fields.list(name).map((device) => {
     const parts = [
       device.text('PathOnHost'),
       device.text('PathInContainer'),
@@ -135,15 +137,15 @@ function devices(given: Fields, name: string): readonly string[] {
 }
 
 /** Returns device names (CDI) for `--device` and `--gpus`. */
-function namedDevices(given: Fields, name: string): readonly string[] {
-  return given
+function namedDevices(fields: Fields, name: string): readonly string[] {
+  return fields
     .list(name)
     .filter((request) => request.text('Driver') === 'cdi')
     .flatMap((request) => request.texts('DeviceIDs'));
 }
 
-function gpus(given: Fields, name: string): readonly string[] {
-  return given
+function gpus(fields: Fields, name: string): readonly string[] {
+  return fields
     .list(name)
     .filter((request) => request.text('Driver') !== 'cdi')
     .map((request) => {
@@ -154,19 +156,19 @@ function gpus(given: Fields, name: string): readonly string[] {
     });
 }
 
-function ulimits(given: Fields, name: string): readonly string[] {
-  return given
+function ulimits(fields: Fields, name: string): readonly string[] {
+  return fields
     .list(name)
     .map((limit) => `${limit.text('Name')}=${limit.number('Soft') ?? 0}:${limit.number('Hard') ?? 0}`);
 }
 
-function tmpfs(given: Fields, name: string): readonly string[] {
-  return Object.entries(given.textMap(name)).map(([target, options]) =>
+function tmpfs(fields: Fields, name: string): readonly string[] {
+  return Object.entries(fields.textMap(name)).map(([target, options]) =>
     options === '' ? target : `${target}:${options}`,
   );
 }
 
-const RIGHTS: readonly Row<ContainerSpec>[] = [
+const PRIVILEGES: readonly Row<ContainerSpec>[] = [
   listRow('CapAdd', containerFields.capabilityAdd),
   listRow('CapDrop', containerFields.capabilityDrop),
   listRow('SecurityOpt', securityOptions),
@@ -190,18 +192,18 @@ const FILES: readonly Row<ContainerSpec>[] = [
   valueRow('Init', containerFields.init),
 ];
 
-const NAMES: readonly Row<ContainerSpec>[] = [
+const NAME_RESOLUTION: readonly Row<ContainerSpec>[] = [
   listRow('Dns', containerFields.dns),
   listRow('DnsSearch', containerFields.dnsSearch),
   listRow('DnsOptions', containerFields.dnsOptions),
   listRow('ExtraHosts', runFields.hosts),
 ];
 
-const logging: Row<ContainerSpec> = (spec, given) =>
+const logging: Row<ContainerSpec> = (spec, fields) =>
   applyRows(
     spec,
     [valueRow('Type', logDriver), listRow('Config', logOptions, pairs)],
-    given.fields('LogConfig'),
+    fields.fields('LogConfig'),
   );
 
 const CONTROL_GROUP: readonly Row<ContainerSpec>[] = [
@@ -211,7 +213,7 @@ const CONTROL_GROUP: readonly Row<ContainerSpec>[] = [
   valueRow('CpusetCpus', controlGroupFields.cpusetCpus),
   valueRow('CpusetMems', controlGroupFields.cpusetMems),
   valueRow('MemorySwap', controlGroupFields.memorySwap),
-  valueRow('MemorySwappiness', controlGroupFields.memorySwappiness, givenText),
+  valueRow('MemorySwappiness', controlGroupFields.memorySwappiness, scalarText),
   valueRow('OomKillDisable', controlGroupFields.oomKillDisable),
   valueRow('BlkioWeight', controlGroupFields.blockWeight),
   listRow('BlkioWeightDevice', controlGroupFields.deviceWeights, rates('Weight')),
@@ -228,16 +230,16 @@ const DEVICES: readonly Row<ContainerSpec>[] = [
   listRow('DeviceCgroupRules', controlGroupFields.deviceRules),
 ];
 
-function restartText(given: Fields, name: string): string {
-  const policy = given.fields(name);
+function restartText(fields: Fields, name: string): string {
+  const policy = fields.fields(name);
   const retries = policy.number('MaximumRetryCount') ?? 0;
   return `${policy.text('Name')}${retries === 0 ? '' : `:${retries}`}`;
 }
 
 const NANO_DIGITS = 9;
 
-function cpusText(given: Fields, name: string): string | undefined {
-  const nanoCpus = given.number(name) ?? 0;
+function cpusText(fields: Fields, name: string): string | undefined {
+  const nanoCpus = fields.number(name) ?? 0;
   return nanoCpus === 0 ? undefined : (nanoCpus / 10 ** NANO_DIGITS).toFixed(NANO_DIGITS);
 }
 
@@ -245,7 +247,7 @@ function cpusText(given: Fields, name: string): string | undefined {
 export const UPDATE_ROWS: readonly Row<LocalContainerSpec>[] = [
   valueRow('Memory', runFields.memory),
   valueRow('MemoryReservation', runFields.memoryReservation),
-  valueRow('PidsLimit', runFields.processes, givenText),
+  valueRow('PidsLimit', runFields.processes, scalarText),
   valueRow('NanoCpus', runFields.cpus, cpusText),
   valueRow('RestartPolicy', runFields.restart, restartText),
   rowsOf(CONTAINER_OF_RUN, CONTROL_GROUP),
@@ -254,7 +256,7 @@ export const UPDATE_ROWS: readonly Row<LocalContainerSpec>[] = [
 /** `HostConfig` without ports, networks and mounts, which are parsed together. */
 export const HOST_CONFIG_ROWS: readonly Row<LocalContainerSpec>[] = [
   ...UPDATE_ROWS,
-  rowsOf(CONTAINER_OF_RUN, [...RIGHTS, ...FILES, ...NAMES, logging, ...DEVICES]),
+  rowsOf(CONTAINER_OF_RUN, [...PRIVILEGES, ...FILES, ...NAME_RESOLUTION, logging, ...DEVICES]),
   valueRow('AutoRemove', runFields.autoRemove),
   valueRow('PublishAllPorts', runFields.publishAll),
   valueRow('CgroupParent', runFields.cgroupParent),

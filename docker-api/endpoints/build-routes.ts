@@ -1,12 +1,13 @@
-import { SkepError } from '../../lib/errors.ts';
+import { performServerHandshake } from 'node:http2';
+import { Duplex, PassThrough, Readable } from 'node:stream';
+import { invalidArgument } from '../../lib/errors.ts';
 import type { BuildInput, BuildMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
-import { buildWarnings, givenBuild, withoutBuildkit } from '../images/given-build.ts';
+import { buildWarnings, parseBuildRequest, withoutBuildkit } from '../images/build-request.ts';
 import { createBuildLines } from '../images/progress-json.ts';
 import { untilOf } from '../moment.ts';
 import { refusalText } from '../refusal-text.ts';
-import { refuseCalls } from '../server/refused-calls.ts';
 import { platformOf } from './image-routes.ts';
 import { withErrors } from './json-lines.ts';
 
@@ -21,14 +22,18 @@ async function* inputsOf(
   yield { data: NO_DATA, end: true };
 }
 
-/** Yields only the ID; after a failure also the other output. */
-async function* quietly(messages: AsyncIterable<BuildMessage>): AsyncGenerator<string> {
+/** Yields only the ID of the built image, for `docker build --quiet`. */
+async function* imageIds(messages: AsyncIterable<BuildMessage>): AsyncGenerator<string> {
   for await (const { result } of messages) if (result !== undefined) yield result.imageId;
 }
 
 async function build(request: DockerRequest, { images, sessions }: NodeCalls): Promise<Answer> {
   const { query, call, input } = request;
-  const header = givenBuild(query, request.header('X-Registry-Config'), platformOf(query.text('platform')));
+  const header = parseBuildRequest(
+    query,
+    request.header('X-Registry-Config'),
+    platformOf(query.text('platform')),
+  );
   const { signal, done } = sessions.builds.add(query.text('buildid'), call.signal);
   async function* messages(): AsyncGenerator<BuildMessage> {
     let warnings = buildWarnings(query);
@@ -42,14 +47,14 @@ async function build(request: DockerRequest, { images, sessions }: NodeCalls): P
     }
   }
   const parts = query.flag('q')
-    ? withErrors(quietly(messages()), (imageId) => [{ stream: `${imageId}\n` }])
+    ? withErrors(imageIds(messages()), (imageId) => [{ stream: `${imageId}\n` }])
     : withErrors(messages(), createBuildLines(header.references));
   return { kind: 'stream', contentType: 'application/json', head: 'with the first part', parts };
 }
 
 async function cancel({ query }: DockerRequest, { sessions }: NodeCalls): Promise<Answer> {
   const name = query.text('id');
-  if (name === '') throw new SkepError('INVALID_ARGUMENT', 'build ID not provided');
+  if (name === '') throw invalidArgument('build ID not provided');
   sessions.builds.cancel(name);
   return { kind: 'empty', status: 200 };
 }
@@ -64,7 +69,7 @@ const BOUNDS = ['keep-storage', 'reserved-space', 'max-used-space', 'min-free-sp
 async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Promise<Answer> {
   const bound = BOUNDS.find((name) => (query.number(name) ?? 0) !== 0);
   if (bound !== undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `${bound}: the build cache cannot be limited by this`, {
+    throw invalidArgument(`${bound}: the build cache cannot be limited by this`, {
       help: 'filter by age: until=24h',
     });
   }
@@ -85,7 +90,7 @@ async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Pro
   return prunedJson(reclaimedBytes);
 }
 
-/** BuildKit clients speak gRPC on this connection and another one. Only there do they read an error. */
+/** Refuses BuildKit in a gRPC response, because its clients ignore the HTTP status. */
 async function refuseBuildkit({ header }: DockerRequest): Promise<Answer> {
   if (header('Upgrade') === undefined) throw withoutBuildkit();
   return {
@@ -96,7 +101,7 @@ async function refuseBuildkit({ header }: DockerRequest): Promise<Answer> {
   };
 }
 
-/** Keeps the session open without answering calls; the client gets the error from its build request. */
+/** Keeps the session of a BuildKit client open without responses. The client gets the error from `/grpc`. */
 async function openSession({ header }: DockerRequest): Promise<Answer> {
   if (header('Upgrade') === undefined) throw withoutBuildkit();
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -120,3 +125,29 @@ export const BUILD_ROUTES: readonly Route[] = [
   { method: 'POST', path: '/grpc', answer: refuseBuildkit, missing: NO_BUILDKIT },
   { method: 'POST', path: '/session', answer: openSession, missing: NO_BUILDKIT },
 ];
+
+/** gRPC's code for an unknown method. */
+const UNIMPLEMENTED = '12';
+
+/**
+ * Answers every gRPC call on a connection with an error until the client disconnects, because gRPC clients ignore the
+ * HTTP status.
+ */
+function refuseCalls(input: AsyncIterable<Uint8Array>, reason: string): AsyncIterable<Uint8Array> {
+  const output = new PassThrough();
+  const readable = Readable.from(input, { objectMode: false });
+  const session = performServerHandshake(Duplex.from({ readable, writable: output }));
+  const head = {
+    ':status': 200,
+    'content-type': 'application/grpc',
+    'grpc-status': UNIMPLEMENTED,
+    'grpc-message': encodeURIComponent(reason),
+  };
+  session.on('error', () => output.end());
+  session.on('close', () => output.end());
+  session.on('stream', (stream) => {
+    stream.on('error', () => undefined);
+    stream.respond(head, { endStream: true });
+  });
+  return output;
+}

@@ -1,10 +1,13 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { exportArchive } from '../../platform/archive/export-filter.ts';
-import type { FileChange } from '../../proto/messages.ts';
-import { configInstructions } from '../containers/given-image-config.ts';
-import { pathStatHeader } from '../containers/path-stat.ts';
+import type { FileChange, PathStat } from '../../proto/messages.ts';
+import { durationText } from '../containers/rows.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
+import type { Fields } from '../json/fields.ts';
+import { jsonText } from '../json/json-text.ts';
+import { timeText } from '../json/time-text.ts';
 import { containerOf } from './container-routes.ts';
+import { dataOf, uploadMessages } from './data-messages.ts';
 
 const TAR = 'application/x-tar';
 const STAT_HEADER = 'X-Docker-Container-Path-Stat';
@@ -13,7 +16,7 @@ const CHANGE_NUMBERS: Readonly<Record<FileChange['kind'], number>> = { changed: 
 function pathOf({ query }: DockerRequest): string {
   const path = query.text('path');
   if (path !== '') return path;
-  throw new SkepError('INVALID_ARGUMENT', 'bad parameter: path cannot be empty');
+  throw invalidArgument('bad parameter: path cannot be empty');
 }
 
 async function statHeaders(request: DockerRequest, { containers }: NodeCalls) {
@@ -24,10 +27,6 @@ async function statHeaders(request: DockerRequest, { containers }: NodeCalls) {
 
 async function stat(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   return { kind: 'empty', status: 200, headers: await statHeaders(request, node) };
-}
-
-async function* dataOf(messages: AsyncIterable<{ readonly data: Uint8Array }>): AsyncGenerator<Uint8Array> {
-  for await (const { data } of messages) yield data;
 }
 
 async function copyFrom(request: DockerRequest, node: NodeCalls): Promise<Answer> {
@@ -54,11 +53,7 @@ async function copyTo(request: DockerRequest, { containers }: NodeCalls): Promis
     keepOwner: !toUser,
     toUser,
   };
-  async function* upload() {
-    yield { header, data: new Uint8Array() };
-    for await (const data of request.input) yield { data };
-  }
-  await containers.copyTo(upload(), request.call);
+  await containers.copyTo(uploadMessages(header, request.input), request.call);
   return { kind: 'empty', status: 200 };
 }
 
@@ -77,15 +72,16 @@ async function top({ parameters, query, call }: DockerRequest, { containers }: N
   return { kind: 'json', value: { Titles: titles, Processes: processes.map(({ fields }) => fields) } };
 }
 
-async function commit(asked: DockerRequest, { containers }: NodeCalls): Promise<Answer> {
-  const { query, call } = asked;
-  const [repo, tag] = [query.text('repo'), query.text('tag')];
+async function commit(commitRequest: DockerRequest, { containers }: NodeCalls): Promise<Answer> {
+  const { query, call } = commitRequest;
+  const repo = query.text('repo');
+  const tag = query.text('tag');
   const request = {
     reference: query.text('container'),
     image: tag === '' ? repo : `${repo}:${tag}`,
     message: query.text('comment'),
     author: query.text('author'),
-    changes: [...configInstructions(await asked.body()), ...query.texts('changes')],
+    changes: [...configInstructions(await commitRequest.body()), ...query.texts('changes')],
     pause: !query.has('pause') || query.flag('pause'),
   };
   const { imageId } = await containers.commit(request, call);
@@ -106,3 +102,86 @@ export const CONTAINER_FILE_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/containers/{id}/top', answer: top },
   { method: 'POST', path: '/commit', answer: commit },
 ];
+
+/** File types of stat(2) with the bits of Go's os.FileMode. */
+const TYPE_MASK = 0o170000;
+const TYPE_BITS: ReadonlyMap<number, number> = new Map([
+  [0o040000, 2 ** 31],
+  [0o120000, 2 ** 27],
+  [0o060000, 2 ** 26],
+  [0o020000, 2 ** 26 + 2 ** 21],
+  [0o010000, 2 ** 25],
+  [0o140000, 2 ** 24],
+]);
+const SPECIAL_BITS: readonly (readonly [unix: number, go: number])[] = [
+  [0o4000, 2 ** 23],
+  [0o2000, 2 ** 22],
+  [0o1000, 2 ** 20],
+];
+const PERMISSIONS = 0o777;
+
+function goFileMode(mode: number): number {
+  const special = SPECIAL_BITS.reduce((sum, [unix, go]) => sum + ((mode & unix) === 0 ? 0 : go), 0);
+  return (TYPE_BITS.get(mode & TYPE_MASK) ?? 0) + special + (mode & PERMISSIONS);
+}
+
+function pathStatHeader({ name, sizeBytes, mode, modifiedAtMs, linkTarget }: PathStat): string {
+  const mtime = timeText(modifiedAtMs);
+  const value = { name, size: sizeBytes, mode: goFileMode(mode), mtime, linkTarget };
+  return Buffer.from(jsonText(value)).toString('base64');
+}
+
+function quoted(text: string): string {
+  return `"${text.replace(/["\\$]/g, '\\$&')}"`;
+}
+
+function quotedPair(pair: string): string {
+  const [name = ''] = pair.split('=', 1);
+  return `${quoted(name)}=${quoted(pair.slice(name.length + 1))}`;
+}
+
+function healthCheck(check: Fields): readonly string[] {
+  const [kind, ...words] = check.texts('Test');
+  if (kind === undefined) return [];
+  if (kind === 'NONE') return ['HEALTHCHECK NONE'];
+  const options = [
+    ['interval', durationText(check, 'Interval')],
+    ['timeout', durationText(check, 'Timeout')],
+    ['start-period', durationText(check, 'StartPeriod')],
+    ['start-interval', durationText(check, 'StartInterval')],
+    ['retries', check.number('Retries') || undefined],
+  ].flatMap(([name, value]) => (value === undefined ? [] : [`--${name}=${value}`]));
+  const command = kind === 'CMD-SHELL' ? words.join(' ') : JSON.stringify(words);
+  return [['HEALTHCHECK', ...options, 'CMD', command].join(' ')];
+}
+
+/** Converts the configuration of a commit to Dockerfile instructions. Missing fields are unchanged. */
+export function configInstructions(config: Fields): readonly string[] {
+  const entrypoint = config.texts('Entrypoint');
+  const command = config.texts('Cmd');
+  const single = (name: string, instruction: string) => {
+    const text = config.text(name);
+    return text === '' ? [] : [`${instruction} ${text.replace(/["'\\$]/g, '\\$&')}`];
+  };
+  const keysOf = (name: string) =>
+    config
+      .fields(name)
+      .entries()
+      .map(([key]) => key);
+  const volumes = keysOf('Volumes');
+  return [
+    ...config.texts('Env').flatMap((line) => (line.includes('=') ? [`ENV ${quotedPair(line)}`] : [])),
+    ...Object.entries(config.textMap('Labels')).map(
+      ([key, value]) => `LABEL ${quoted(key)}=${quoted(value)}`,
+    ),
+    ...(entrypoint.length === 0 ? [] : [`ENTRYPOINT ${JSON.stringify(entrypoint)}`]),
+    // A new entrypoint also replaces the arguments of the old one.
+    ...(entrypoint.length + command.length === 0 ? [] : [`CMD ${JSON.stringify(command)}`]),
+    ...single('User', 'USER'),
+    ...single('WorkingDir', 'WORKDIR'),
+    ...single('StopSignal', 'STOPSIGNAL'),
+    ...keysOf('ExposedPorts').map((port) => `EXPOSE ${port}`),
+    ...(volumes.length === 0 ? [] : [`VOLUME ${JSON.stringify(volumes)}`]),
+    ...healthCheck(config.fields('Healthcheck')),
+  ];
+}

@@ -1,4 +1,5 @@
-import { SkepError } from '../../lib/errors.ts';
+import type { Task } from '../../lib/domain/objects.ts';
+import { notFound } from '../../lib/errors.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import {
@@ -6,10 +7,9 @@ import {
   containerFilters,
   containerSummary,
 } from '../containers/container-summary.ts';
-import { withTaskNetworks } from '../containers/task-networks.ts';
 import type { Answer, DockerRequest, NodeCalls } from '../endpoint.ts';
 import { type Filters, filtersOf } from '../filters.ts';
-import { namePattern } from '../swarm/object-filters.ts';
+import { namePattern, requireWords } from '../swarm/object-filters.ts';
 
 const LIVE: readonly LocalContainerMessage['state'][] = ['running', 'paused', 'restarting'];
 /** Filters that also select stopped containers. As in Docker, `exited` needs `all`. */
@@ -25,18 +25,34 @@ export async function imageOf(
   return imageId === '' ? undefined : local.inspectImage({ reference: imageId }, call).catch(() => undefined);
 }
 
-/** A container with additional data for Docker's format. */
-export interface WholeContainer {
+export interface ContainerWithContext {
   readonly container: LocalContainerMessage;
-  readonly known: ContainerContext;
+  readonly context: ContainerContext;
 }
 
-/** Returns containers with their images, tasks and networks. */
-export async function wholeContainers(
+/** Adds the networks of the service to a task's container, as if it had joined them itself. */
+function withTaskNetworks(
+  container: LocalContainerMessage,
+  task: Task | undefined,
+  names: ReadonlyMap<string, string>,
+): LocalContainerMessage {
+  const attachments = (task?.attachments ?? []).map(({ networkId, address, address6, aliases }) => ({
+    networkId,
+    network: names.get(networkId) ?? networkId,
+    address,
+    ...(address6 === undefined ? {} : { address6 }),
+    aliases,
+  }));
+  const [first] = attachments;
+  if (first === undefined) return container;
+  return { ...container, attachments, spec: { ...container.spec, network: first.network } };
+}
+
+export async function withContext(
   containers: readonly LocalContainerMessage[],
   request: Pick<DockerRequest, 'call'>,
   node: NodeCalls,
-): Promise<readonly WholeContainer[]> {
+): Promise<readonly ContainerWithContext[]> {
   const networks = (await node.networks.list({}, request.call)).networks.map(({ network }) => network);
   const names = new Map(networks.map(({ id, spec }) => [id, spec.name]));
   const images = new Map<string, Promise<ImageMessage | undefined>>();
@@ -48,7 +64,7 @@ export async function wholeContainers(
       const task = taskId === '' ? undefined : node.taskOf(taskId);
       return {
         container: withTaskNetworks(container, task, names),
-        known: { image: await image, task, networks },
+        context: { image: await image, task, networks },
       };
     }),
   );
@@ -56,8 +72,8 @@ export async function wholeContainers(
 
 /** Matches a pattern in the name, with and without Docker's leading slash. */
 function isNamed(name: string, value: string): boolean {
-  const fits = namePattern('name', [value]);
-  return fits(name) || fits(`/${name}`);
+  const matches = namePattern('name', [value]);
+  return matches(name) || matches(`/${name}`);
 }
 
 /** Returns a test for all filters except labels, which need the labels of images and tasks. */
@@ -72,35 +88,24 @@ function matching(
     tests.every(([name, test]) => filters.values(name).some((value) => test(container, value)));
 }
 
-/** Returns containers for lists. */
 export async function summariesOf(
   containers: readonly LocalContainerMessage[],
   request: Pick<DockerRequest, 'call'>,
   node: NodeCalls,
 ) {
-  const whole = await wholeContainers(containers, request, node);
+  const complete = await withContext(containers, request, node);
   const nowMs = Date.now();
-  return whole.map(({ container, known }) => containerSummary(container, known, nowMs));
+  return complete.map(({ container, context }) => containerSummary(container, context, nowMs));
 }
 
 const STATES = ['created', 'restarting', 'running', 'removing', 'paused', 'exited', 'dead'];
 const HEALTH = ['none', 'starting', 'healthy', 'unhealthy'];
 
-/** Throws INVALID_ARGUMENT for values that no container can have. */
-function requireKnownWords(filters: Filters): void {
-  for (const [name, words] of Object.entries({ status: STATES, health: HEALTH })) {
-    const unknown = filters.values(name).find((value) => !words.includes(value));
-    if (unknown === undefined) continue;
-    throw new SkepError('INVALID_ARGUMENT', `invalid filter '${name}=${unknown.slice(0, 60)}'`, {
-      help: `use ${words.join(', ')}`,
-    });
-  }
-}
-
 export async function listContainers(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, call } = request;
   const filters = filtersOf(query.text('filters'), [...Object.keys(containerFilters([])), 'isolation']);
-  requireKnownWords(filters);
+  requireWords(filters, 'status', STATES);
+  requireWords(filters, 'health', HEALTH);
   const isUsed = (name: string) => filters.values(name).length > 0;
   const limit = query.number('limit') ?? 0;
   const showsEnded = query.flag('all') || limit > 0 || STOPPED_STATES.some(isUsed);
@@ -110,7 +115,7 @@ export async function listContainers(request: DockerRequest, node: NodeCalls): P
   );
   for (const reference of COMPARISONS.flatMap(filters.values)) {
     if (!containers.some(({ id, name }) => id.startsWith(reference) || name === reference.replace(/^\//, '')))
-      throw new SkepError('NOT_FOUND', `No such container: ${reference}`);
+      throw notFound(`No such container: ${reference}`);
   }
   const shown = containers.filter(({ state }) => showsEnded || LIVE.includes(state));
   const chosen = shown.filter(matching(containers, filters));

@@ -1,19 +1,25 @@
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
-import { exitCodeOfError, SkepError } from '../../lib/errors.ts';
+import {
+  exitCodeOfError,
+  failedPrecondition,
+  invalidArgument,
+  notFound,
+  SkepError,
+} from '../../lib/errors.ts';
 import { formatPlatform, normalPlatform, platformRank } from '../../lib/images/platform.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { containerInspection } from '../containers/container-inspection.ts';
-import { shownLabels } from '../containers/container-summary.ts';
-import { givenContainer } from '../containers/given-container.ts';
+import { parseContainer } from '../containers/container-request.ts';
+import { containerLabels } from '../containers/container-summary.ts';
 import { applyRows, consoleSize, UPDATE_ROWS } from '../containers/rows.ts';
 import type { Answer, DockerRequest, Endpoint, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf, labelTests } from '../filters.ts';
 import { untilOf } from '../moment.ts';
-import { listContainers, wholeContainers } from './container-list.ts';
+import { listContainers, withContext } from './container-list.ts';
 import { platformOf } from './image-routes.ts';
-import { asJsonLine } from './json-lines.ts';
+import { jsonLine } from './json-lines.ts';
 
 const DONE: Answer = { kind: 'empty', status: 204 };
 const UNCHANGED: Answer = { kind: 'empty', status: 304 };
@@ -27,8 +33,8 @@ export function containerOf(
   return containers.inspect({ reference: parameters.id ?? '', size }, call);
 }
 
-/** `docker run` pulls the image after a 404. Other missing objects, such as a network, need another status. */
-async function createdFrom(
+/** Only a missing image causes a 404, because `docker run` then pulls it. */
+async function createContainer(
   spec: LocalContainerSpec,
   { call }: DockerRequest,
   { containers, local }: NodeCalls,
@@ -39,7 +45,7 @@ async function createdFrom(
     if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
     const image = await local.inspectImage({ reference: spec.container.image }, call).catch(() => undefined);
     if (image === undefined) throw thrown;
-    throw new SkepError('FAILED_PRECONDITION', thrown.message, { help: thrown.help, cause: thrown });
+    throw failedPrecondition(thrown.message, { help: thrown.help, cause: thrown });
   }
 }
 
@@ -47,11 +53,11 @@ async function createdFrom(
 function requirePlatform(image: ImageMessage, text: string): void {
   const wanted = platformOf(text);
   if (wanted === undefined || platformRank(wanted, image) !== undefined) return;
-  const [asked, actual] = [wanted, image].map((platform) => formatPlatform(normalPlatform(platform)));
-  throw new SkepError(
-    'NOT_FOUND',
+  const requested = formatPlatform(normalPlatform(wanted));
+  const actual = formatPlatform(normalPlatform(image));
+  throw notFound(
     `image with reference ${image.references[0] ?? image.id} was found but does not match the specified platform: ` +
-      `wanted ${asked}, actual: ${actual}`,
+      `wanted ${requested}, actual: ${actual}`,
   );
 }
 
@@ -64,9 +70,9 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   if (image !== undefined) requirePlatform(image, query.text('platform'));
   const name = query.text('name').replace(/^\//, '');
   const warn = (warning: string) => warnings.push(warning);
-  const spec = givenContainer(name, body, warn, image?.config.health);
+  const spec = parseContainer(name, body, warn, image?.config.health);
   const size = consoleSize(body.fields('HostConfig'));
-  const created = await createdFrom(spec, request, node);
+  const created = await createContainer(spec, request, node);
   if (size !== undefined && spec.container.tty) node.sessions.firstSizes.add(created.id, size);
   return {
     kind: 'json',
@@ -77,26 +83,25 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
 
 async function inspect(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const found = await containerOf(request, node, request.query.flag('size'));
-  const value = (await wholeContainers([found], request, node)).map(({ container, known }) => {
+  const value = (await withContext([found], request, node)).map(({ container, context }) => {
     const { id, pid, startedAtMs = 0 } = container;
     const execs = pid === 0 ? [] : node.sessions.execs.ofContainer(id, startedAtMs);
-    return { ...containerInspection(container, known), ExecIDs: execs.length === 0 ? null : execs };
+    return { ...containerInspection(container, context), ExecIDs: execs.length === 0 ? null : execs };
   });
   return { kind: 'json', value: value[0] };
 }
 
-/** A missing or non-executable program is an error of the request. */
+/** A program that is missing or not executable is an error of the request. */
 function startRefusal(thrown: unknown): unknown {
   const isOfProgram = [126, 127].includes(exitCodeOfError(thrown) ?? 0);
   if (!isOfProgram || !(thrown instanceof SkepError)) return thrown;
-  return new SkepError('INVALID_ARGUMENT', thrown.message, { help: thrown.help, cause: thrown });
+  return invalidArgument(thrown.message, { help: thrown.help, cause: thrown });
 }
 
 async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { containers, sessions } = node;
   const { id, state, spec } = await containerOf(request, node);
-  if (state === 'paused')
-    throw new SkepError('FAILED_PRECONDITION', 'cannot start a paused container, try unpause instead');
+  if (state === 'paused') throw failedPrecondition('cannot start a paused container, try unpause instead');
   if (state === 'running' || state === 'restarting') return UNCHANGED;
   try {
     const isStarted = await sessions.firstStreams.start(id);
@@ -113,7 +118,7 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
 }
 
 /** Parses `t` in seconds, negative for unlimited; absent = the container's own. */
-function graceOf({ query }: DockerRequest): { readonly graceMs?: number } {
+function gracePeriodOf({ query }: DockerRequest): { readonly graceMs?: number } {
   const seconds = query.number('t');
   return seconds === undefined ? {} : { graceMs: seconds * MS_PER_SECOND };
 }
@@ -122,7 +127,7 @@ async function stop(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { id, state } = await containerOf(request, node);
   if (!['running', 'paused', 'restarting'].includes(state)) return UNCHANGED;
   const signal = request.query.text('signal');
-  await node.containers.stop({ reference: id, signal, ...graceOf(request) }, request.call);
+  await node.containers.stop({ reference: id, signal, ...gracePeriodOf(request) }, request.call);
   return DONE;
 }
 
@@ -130,7 +135,7 @@ async function restart(request: DockerRequest, { containers }: NodeCalls): Promi
   const { parameters, query, call } = request;
   const signal = query.text('signal');
   try {
-    await containers.restart({ reference: parameters.id ?? '', signal, ...graceOf(request) }, call);
+    await containers.restart({ reference: parameters.id ?? '', signal, ...gracePeriodOf(request) }, call);
   } catch (thrown) {
     throw startRefusal(thrown);
   }
@@ -142,7 +147,7 @@ async function kill({ parameters, query, call }: DockerRequest, { containers }: 
   return DONE;
 }
 
-function plainly(action: 'pause' | 'unpause'): Endpoint {
+function simpleEndpoint(action: 'pause' | 'unpause'): Endpoint {
   return async ({ parameters, call }, { containers }) => {
     await containers[action]({ reference: parameters.id ?? '' }, call);
     return DONE;
@@ -152,15 +157,15 @@ function plainly(action: 'pause' | 'unpause'): Endpoint {
 async function rename(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const name = request.query.text('name').replace(/^\//, '');
   const { id, name: before } = await containerOf(request, node);
-  if (name === before)
-    throw new SkepError('INVALID_ARGUMENT', 'Renaming a container with the same name as its current name');
+  if (name === before) throw invalidArgument('Renaming a container with the same name as its current name');
   await node.containers.rename({ reference: id, name }, request.call);
   return DONE;
 }
 
 async function remove(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, call } = request;
-  const [force, volumes] = [query.flag('force'), query.flag('v')];
+  const force = query.flag('force');
+  const volumes = query.flag('v');
   if (query.flag('link')) {
     await containerOf(request, node);
     throw new SkepError('INTERNAL', 'Conflict, cannot remove the default link name of the container', {
@@ -169,11 +174,9 @@ async function remove(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   }
   const { id, name, state } = await containerOf(request, node);
   if (!force && ['running', 'paused', 'restarting'].includes(state)) {
-    const why = state === 'running' ? 'stop the container before removing or force remove' : `it is ${state}`;
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot remove container "${name}": container is ${state}: ${why}`,
-    );
+    const reason =
+      state === 'running' ? 'stop the container before removing or force remove' : `it is ${state}`;
+    throw failedPrecondition(`cannot remove container "${name}": container is ${state}: ${reason}`);
   }
   await node.containers.remove({ reference: id, force, volumes }, call);
   return DONE;
@@ -199,9 +202,9 @@ async function wait(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   await Promise.race([ended, new Promise((resolve) => setImmediate(resolve))]);
   ended.catch(() => undefined);
   async function* parts(): AsyncGenerator<Uint8Array> {
-    // The client that started it gets the error.
+    // If the start fails, the client that requested it gets the error.
     const { exitCode } = await ended;
-    yield asJsonLine({ StatusCode: exitCode });
+    yield jsonLine({ StatusCode: exitCode });
   }
   return { kind: 'stream', contentType: 'application/json', parts: parts() };
 }
@@ -220,21 +223,21 @@ async function prune(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   );
   const tests = labelTests(filters);
   // Labels of the image count too.
-  const chosen = (await wholeContainers(ended, request, node))
-    .filter(({ container, known }) => {
-      const labels = shownLabels(container, known);
+  const chosen = (await withContext(ended, request, node))
+    .filter(({ container, context }) => {
+      const labels = containerLabels(container, context);
       return tests.every((test) => passesLabelTest(labels, test));
     })
     .map(({ container }) => container);
   const deleted: LocalContainerMessage[] = [];
   for (const container of chosen) {
     const removal = { reference: container.id, force: false, volumes: false };
-    // Ignores containers that were started or removed meanwhile.
-    const isRemoved = await containers.remove(removal, call).then(
-      () => true,
-      () => false,
-    );
-    if (isRemoved) deleted.push(container);
+    try {
+      await containers.remove(removal, call);
+      deleted.push(container);
+    } catch {
+      // The container was started or removed in the meantime.
+    }
   }
   const bytes = deleted.reduce((sum, { writableBytes = 0 }) => sum + writableBytes, 0);
   return { kind: 'json', value: { ContainersDeleted: deleted.map(({ id }) => id), SpaceReclaimed: bytes } };
@@ -254,11 +257,11 @@ export const CONTAINER_ROUTES: readonly Route[] = [
   { method: 'POST', path: '/containers/{id}/stop', answer: stop },
   { method: 'POST', path: '/containers/{id}/restart', answer: restart },
   { method: 'POST', path: '/containers/{id}/kill', answer: kill },
-  { method: 'POST', path: '/containers/{id}/pause', answer: plainly('pause') },
+  { method: 'POST', path: '/containers/{id}/pause', answer: simpleEndpoint('pause') },
   {
     method: 'POST',
     path: '/containers/{id}/unpause',
-    answer: plainly('unpause'),
+    answer: simpleEndpoint('unpause'),
     statuses: { FAILED_PRECONDITION: 500 },
   },
   { method: 'POST', path: '/containers/{id}/rename', answer: rename },

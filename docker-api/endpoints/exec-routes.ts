@@ -1,5 +1,11 @@
 import { parseDetachKeys } from '../../lib/containers/detach-keys.ts';
-import { exitCodeOfError, SkepError } from '../../lib/errors.ts';
+import {
+  exitCodeOfError,
+  failedPrecondition,
+  invalidArgument,
+  notFound,
+  SkepError,
+} from '../../lib/errors.ts';
 import type { Call } from '../../proto/method.ts';
 import { outputPart, outputType } from '../containers/log-frames.ts';
 import { consoleSize } from '../containers/rows.ts';
@@ -17,12 +23,9 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const body = await request.body();
   const { id, name, state, startedAtMs = 0, spec, imageId } = await containerOf(request, node);
   const argv = body.texts('Cmd');
-  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'No exec command specified');
+  if (argv.length === 0) throw invalidArgument('No exec command specified');
   if (state !== 'running') {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `container ${name} is ${state === 'paused' ? 'paused' : 'not running'}`,
-    );
+    throw failedPrecondition(`container ${name} is ${state === 'paused' ? 'paused' : 'not running'}`);
   }
   const size = consoleSize(body);
   const header = {
@@ -39,12 +42,13 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   };
   const keys = body.text('DetachKeys');
   parseDetachKeys(keys || undefined);
-  const outputs = ['stdout', 'stderr'].filter((name) =>
-    body.flag(name === 'stdout' ? 'AttachStdout' : 'AttachStderr'),
-  );
-  const usual = spec.container.user ?? (await imageOf(imageId, request, node))?.config.user ?? '';
+  const outputs = [
+    ...(body.flag('AttachStdout') ? ['stdout'] : []),
+    ...(body.flag('AttachStderr') ? ['stderr'] : []),
+  ];
+  const defaultUser = spec.container.user ?? (await imageOf(imageId, request, node))?.config.user ?? '';
   const exec = node.sessions.execs.add(header, {
-    user: header.user === '' ? usual : header.user,
+    user: header.user || defaultUser,
     detachKeys: keys || undefined,
     outputs,
     runStartedAtMs: startedAtMs,
@@ -70,7 +74,7 @@ async function* run(
   try {
     yield* joinStream(
       {
-        first: { exec: { ...header, id: exec.id } },
+        header: { exec: { ...header, id: exec.id } },
         open: containers.exec,
         call,
         isTerminal: header.tty,
@@ -98,15 +102,19 @@ async function* run(
   }
 }
 
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* noInput(): AsyncGenerator<Uint8Array> {}
 
 /** Resolves once the detached program runs. */
-function runAlone(exec: Exec, node: NodeCalls, call: Call): Promise<void> {
+function runDetached(exec: Exec, node: NodeCalls, call: Call): Promise<void> {
   return new Promise((resolve, reject) => {
-    // It outlives the request.
-    const lasting = { ...call, signal: new AbortController().signal };
+    // The program continues after the request.
+    const detachedCall = { ...call, signal: new AbortController().signal };
     const drain = async () => {
-      for await (const _ of run({ exec, isPlain: true, call: lasting, onOpen: resolve }, node, nothing())) {
+      for await (const _ of run(
+        { exec, isPlain: true, call: detachedCall, onOpen: resolve },
+        node,
+        noInput(),
+      )) {
         // The output is discarded.
       }
     };
@@ -119,21 +127,19 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const body = await request.body();
   const exec = node.sessions.execs.get(parameters.id ?? '');
   if (exec.state !== 'created')
-    throw new SkepError('CONFLICT', `exec command ${exec.id} has already run`, {
-      help: 'create a new one',
-    });
+    throw new SkepError('CONFLICT', `exec command ${exec.id} has already run`, { help: 'create a new one' });
   const { name, state, startedAtMs } = await node.containers.inspect(
     { reference: exec.header.reference, size: false },
     call,
   );
   if (state !== 'running') throw new SkepError('CONFLICT', `container ${name} is not running`);
   if (startedAtMs !== exec.runStartedAtMs)
-    throw new SkepError('NOT_FOUND', `No such exec instance: ${exec.id}`, {
+    throw notFound(`No such exec instance: ${exec.id}`, {
       help: `container ${name} was restarted since it was created`,
     });
   exec.state = 'running';
   if (body.flag('Detach')) {
-    await runAlone(exec, node, call);
+    await runDetached(exec, node, call);
     return { kind: 'empty', status: 200 };
   }
   // The client chooses the output format at the start, regardless of the program's terminal.

@@ -1,9 +1,13 @@
-import type { FileKind } from '../../lib/domain/objects.ts';
+import type { FileKind, FileSpec } from '../../lib/domain/objects.ts';
+import { invalidArgument } from '../../lib/errors.ts';
+import type { StoredFile, UpdateFileRequest } from '../../proto/messages.ts';
 import type { DockerRequest, Endpoint, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
-import { fileChange, fileJson, givenFile } from '../swarm/file-json.ts';
+import type { Fields } from '../json/fields.ts';
+import { invalidField } from '../swarm/field-values.ts';
 import { versionOf } from '../swarm/no-manager.ts';
 import { CONFIG_FILTERS, fileFilter, SECRET_FILTERS } from '../swarm/object-filters.ts';
+import { type Json, metaJson } from '../swarm/object-json.ts';
 import { managerRoutes } from './managers.ts';
 
 function referenceOf({ parameters }: DockerRequest): string {
@@ -21,11 +25,11 @@ function endpointsOf(
       const wanted = files.filter(isWanted);
       if (kind === 'secret') return { kind: 'json', value: wanted.map(fileJson) };
       // Docker's lists of configs include their content.
-      const whole = wanted.map(({ id }) => control.getFile({ kind, reference: id }, call));
-      return { kind: 'json', value: (await Promise.all(whole)).map(fileJson) };
+      const reading = wanted.map(({ id }) => control.getFile({ kind, reference: id }, call));
+      return { kind: 'json', value: (await Promise.all(reading)).map(fileJson) };
     },
     create: async (request, { control }) => {
-      const { id } = await control.createFile({ kind, ...givenFile(await request.body()) }, request.call);
+      const { id } = await control.createFile({ kind, ...parseFile(await request.body()) }, request.call);
       return { kind: 'json', status: 201, value: { ID: id } };
     },
     inspect: async (request, { control }) => {
@@ -34,9 +38,9 @@ function endpointsOf(
     },
     update: async (request, { control }) => {
       const version = versionOf(request.query.text('version'), kind);
-      const given = givenFile(await request.body());
+      const input = parseFile(await request.body());
       const { spec } = await control.getFile({ kind, reference: referenceOf(request) }, request.call);
-      const change = fileChange(kind, spec, given);
+      const change = fileChange(kind, spec, input);
       await control.updateFile({ kind, reference: referenceOf(request), version, ...change }, request.call);
       return { kind: 'empty', status: 200 };
     },
@@ -59,3 +63,55 @@ function routesOf(kind: FileKind): readonly Route[] {
 }
 
 export const FILE_ROUTES: readonly Route[] = managerRoutes([...routesOf('secret'), ...routesOf('config')]);
+
+/** Returns a secret or config; the content of secrets is never known. */
+function fileJson(file: StoredFile): Json {
+  const { name, labels, templateDriver } = file.spec;
+  return {
+    ...metaJson(file),
+    Spec: {
+      Name: name,
+      Labels: labels,
+      ...(file.data === undefined ? {} : { Data: Buffer.from(file.data).toString('base64') }),
+      ...(templateDriver === undefined ? {} : { Templating: { Name: templateDriver } }),
+    },
+  };
+}
+
+/** Parses a new secret or config. Throws INVALID_ARGUMENT. */
+function parseFile(body: Fields): { readonly spec: FileSpec; readonly data: Uint8Array } {
+  if (body.has('Driver')) throw invalidField(body, 'Driver', 'secret drivers are not supported');
+  const text = body.text('Data');
+  if (!/^[A-Za-z0-9+/_=\r\n-]*$/.test(text)) throw invalidField(body, 'Data', 'invalid base64');
+  const template = body.fields('Templating').text('Name');
+  return {
+    spec: {
+      name: body.text('Name'),
+      labels: body.textMap('Labels'),
+      ...(template === '' ? {} : { templateDriver: template }),
+    },
+    data: Buffer.from(text, 'base64'),
+  };
+}
+
+/**
+ * Returns the changes of an update: labels, and content if given. Docker only allows labels; here new content creates a
+ * version. Throws INVALID_ARGUMENT for another name or template.
+ */
+export function fileChange(
+  kind: FileKind,
+  current: FileSpec,
+  { spec, data }: { readonly spec: FileSpec; readonly data: Uint8Array },
+): Pick<UpdateFileRequest, 'addLabels' | 'removeLabels' | 'data'> {
+  const isSame = spec.name === current.name && spec.templateDriver === current.templateDriver;
+  if (!isSame) {
+    throw invalidArgument(`${kind} "${current.name}": only updates to Labels and Data are allowed`, {
+      help: `create a new ${kind}`,
+    });
+  }
+  return {
+    addLabels: spec.labels,
+    removeLabels: Object.keys(current.labels).filter((key) => !Object.hasOwn(spec.labels, key)),
+    ...(data.length === 0 ? {} : { data }),
+  };
+}

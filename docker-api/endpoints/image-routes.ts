@@ -1,6 +1,6 @@
 import { arch } from 'node:os';
 import type { Platform } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
 import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
 import {
   formatPlatform,
@@ -25,15 +25,16 @@ import { parseJson } from '../json/json-text.ts';
 import { untilOf } from '../moment.ts';
 import type { Query } from '../query.ts';
 import { registryLoginOf } from '../swarm/registry-auth.ts';
-import { asJsonLine, failureLine, withErrors } from './json-lines.ts';
+import { dataOf, uploadMessages } from './data-messages.ts';
+import { failureLine, jsonLine, withErrors } from './json-lines.ts';
 
 const TAR = 'application/x-tar';
 
 function isMatch(reference: string, pattern: string): boolean {
   const [wanted = '', tag] = pattern.split(/:(?=[^/]*$)/);
   const expression = new RegExp(`^${wanted.replace(/[.+^${}()|[\]\\]/g, '\\$&').replaceAll('*', '[^/]*')}$`);
-  const [name = '', own] = reference.split(/[:@](?=[^/]*$)/);
-  return expression.test(name) && (tag === undefined || tag === '*' || tag === own);
+  const [name = '', ownTag] = reference.split(/[:@](?=[^/]*$)/);
+  return expression.test(name) && (tag === undefined || tag === '*' || tag === ownTag);
 }
 
 /** Returns an image with the names that match a pattern; all without patterns. */
@@ -46,17 +47,17 @@ function withNames(image: ImageMessage, patterns: readonly string[]): ImageMessa
 
 const LIST_FILTERS = ['dangling', 'label', 'reference', 'before', 'since', 'until'];
 
-function matching(images: readonly ImageMessage[], filters: Filters, nowMs: number) {
-  const madeAtMs = (reference: string) => {
+function imageFilter(images: readonly ImageMessage[], filters: Filters, nowMs: number) {
+  const creationTimeMs = (reference: string) => {
     const found = images.find(
       ({ id, references }) => references.includes(reference) || id.includes(reference),
     );
     if (found !== undefined) return found.createdAtMs;
-    throw new SkepError('NOT_FOUND', `No such image: ${reference}`);
+    throw notFound(`No such image: ${reference}`);
   };
   const dangling = filters.flag('dangling');
-  const before = filters.values('before').map(madeAtMs);
-  const since = filters.values('since').map(madeAtMs);
+  const before = filters.values('before').map(creationTimeMs);
+  const since = filters.values('since').map(creationTimeMs);
   const untilMs = untilOf(filters.values('until'), nowMs) ?? Number.POSITIVE_INFINITY;
   const references = filters.values('reference');
   return (image: ImageMessage) =>
@@ -70,8 +71,8 @@ function matching(images: readonly ImageMessage[], filters: Filters, nowMs: numb
 async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const filters = filtersOf(query.text('filters'), LIST_FILTERS);
   const { images } = await local.listImages({}, call);
-  const chosen = images.filter(matching(images, filters, Date.now()));
-  const newest = chosen.toSorted((one, other) => other.createdAtMs - one.createdAtMs);
+  const chosen = images.filter(imageFilter(images, filters, Date.now()));
+  const newest = chosen.toSorted((left, right) => right.createdAtMs - left.createdAtMs);
   // An image found by name is listed only with that name.
   const patterns = filters.values('reference');
   const value = newest.map((image) => imageSummary(withNames(image, patterns)));
@@ -92,7 +93,7 @@ async function history({ parameters, call }: DockerRequest, { images, local }: N
   const isOwn = ({ imageId }: ImageHistoryEntry) => imageId === image.id;
   return {
     kind: 'json',
-    // An imported image may have no history: its newest line is the image itself.
+    // The newest entry of an imported image may have no time, so it gets that of the image.
     value: entries.map((entry) =>
       isOwn(entry)
         ? historyJson({ ...entry, createdAtMs: entry.createdAtMs || image.createdAtMs }, image.references)
@@ -103,30 +104,28 @@ async function history({ parameters, call }: DockerRequest, { images, local }: N
 
 /** Converts the progress of a pull to Docker's messages. `name` is empty for all tags of a repository. */
 function createPullLines(name: string): (message: PullImageMessage) => readonly unknown[] {
-  let isBegun = false;
+  let hasStarted = false;
   return (message) => {
     const lines = pullLines(message);
-    if (isBegun || name === '' || lines.length === 0) return lines;
-    isBegun = true;
+    if (hasStarted || name === '' || lines.length === 0) return lines;
+    hasStarted = true;
     const { path, tag, digest } = parseReference(name);
     return [{ status: `Pulling from ${path}`, id: digest ?? tag ?? '' }, ...lines];
   };
 }
 
 function pullLines({ progress, result }: PullImageMessage): readonly unknown[] {
-  const lines: unknown[] = progress.map((news) => progressJson('pull', news));
+  const lines: unknown[] = progress.map((item) => progressJson('pull', item));
   if (result === undefined) return lines;
   const { reference: name } = result;
   const status = result.isNew ? `Downloaded newer image for ${name}` : `Image is up to date for ${name}`;
   return [...lines, { status: `Digest: ${result.digest}` }, { status: `Status: ${status}` }];
 }
 
-/** Combines a name with a separate tag or digest. */
 function referenceOf(name: string, tag: string): string {
   return tag === '' ? name : `${name}${tag.includes(':') ? '@' : ':'}${tag}`;
 }
 
-/** Parses a platform; undefined without one. */
 export function platformOf(text: string): Platform | undefined {
   const own = { os: 'linux', architecture: normalArchitecture(arch()), variant: '' };
   return text === '' ? undefined : parsePlatform(text, own);
@@ -136,18 +135,13 @@ async function* importParts(
   { query, input, call }: DockerRequest,
   { local }: NodeCalls,
 ): AsyncGenerator<Uint8Array> {
-  const [repo, tag] = [query.text('repo'), query.text('tag')];
   const header = {
-    reference: referenceOf(repo, tag),
+    reference: referenceOf(query.text('repo'), query.text('tag')),
     changes: query.texts('changes'),
     message: query.text('message'),
   };
-  async function* upload() {
-    yield { header, data: new Uint8Array() };
-    for await (const data of input) yield { data };
-  }
-  const { images } = await local.importImage(upload(), call);
-  yield asJsonLine({ status: images[0]?.id ?? '' });
+  const { images } = await local.importImage(uploadMessages(header, input), call);
+  yield jsonLine({ status: images[0]?.id ?? '' });
 }
 
 /** Pulls an image, or imports the archive in the body with `fromSrc=-`. */
@@ -162,15 +156,16 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
       });
     return { kind: 'stream', contentType, head: 'with the first part', parts: importParts(request, node) };
   }
-  const [name, tag] = [query.text('fromImage'), query.text('tag')];
+  const name = query.text('fromImage');
+  const tag = query.text('tag');
   const login = registryLoginOf(request.header('X-Registry-Auth'), name);
   const platform = platformOf(query.text('platform'));
-  const isOne = tag !== '' || referenceOf(name, tag) !== repositoryOf(parseReference(name));
+  const isSingleTag = tag !== '' || referenceOf(name, tag) !== repositoryOf(parseReference(name));
   const pulled = node.images.pull(
     {
       reference: referenceOf(name, tag),
       // A name alone means all its tags; clients add `latest` explicitly.
-      allTags: !isOne,
+      allTags: !isSingleTag,
       ...(login === undefined ? {} : { login }),
       ...(platform === undefined ? {} : { platform }),
     },
@@ -180,12 +175,12 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     kind: 'stream',
     contentType,
     head: 'with the first part',
-    parts: withErrors(pulled, createPullLines(isOne ? referenceOf(name, tag) : '')),
+    parts: withErrors(pulled, createPullLines(isSingleTag ? referenceOf(name, tag) : '')),
   };
 }
 
 function pushLines({ progress, result }: PushImageMessage): readonly unknown[] {
-  const lines: unknown[] = progress.map((news) => progressJson('push', news));
+  const lines: unknown[] = progress.map((item) => progressJson('push', item));
   if (result === undefined) return lines;
   const { digest, sizeBytes, reference } = result;
   const Tag = parseReference(reference).tag ?? '';
@@ -194,7 +189,7 @@ function pushLines({ progress, result }: PushImageMessage): readonly unknown[] {
 }
 
 /** Returns Docker's error when there is nothing to push; undefined otherwise. */
-function nothingToPush(
+function pushProblem(
   images: readonly ImageMessage[],
   reference: string,
   allTags: boolean,
@@ -203,11 +198,14 @@ function nothingToPush(
   const repository = repositoryOf(parseReference(reference));
   const name = formatReference(parseReference(reference));
   const image = images.find(({ references }) =>
-    references.some((own) => (allTags ? repositoryOf(parseReference(own)) === repository : own === name)),
+    references.some((other) =>
+      allTags ? repositoryOf(parseReference(other)) === repository : other === name,
+    ),
   );
   if (image === undefined) return `An image does not exist locally with the tag: ${repository}`;
   if (platform === undefined || platformRank(platform, image) === 0) return undefined;
-  const [wanted, actual] = [formatPlatform(platform), formatPlatform(image)];
+  const wanted = formatPlatform(platform);
+  const actual = formatPlatform(image);
   return `image with reference ${name} was found but does not match the specified platform: wanted ${wanted}, actual: ${actual}`;
 }
 
@@ -215,24 +213,25 @@ function nothingToPush(
 function pushedPlatform(query: Query): Platform | undefined {
   const text = query.text('platform');
   if (text === '') return undefined;
-  const given = fieldsOf(parseJson(text, 'platform'), 'platform');
+  const platform = fieldsOf(parseJson(text, 'platform'), 'platform');
   return normalPlatform({
-    os: given.text('os'),
-    architecture: given.text('architecture'),
-    variant: given.text('variant'),
+    os: platform.text('os'),
+    architecture: platform.text('architecture'),
+    variant: platform.text('variant'),
   });
 }
 
 async function push(request: DockerRequest, { images, local }: NodeCalls): Promise<Answer> {
   const { parameters, query, call } = request;
-  const [name, tag] = [parameters.name ?? '', query.text('tag')];
+  const { name = '' } = parameters;
+  const tag = query.text('tag');
   const first = { status: `The push refers to repository [${repositoryOf(parseReference(name))}]` };
-  const here = await local.listImages({}, call);
-  const problem = nothingToPush(here.images, referenceOf(name, tag), tag === '', pushedPlatform(query));
+  const stored = await local.listImages({}, call);
+  const problem = pushProblem(stored.images, referenceOf(name, tag), tag === '', pushedPlatform(query));
   if (problem !== undefined) {
     async function* parts(): AsyncGenerator<Uint8Array> {
-      yield asJsonLine(first);
-      yield asJsonLine({ errorDetail: { message: problem }, error: problem });
+      yield jsonLine(first);
+      yield jsonLine({ errorDetail: { message: problem }, error: problem });
     }
     return { kind: 'stream', contentType: 'application/json', parts: parts() };
   }
@@ -255,13 +254,9 @@ async function tag({ parameters, query, call }: DockerRequest, { images }: NodeC
   return { kind: 'empty', status: 201 };
 }
 
-function removedJson({
-  untagged,
-  deleted,
-}: {
-  readonly untagged: readonly string[];
-  readonly deleted: readonly string[];
-}) {
+type RemovedImages = Readonly<Record<'untagged' | 'deleted', readonly string[]>>;
+
+function removedJson({ untagged, deleted }: RemovedImages) {
   return [...untagged.map((Untagged) => ({ Untagged })), ...deleted.map((Deleted) => ({ Deleted }))];
 }
 
@@ -289,28 +284,21 @@ async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Pro
   };
 }
 
-async function* dataOf(messages: AsyncIterable<{ readonly data: Uint8Array }>): AsyncGenerator<Uint8Array> {
-  for await (const { data } of messages) yield data;
-}
-
 async function save({ parameters, query, call }: DockerRequest, { images }: NodeCalls): Promise<Answer> {
   const references = parameters.name === undefined ? query.texts('names') : [parameters.name];
-  if (references.length === 0) throw new SkepError('INVALID_ARGUMENT', 'specify the images to save: names=…');
+  if (references.length === 0) throw invalidArgument('specify the images to save: names=…');
   const parts = dataOf(images.save({ references, format: '' }, call));
   return { kind: 'stream', contentType: TAR, head: 'with the first part', parts };
 }
 
 async function load({ input, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
-  async function* upload() {
-    yield { header: { reference: '', changes: [], message: '' }, data: new Uint8Array() };
-    for await (const data of input) yield { data };
-  }
+  const header = { reference: '', changes: [], message: '' };
   async function* parts(): AsyncGenerator<Uint8Array> {
     try {
-      const { images } = await local.loadImages(upload(), call);
+      const { images } = await local.loadImages(uploadMessages(header, input), call);
       for (const { id, references } of images) {
-        if (references.length === 0) yield asJsonLine({ stream: `Loaded image ID: ${id}\n` });
-        for (const reference of references) yield asJsonLine({ stream: `Loaded image: ${reference}\n` });
+        if (references.length === 0) yield jsonLine({ stream: `Loaded image ID: ${id}\n` });
+        for (const reference of references) yield jsonLine({ stream: `Loaded image: ${reference}\n` });
       }
     } catch (thrown) {
       yield failureLine(thrown);
@@ -326,8 +314,8 @@ async function search(request: DockerRequest, { images }: NodeCalls): Promise<An
   const login = registryLoginOf(request.header('X-Registry-Auth'), query.text('term'));
   const term = query.text('term');
   const limit = query.number('limit') ?? MAX_FOUND;
-  const asked = { domain: 'docker.io', term, limit, ...(login === undefined ? {} : { login }) };
-  const { repositories } = await images.search(asked, call);
+  const question = { domain: 'docker.io', term, limit, ...(login === undefined ? {} : { login }) };
+  const { repositories } = await images.search(question, call);
   const value = repositories.map(({ name, description, stars, isOfficial }) => ({
     name,
     description,

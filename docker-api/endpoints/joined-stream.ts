@@ -1,12 +1,11 @@
-import { type DetachMatch, NO_MATCH, scanForDetach } from '../../lib/containers/detach-keys.ts';
+import { scanForDetach } from '../../lib/containers/detach-keys.ts';
 import type { StreamInput, StreamOutput, TerminalSize } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import { createOutbox, type StreamOutbox, streamInput } from '../../proto/stream-outbox.ts';
 import { outputPart } from '../containers/log-frames.ts';
 
 export interface JoinedStream {
-  /** The header of the call. */
-  readonly first: Pick<StreamInput, 'attach' | 'exec'>;
+  readonly header: Pick<StreamInput, 'attach' | 'exec'>;
   readonly open: (inputs: AsyncIterable<StreamInput>, call: Call) => AsyncIterable<StreamOutput>;
   readonly call: Call;
   readonly isTerminal: boolean;
@@ -23,18 +22,16 @@ export interface JoinedStream {
 }
 
 /** Forwards the client's input until it ends; returns true after the detach keys. */
-async function passInput(
+async function forwardInput(
   input: AsyncIterable<Uint8Array>,
   outbox: StreamOutbox,
   { stdin, isTerminal, detachKeys }: JoinedStream,
 ): Promise<boolean> {
-  let match: DetachMatch = NO_MATCH;
+  let matched = 0;
   for await (const data of input) {
     if (!stdin) continue;
-    const scan = isTerminal
-      ? scanForDetach(detachKeys, match, data)
-      : { match, passed: data, detached: false };
-    match = scan.match;
+    const scan = scanForDetach(isTerminal ? detachKeys : [], matched, data);
+    matched = scan.matched;
     if (scan.passed.length > 0) await outbox.put(streamInput({ data: scan.passed }));
     if (scan.detached) return true;
   }
@@ -47,15 +44,15 @@ export async function* joinStream(
   stream: JoinedStream,
   input: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  const { first, open, call, isTerminal, isPlain = isTerminal, outputs, onOpen, onExit } = stream;
-  const outbox = createOutbox(streamInput(first));
+  const { header, open, call, isTerminal, isPlain = isTerminal, outputs, onOpen, onExit } = stream;
+  const outbox = createOutbox(streamInput(header));
   const detached = new AbortController();
   const signal = AbortSignal.any([call.signal, detached.signal]);
   try {
     for await (const message of open(outbox.messages(), { ...call, signal })) {
       if (message.open) {
         onOpen?.(outbox.resize, message.pid ?? 0);
-        passInput(input, outbox, stream).then(
+        forwardInput(input, outbox, stream).then(
           (isDetached) => isDetached && detached.abort(),
           () => detached.abort(),
         );

@@ -2,7 +2,7 @@ import { CommandFailure } from '../../lib/errors.ts';
 import { jsonText } from '../json/json-text.ts';
 import { refusalText } from '../refusal-text.ts';
 
-export function asJsonLine(value: unknown): Uint8Array {
+export function jsonLine(value: unknown): Uint8Array {
   return Buffer.from(`${jsonText(value)}\r\n`);
 }
 
@@ -12,10 +12,10 @@ export function failureLine(thrown: unknown): Uint8Array {
   if (cause instanceof CommandFailure) {
     const { argv, exitCode: code } = cause;
     const message = `The command '${argv.join(' ')}' returned a non-zero code: ${code}`;
-    return asJsonLine({ errorDetail: { code, message }, error: message });
+    return jsonLine({ errorDetail: { code, message }, error: message });
   }
   const message = refusalText(thrown);
-  return asJsonLine({ errorDetail: { message }, error: message });
+  return jsonLine({ errorDetail: { message }, error: message });
 }
 
 /** Adds errors after the head to the stream; `first` is always the first line. */
@@ -24,17 +24,17 @@ export async function* withErrors<Message>(
   linesOf: (message: Message) => readonly unknown[],
   first?: unknown,
 ): AsyncGenerator<Uint8Array> {
-  let isBegun = first !== undefined;
-  if (isBegun) yield asJsonLine(first);
+  let hasStarted = first !== undefined;
+  if (hasStarted) yield jsonLine(first);
   try {
     for await (const message of messages) {
-      const lines = linesOf(message).map(asJsonLine);
+      const lines = linesOf(message).map(jsonLine);
       if (lines.length === 0) continue;
-      isBegun = true;
+      hasStarted = true;
       yield Buffer.concat(lines);
     }
   } catch (thrown) {
-    if (!isBegun) throw thrown;
+    if (!hasStarted) throw thrown;
     yield failureLine(thrown);
   }
 }

@@ -1,6 +1,6 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import type { LogsRequest } from '../../proto/messages.ts';
-import { momentOf } from '../moment.ts';
+import { parseTime } from '../moment.ts';
 import type { Query } from '../query.ts';
 
 const ALL_LINES = -1;
@@ -11,23 +11,24 @@ function tailOf(query: Query): number {
   return Math.max(lines, ALL_LINES);
 }
 
-export function logOptionsOf(query: Query): LogsRequest['options'] {
+/** Parses the parameters `since` and `until`. Throws INVALID_ARGUMENT. */
+export function periodOf(query: Query): { readonly sinceMs?: number; readonly untilMs?: number } {
   const nowMs = Date.now();
-  const [sinceMs, untilMs] = ['since', 'until'].map((name) => momentOf(name, query.text(name), nowMs));
+  const sinceMs = parseTime('since', query.text('since'), nowMs);
+  const untilMs = parseTime('until', query.text('until'), nowMs);
   return {
-    follow: query.flag('follow'),
-    tail: tailOf(query),
     ...(sinceMs === undefined ? {} : { sinceMs }),
     ...(untilMs === undefined ? {} : { untilMs }),
   };
 }
 
-/** Returns the requested outputs. Throws INVALID_ARGUMENT without any. */
+export function logOptionsOf(query: Query): LogsRequest['options'] {
+  return { follow: query.flag('follow'), tail: tailOf(query), ...periodOf(query) };
+}
+
+/** Throws INVALID_ARGUMENT when no output is requested. */
 export function outputsOf(query: Query): readonly string[] {
   const outputs = ['stdout', 'stderr'].filter((name) => query.flag(name));
   if (outputs.length > 0) return outputs;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    'Bad parameters: you must choose at least one stream: stdout or stderr',
-  );
+  throw invalidArgument('Bad parameters: you must choose at least one stream: stdout or stderr');
 }

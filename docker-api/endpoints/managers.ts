@@ -7,31 +7,30 @@ import { noManager } from '../swarm/no-manager.ts';
 const MAY_BE_NO_MANAGER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE']);
 
 /** Calls the managers; on a worker, throws Docker's error. */
-export async function askManagers<Answered>(
+export async function callManagers<Response>(
   { local }: Pick<NodeCalls, 'local'>,
   call: Call,
-  ask: () => Promise<Answered>,
-): Promise<Answered> {
+  request: () => Promise<Response>,
+): Promise<Response> {
   try {
-    return await ask();
+    return await request();
   } catch (thrown) {
     if (!(thrown instanceof SkepError) || !MAY_BE_NO_MANAGER.has(thrown.code)) throw thrown;
     throw noManager(await local.info({}, call)) ?? thrown;
   }
 }
 
-function atManager(answer: Endpoint): Endpoint {
-  return (request, node) => askManagers(node, request.call, () => answer(request, node));
+function withManagerErrors(answer: Endpoint): Endpoint {
+  return (request, node) => callManagers(node, request.call, () => answer(request, node));
 }
 
-/** In Docker's swarms, an old version is a server error, and only its text matters. */
+/** Docker returns 500 for an update of an old version. Clients only read the text of the error. */
 const STATUSES = { FAILED_PRECONDITION: 400, CONFLICT: 500 } as const;
 
-/** Returns the routes with the error handling for managers. */
 export function managerRoutes(routes: readonly Route[]): readonly Route[] {
   return routes.map((route) => ({
     ...route,
-    answer: atManager(route.answer),
+    answer: withManagerErrors(route.answer),
     statuses: { ...STATUSES, ...route.statuses },
   }));
 }

@@ -1,43 +1,44 @@
-import type { Network } from '../../lib/domain/objects.ts';
+import type { Network, NetworkDriver, NetworkSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { matchesLabel } from '../../lib/text/labels.ts';
-import { removeUnused } from '../../platform/files.ts';
+import { passesLabelTest } from '../../lib/text/labels.ts';
+import { parseTruth } from '../../lib/text/units.ts';
+import { removeUnused } from '../../platform/unused-networks.ts';
 import type { Call } from '../../proto/method.ts';
-import { endpointOf } from '../containers/given-container.ts';
+import { endpointOf } from '../containers/container-request.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf, labelTests } from '../filters.ts';
+import type { Fields } from '../json/fields.ts';
 import { untilOf } from '../moment.ts';
-import { refused } from '../swarm/field-values.ts';
-import { givenNetwork } from '../swarm/given-network.ts';
+import { invalidField, type Warn, wordOf } from '../swarm/field-values.ts';
 import { membersJson, networkJson, networkServicesJson } from '../swarm/network-json.ts';
 import {
-  findShown,
+  findNetwork,
   isBuiltIn,
   NETWORK_FILTERS,
   networkFilter,
   type ShownNetwork,
 } from '../swarm/object-filters.ts';
-import { askManagers } from './managers.ts';
+import { callManagers } from './managers.ts';
 
-/** Without a manager, the node's own data must do. */
-const NO_ANSWER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE', 'NOT_LEADER']);
+/** Errors after which the response only contains the networks of the node. */
+const NO_MANAGER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE', 'NOT_LEADER']);
 
 async function networksOfSwarm({ control }: NodeCalls, call: Call): Promise<readonly Network[] | undefined> {
   try {
     return (await control.listNetworks({}, call)).networks;
   } catch (thrown) {
-    if (thrown instanceof SkepError && NO_ANSWER.has(thrown.code)) return undefined;
+    if (thrown instanceof SkepError && NO_MANAGER.has(thrown.code)) return undefined;
     throw thrown;
   }
 }
 
 /** Returns the node's networks and those of the swarm, which has its own `host`. */
-async function everyNetwork(node: NodeCalls, call: Call): Promise<readonly ShownNetwork[]> {
-  const [{ networks: here }, swarm] = await Promise.all([
+async function allNetworks(node: NodeCalls, call: Call): Promise<readonly ShownNetwork[]> {
+  const [{ networks: nodeNetworks }, swarm] = await Promise.all([
     node.networks.list({}, call),
     networksOfSwarm(node, call),
   ]);
-  const shown = here.map(
+  const shown = nodeNetworks.map(
     ({ network, members }): ShownNetwork => ({
       network,
       members,
@@ -61,7 +62,7 @@ function isListed({ network, scope }: ShownNetwork): boolean {
 
 async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
   const isWanted = networkFilter(filtersOf(query.text('filters'), NETWORK_FILTERS));
-  const all = await everyNetwork(node, call);
+  const all = await allNetworks(node, call);
   const wanted = all.filter((shown) => isListed(shown) && isWanted(shown));
   return { kind: 'json', value: wanted.map(({ network, scope }) => networkJson(network, scope)) };
 }
@@ -76,14 +77,15 @@ async function servicesOf({ control }: NodeCalls, { id }: Network, call: Call): 
 }
 
 async function inspect({ query, parameters, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const all = await everyNetwork(node, call);
+  const all = await allNetworks(node, call);
   const scope = query.text('scope');
   const reference = parameters.id ?? '';
   const inScope = scope === '' ? all : all.filter((shown) => shown.scope === scope);
-  const { network, members, scope: own } = findShown(inScope, reference);
-  const isVerbose = query.flag('verbose') && own === 'swarm' && network.version > 0;
+  const found = findNetwork(inScope, reference);
+  const { network, members } = found;
+  const isVerbose = query.flag('verbose') && found.scope === 'swarm' && network.version > 0;
   const value = {
-    ...networkJson(network, own),
+    ...networkJson(network, found.scope),
     Containers: membersJson(network, members),
     ...(isVerbose ? { Services: await servicesOf(node, network, call) } : {}),
   };
@@ -92,20 +94,20 @@ async function inspect({ query, parameters, call }: DockerRequest, node: NodeCal
 
 async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { call } = request;
-  const { spec, warnings } = givenNetwork(await request.body());
+  const { spec, warnings } = parseNetwork(await request.body());
   const { id } =
     spec.driver === 'overlay'
-      ? await askManagers(node, call, () => node.control.createNetwork({ spec }, call))
+      ? await callManagers(node, call, () => node.control.createNetwork({ spec }, call))
       : (await node.networks.create({ spec }, call)).network;
   return { kind: 'json', status: 201, value: { Id: id, Warning: warnings.join('; ') } };
 }
 
 async function remove({ parameters, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const all = (await everyNetwork(node, call)).filter(isListed);
-  const { network, scope } = findShown(all, parameters.id ?? '');
+  const all = (await allNetworks(node, call)).filter(isListed);
+  const { network, scope } = findNetwork(all, parameters.id ?? '');
   const reference = network.id;
   if (scope === 'local') await node.networks.remove({ reference }, call);
-  else await askManagers(node, call, () => node.control.removeNetwork({ reference }, call));
+  else await callManagers(node, call, () => node.control.removeNetwork({ reference }, call));
   return { kind: 'empty', status: 204 };
 }
 
@@ -113,28 +115,28 @@ async function connect(request: DockerRequest, { networks }: NodeCalls): Promise
   const body = await request.body();
   const endpoint = body.fields('EndpointConfig');
   if (endpoint.text('MacAddress') !== '')
-    throw refused(
+    throw invalidField(
       endpoint,
       'MacAddress',
       'a container has one interface with a single MAC address',
       'set it when the container is created',
     );
-  const asked = {
+  const connection = {
     ...endpointOf(request.parameters.id ?? '', endpoint),
     container: body.text('Container'),
   };
-  await networks.connect(asked, request.call);
+  await networks.connect(connection, request.call);
   return { kind: 'empty', status: 200 };
 }
 
 async function disconnect(request: DockerRequest, { networks }: NodeCalls): Promise<Answer> {
   const body = await request.body();
-  const asked = {
+  const connection = {
     network: request.parameters.id ?? '',
     container: body.text('Container'),
     force: body.flag('Force'),
   };
-  await networks.disconnect(asked, request.call);
+  await networks.disconnect(connection, request.call);
   return { kind: 'empty', status: 200 };
 }
 
@@ -143,7 +145,7 @@ async function pruneSwarm(
   call: Call,
   isWanted: (network: Network) => boolean,
 ): Promise<readonly string[]> {
-  const all = await everyNetwork(node, call);
+  const all = await allNetworks(node, call);
   const candidates = all.filter(
     (shown) => shown.scope === 'swarm' && shown.network.version > 0 && isListed(shown) && !isBuiltIn(shown),
   );
@@ -155,20 +157,19 @@ async function pruneSwarm(
 async function prune({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
   const filters = filtersOf(query.text('filters'), ['label', 'label!', 'until']);
   const until = untilOf(filters.values('until'), Date.now());
-  const [labels, withoutLabels] = [filters.values('label'), filters.values('label!')];
+  const labels = labelTests(filters);
   const { names } = await node.networks.prune(
-    { labels: labelTests(filters), ...(until === undefined ? {} : { untilMs: until }) },
+    { labels, ...(until === undefined ? {} : { untilMs: until }) },
     call,
   );
-  const ofSwarm = await pruneSwarm(
+  const swarmNames = await pruneSwarm(
     node,
     call,
     ({ spec, createdAtMs }) =>
       (until === undefined || createdAtMs < until) &&
-      labels.every((label) => matchesLabel(spec.labels, label)) &&
-      !withoutLabels.some((label) => matchesLabel(spec.labels, label)),
+      labels.every((test) => passesLabelTest(spec.labels, test)),
   );
-  return { kind: 'json', value: { NetworksDeleted: [...names, ...ofSwarm] } };
+  return { kind: 'json', value: { NetworksDeleted: [...names, ...swarmNames] } };
 }
 
 export const NETWORK_ROUTES: readonly Route[] = [
@@ -191,3 +192,95 @@ export const NETWORK_ROUTES: readonly Route[] = [
     statuses: { FAILED_PRECONDITION: 403 },
   },
 ];
+
+interface ParsedNetwork {
+  readonly spec: NetworkSpec;
+  readonly warnings: readonly string[];
+}
+
+type Addressing = Pick<NetworkSpec, 'subnet' | 'subnet6' | 'gateway' | 'ipRange' | 'auxAddresses'>;
+
+function addressingOf(ipam: Fields, warn: Warn): Addressing {
+  const configs = ipam.list('Config').filter((config) => config.entries().length > 0);
+  const isIpv6 = (config: Fields): boolean => config.text('Subnet').includes(':');
+  const [ipv6, ...otherIpv6] = configs.filter(isIpv6);
+  const [ipv4, ...otherIpv4] = configs.filter((config) => !isIpv6(config));
+  if (otherIpv4.length > 0 || otherIpv6.length > 0) {
+    throw invalidField(
+      ipam,
+      'Config',
+      'a network can have only one IPv4 and one IPv6 subnet',
+      'further subnets are added automatically',
+    );
+  }
+  if (ipv6 !== undefined && ipv6.text('Gateway') !== '') {
+    warn(`${ipv6.path}.Gateway: the IPv6 gateway is always fe80::1`);
+  }
+  const texts = {
+    subnet: ipv4?.text('Subnet'),
+    subnet6: ipv6?.text('Subnet'),
+    gateway: ipv4?.text('Gateway'),
+    ipRange: ipv4?.text('IPRange'),
+  };
+  const aux = ipv4?.textMap('AuxiliaryAddresses') ?? {};
+  return {
+    ...Object.fromEntries(Object.entries(texts).filter(([, text]) => (text ?? '') !== '')),
+    ...(Object.keys(aux).length === 0 ? {} : { auxAddresses: aux }),
+  };
+}
+
+function driverOf(body: Fields): NetworkDriver {
+  const isOfSwarm = wordOf(body, 'Scope', ['swarm', 'local'], 'local') === 'swarm';
+  const driver = wordOf(body, 'Driver', ['overlay', 'bridge', 'macvlan'], isOfSwarm ? 'overlay' : 'bridge');
+  if (isOfSwarm && driver !== 'overlay') {
+    throw invalidField(
+      body,
+      'Scope',
+      `networks with the driver ${driver} belong to one node`,
+      'use the driver overlay',
+    );
+  }
+  return driver;
+}
+
+function optionsOf(
+  driver: NetworkDriver,
+  body: Fields,
+  warn: Warn,
+): Pick<NetworkSpec, 'options' | 'encrypted'> {
+  const { encrypted, ...others } = body.textMap('Options');
+  if (driver !== 'overlay') {
+    const options = body.textMap('Options');
+    return Object.keys(options).length === 0 ? {} : { options };
+  }
+  for (const name of Object.keys(others)) warn(`Options: "${name}" has no effect with the driver overlay`);
+  const isEncrypted = encrypted !== undefined && (encrypted === '' || parseTruth(encrypted) !== false);
+  return isEncrypted ? { encrypted: true } : {};
+}
+
+/** Throws INVALID_ARGUMENT. */
+function parseNetwork(body: Fields): ParsedNetwork {
+  const warnings: string[] = [];
+  const warn: Warn = (sentence) => warnings.push(sentence);
+  if (body.flag('ConfigOnly') || body.fields('ConfigFrom').text('Network') !== '') {
+    throw invalidField(body, 'ConfigOnly', 'config-only networks are not supported');
+  }
+  const driver = driverOf(body);
+  const ipam = body.fields('IPAM');
+  const allocator = ipam.text('Driver');
+  if (allocator !== '' && allocator !== 'default') warn(`IPAM.Driver: unknown driver "${allocator}"`);
+  const addressing = addressingOf(ipam, warn);
+  const isIpv6 = body.flag('EnableIPv6') || addressing.subnet6 !== undefined;
+  const spec = {
+    name: body.text('Name'),
+    labels: body.textMap('Labels'),
+    driver,
+    internal: body.flag('Internal'),
+    attachable: body.flag('Attachable'),
+    ingress: body.flag('Ingress'),
+    ...addressing,
+    ...(isIpv6 ? { ipv6: true } : {}),
+    ...optionsOf(driver, body, warn),
+  };
+  return { spec, warnings };
+}

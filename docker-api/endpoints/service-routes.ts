@@ -1,37 +1,30 @@
 import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
-import { isSameData } from '../../lib/same-data.ts';
-import type { ServiceStatus } from '../../proto/messages.ts';
+import { isJob } from '../../lib/services/service-mode.ts';
+import type { LogLine, LogsRequest } from '../../proto/messages.ts';
+import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
 import { rememberJson, withField } from '../json/json-text.ts';
-import { changedService, givenService } from '../swarm/given-service.ts';
 import { versionOf } from '../swarm/no-manager.ts';
-import { SERVICE_FILTERS, serviceFilter } from '../swarm/object-filters.ts';
+import { SERVICE_FILTERS, serviceFilter, TASK_FILTERS, taskFilter } from '../swarm/object-filters.ts';
 import type { NetworksById } from '../swarm/object-json.ts';
 import { registryLoginOf } from '../swarm/registry-auth.ts';
 import { serviceJson, serviceStatusJson } from '../swarm/service-json.ts';
+import { parseService, parseServiceUpdate } from '../swarm/service-request.ts';
+import { listedTask, taskJson } from '../swarm/task-json.ts';
 import { previousForm, withPreviousForm } from '../swarm/written-form.ts';
+import { logOptionsOf, outputsOf } from './log-options.ts';
 import { managerRoutes, networksById } from './managers.ts';
 
-const writtenService = (service: Service, networks: NetworksById) => serviceJson(service, networks, false);
-const rememberedService = rememberJson(writtenService);
+const serviceInClientForm = (service: Service, networks: NetworksById) =>
+  serviceJson(service, networks, false);
+const cachedServiceJson = rememberJson(serviceInClientForm);
 
-/** Returns a service for lists, which tools poll. The address in a very new network may be missing once. */
+/** Returns a service for lists, which tools poll. The result is cached when the networks of all addresses are known. */
 function listedService(service: Service, networks: NetworksById): object {
-  const isWhole = (service.endpoint?.vips ?? []).every(({ networkId }) => networks.has(networkId));
-  return isWhole ? rememberedService(service, networks) : writtenService(service, networks);
-}
-
-/** Cached with the last counts, which seldom change. */
-const counted = new WeakMap<object, { readonly status: ServiceStatus; readonly shown: object }>();
-
-function withStatus(shown: object, status: ServiceStatus): object {
-  const last = counted.get(shown);
-  if (last !== undefined && isSameData(last.status, status)) return last.shown;
-  const made = withField(shown, 'ServiceStatus', serviceStatusJson(status));
-  counted.set(shown, { status, shown: made });
-  return made;
+  const isComplete = (service.endpoint?.vips ?? []).every(({ networkId }) => networks.has(networkId));
+  return isComplete ? cachedServiceJson(service, networks) : serviceInClientForm(service, networks);
 }
 
 async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
@@ -44,7 +37,7 @@ async function list({ query, call }: DockerRequest, node: NodeCalls): Promise<An
   const value = services.filter(isWanted).map((service) => {
     const status = statusOf.get(service.id);
     const shown = listedService(service, networks);
-    return status === undefined ? shown : withStatus(shown, status);
+    return status === undefined ? shown : withField(shown, 'ServiceStatus', serviceStatusJson(status));
   });
   return { kind: 'json', value };
 }
@@ -57,14 +50,14 @@ async function inspect({ parameters, query, call }: DockerRequest, node: NodeCal
   return { kind: 'json', value: serviceJson(service, networks, query.flag('insertDefaults')) };
 }
 
-/** Older clients leave digests to the swarm. */
+/** The first API version whose clients look up the digests of images themselves. */
 const DIGESTS_BY_CLIENT = 30;
 
-/** The node knows a new local image before the managers do. */
-function withOwnImage(spec: ServiceSpec, { ownImageId }: NodeCalls): ServiceSpec {
+/** Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. */
+function withLocalImage(spec: ServiceSpec, { localImageId }: NodeCalls): ServiceSpec {
   const { container } = spec.task;
   const isPinned = container.imageId !== undefined || container.image === '' || isDigest(container.image);
-  const imageId = isPinned ? undefined : ownImageId(container.image);
+  const imageId = isPinned ? undefined : localImageId(container.image);
   return imageId === undefined
     ? spec
     : { ...spec, task: { ...spec.task, container: { ...container, imageId } } };
@@ -72,11 +65,11 @@ function withOwnImage(spec: ServiceSpec, { ownImageId }: NodeCalls): ServiceSpec
 
 async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { header, call, version } = request;
-  const { spec, writtenForm, warnings } = givenService(await request.body());
+  const { spec, writtenForm, warnings } = parseService(await request.body());
   const registryLogin = registryLoginOf(header('X-Registry-Auth'), spec.task.container.image);
   const answer = await node.control.createService(
     {
-      spec: withOwnImage(spec, node),
+      spec: withLocalImage(spec, node),
       noResolveImage: version >= DIGESTS_BY_CLIENT,
       writtenForm,
       ...(registryLogin === undefined ? {} : { registryLogin }),
@@ -101,12 +94,12 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     const { warnings } = await control.updateService({ ...common, ...exchanged, rollback: true }, call);
     return { kind: 'json', value: { Warnings: warnings } };
   }
-  const { spec, writtenForm, warnings } = changedService(await request.body(), current);
+  const { spec, writtenForm, warnings } = parseServiceUpdate(await request.body(), current);
   const registryLogin = registryLoginOf(header('X-Registry-Auth'), spec.task.container.image);
   const answer = await control.updateService(
     {
       ...common,
-      spec: withOwnImage(spec, node),
+      spec: withLocalImage(spec, node),
       noResolveImage: request.version >= DIGESTS_BY_CLIENT,
       writtenForm,
       rollback: false,
@@ -123,10 +116,94 @@ async function remove({ parameters, call }: DockerRequest, { control }: NodeCall
   return { kind: 'empty', status: 200 };
 }
 
+/** Returns the origin of a line, which Docker's command line needs. */
+function contextOf({ nodeId, serviceId, taskId }: LogLine): string {
+  const parts = [`node.id=${nodeId}`, `service.id=${serviceId}`, `task.id=${taskId}`];
+  return parts.map((part) => `com.docker.swarm.${part}`).join(',');
+}
+
+async function* logFrames(
+  { control }: NodeCalls,
+  request: DockerRequest,
+  selector: LogsRequest['selector'],
+  outputs: readonly string[],
+  options: LogsRequest['options'],
+): AsyncGenerator<Uint8Array> {
+  const { query, call } = request;
+  const timestamps = query.flag('timestamps');
+  for await (const { lines } of control.logs({ selector, options }, call)) {
+    for (const line of lines) {
+      if (!outputs.includes(line.stream)) continue;
+      const time = line.time ?? new Date(line.timestampMs).toISOString();
+      const details = query.flag('details') ? contextOf(line) : '';
+      yield outputFrame(line.stream, logLine({ ...line, time }, { timestamps, details }));
+    }
+  }
+}
+
+function logResponse(node: NodeCalls, request: DockerRequest, selector: LogsRequest['selector']): Answer {
+  const { query, version } = request;
+  const outputs = outputsOf(query);
+  const parts = logFrames(node, request, selector, outputs, logOptionsOf(query));
+  return { kind: 'stream', contentType: outputType(false, version), parts };
+}
+
+async function serviceLogs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { id } = await node.control.getService({ reference: request.parameters.id ?? '' }, request.call);
+  return logResponse(node, request, { serviceIds: [id], taskIds: [] });
+}
+
+async function taskLogs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { id } = await node.control.getTask({ reference: request.parameters.id ?? '' }, request.call);
+  return logResponse(node, request, { serviceIds: [], taskIds: [id] });
+}
+
+async function listTasks({ query, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { control } = node;
+  const filters = filtersOf(query.text('filters'), TASK_FILTERS);
+  const isWanted = taskFilter(filters);
+  const [{ tasks }, { services }, networks] = await Promise.all([
+    control.listTasks(
+      {
+        serviceReferences: filters.values('service'),
+        nodeReferences: filters.values('node'),
+        desiredRunning: false,
+      },
+      call,
+    ),
+    control.listServices({}, call),
+    networksById(node, call),
+  ]);
+  const known = new Map(services.map((service) => [service.id, service]));
+  const value = tasks
+    .filter((task) => isWanted(task, known.get(task.serviceId)))
+    .map((task) => {
+      const mode = known.get(task.serviceId)?.spec.mode;
+      // Caches the result only when the service is known.
+      return mode === undefined ? taskJson(task, networks, false) : listedTask(task, networks, isJob(mode));
+    });
+  return { kind: 'json', value };
+}
+
+async function inspectTask({ parameters, call }: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const { control } = node;
+  const task = await control.getTask({ reference: parameters.id ?? '' }, call);
+  const [{ services }, networks] = await Promise.all([
+    control.listServices({}, call),
+    networksById(node, call),
+  ]);
+  const mode = services.find(({ id }) => id === task.serviceId)?.spec.mode;
+  return { kind: 'json', value: taskJson(task, networks, mode !== undefined && isJob(mode)) };
+}
+
 export const SERVICE_ROUTES: readonly Route[] = managerRoutes([
   { method: 'GET', path: '/services', answer: list },
   { method: 'POST', path: '/services/create', answer: create },
   { method: 'GET', path: '/services/{id}', answer: inspect },
   { method: 'DELETE', path: '/services/{id}', answer: remove },
   { method: 'POST', path: '/services/{id}/update', answer: update },
+  { method: 'GET', path: '/services/{id}/logs', answer: serviceLogs },
+  { method: 'GET', path: '/tasks/{id}/logs', answer: taskLogs },
+  { method: 'GET', path: '/tasks', answer: listTasks },
+  { method: 'GET', path: '/tasks/{id}', answer: inspectTask },
 ]);

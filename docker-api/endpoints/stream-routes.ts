@@ -1,14 +1,15 @@
 import { cpus } from 'node:os';
 import { parseDetachKeys } from '../../lib/containers/detach-keys.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 import type { ContainerUsage, LocalContainerMessage, LogsRequest } from '../../proto/messages.ts';
 import { logLine, outputPart, outputType } from '../containers/log-frames.ts';
-import { idleStats, statsJson } from '../containers/stats-json.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
+import { nanoseconds } from '../json/json-text.ts';
+import { timeText } from '../json/time-text.ts';
 import type { Turn } from '../server/first-streams.ts';
 import { containerOf } from './container-routes.ts';
 import { joinStream } from './joined-stream.ts';
-import { asJsonLine } from './json-lines.ts';
+import { jsonLine } from './json-lines.ts';
 import { logOptionsOf, outputsOf } from './log-options.ts';
 
 async function* logParts(
@@ -31,7 +32,8 @@ async function* logParts(
 
 async function logs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, version } = request;
-  const [outputs, options] = [outputsOf(query), logOptionsOf(query)];
+  const outputs = outputsOf(query);
+  const options = logOptionsOf(query);
   const container = await containerOf(request, node);
   return {
     kind: 'stream',
@@ -44,8 +46,8 @@ async function logs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
 
 /** Waits until the container is started. Returns undefined when it was removed, or ran without this client. */
 async function awaitStart(request: DockerRequest, node: NodeCalls, id: string): Promise<Turn | undefined> {
-  const over = new AbortController();
-  const signal = AbortSignal.any([request.call.signal, over.signal]);
+  const finished = new AbortController();
+  const signal = AbortSignal.any([request.call.signal, finished.signal]);
   const call = { ...request.call, signal };
   const ended = node.containers.wait({ reference: id, condition: 'next-exit' }, call);
   const turn = node.sessions.firstStreams.turnOf(id, signal);
@@ -53,12 +55,12 @@ async function awaitStart(request: DockerRequest, node: NodeCalls, id: string): 
   try {
     return await Promise.race([turn, ended.then(() => undefined)]);
   } finally {
-    over.abort();
+    finished.abort();
     ended.catch(() => undefined);
   }
 }
 
-async function attachBy(
+async function attachWith(
   protocol: 'tcp' | 'websocket',
   request: DockerRequest,
   node: NodeCalls,
@@ -76,11 +78,8 @@ async function attachBy(
   );
   const isLive = query.flag('stream');
   if (state === 'paused')
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `container ${container.name} is paused, unpause the container before attach`,
-    );
-  // Registered before the client learns that it is attached, because it starts the container next.
+    throw failedPrecondition(`container ${container.name} is paused, unpause the container before attach`);
+  // This must begin before the client gets the response, because the client then starts the container.
   const start = isLive && state !== 'running' ? awaitStart(request, node, id) : undefined;
   start?.catch(() => undefined);
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -90,7 +89,7 @@ async function attachBy(
     if (start !== undefined && turn === undefined) return;
     const starts = turn?.starts ?? false;
     const size = starts ? node.sessions.firstSizes.take(id) : undefined;
-    const header = {
+    const attach = {
       reference: id,
       stdin,
       output: outputs.length > 0,
@@ -98,12 +97,18 @@ async function attachBy(
       ...(size === undefined ? {} : { size }),
     };
     try {
-      const first = { attach: header };
-      const open = node.containers.attach;
-      yield* joinStream(
-        { first, open, call, isTerminal, isPlain, stdin, outputs, detachKeys, onOpen: () => turn?.done() },
-        input,
-      );
+      const stream = {
+        header: { attach },
+        open: node.containers.attach,
+        call,
+        isTerminal,
+        isPlain,
+        stdin,
+        outputs,
+        detachKeys,
+        onOpen: () => turn?.done(),
+      };
+      yield* joinStream(stream, input);
     } catch (thrown) {
       turn?.done(thrown);
       // The client that started the container gets the error.
@@ -114,12 +119,12 @@ async function attachBy(
 }
 
 function attach(request: DockerRequest, node: NodeCalls): Promise<Answer> {
-  return attachBy('tcp', request, node);
+  return attachWith('tcp', request, node);
 }
 
-async function attachByMessages(request: DockerRequest, node: NodeCalls): Promise<Answer> {
-  if (request.header('Upgrade')?.toLowerCase() === 'websocket') return attachBy('websocket', request, node);
-  throw new SkepError('INVALID_ARGUMENT', 'the request must open a WebSocket', {
+async function attachWebSocket(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  if (request.header('Upgrade')?.toLowerCase() === 'websocket') return attachWith('websocket', request, node);
+  throw invalidArgument('the request must open a WebSocket', {
     help: 'use POST /attach without a WebSocket',
   });
 }
@@ -146,12 +151,12 @@ async function* statsParts(
   const processors = cpus().length;
   let before: ContainerUsage | undefined;
   for await (const message of containers.stats({ references: [id], stream: true, withMemory: true }, call)) {
-    const usage = message.containers.find((one) => one.id === id);
+    const usage = message.containers.find((container) => container.id === id);
     if (usage === undefined) continue;
     // CPU percentages need two samples.
-    const isEnough = before !== undefined || query.flag('one-shot');
-    if (isStream || isEnough) yield asJsonLine(statsJson(usage, before, processors));
-    if (!isStream && isEnough) return;
+    const hasSample = before !== undefined || query.flag('one-shot');
+    if (isStream || hasSample) yield jsonLine(statsJson(usage, before, processors));
+    if (!isStream && hasSample) return;
     before = usage;
   }
 }
@@ -167,7 +172,7 @@ async function stats(request: DockerRequest, node: NodeCalls): Promise<Answer> {
 export const STREAM_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/containers/{id}/logs', answer: logs },
   { method: 'POST', path: '/containers/{id}/attach', answer: attach },
-  { method: 'GET', path: '/containers/{id}/attach/ws', answer: attachByMessages },
+  { method: 'GET', path: '/containers/{id}/attach/ws', answer: attachWebSocket },
   { method: 'POST', path: '/containers/{id}/resize', answer: resize },
   {
     method: 'GET',
@@ -176,3 +181,66 @@ export const STREAM_ROUTES: readonly Route[] = [
     missing: 'statistics of single devices and CPUs',
   },
 ];
+
+function processorTimes(usage: ContainerUsage | undefined, processors: number) {
+  const used = usage === undefined ? 0 : nanoseconds(usage.cpuTimeMs);
+  return {
+    cpu_usage: { total_usage: used, usage_in_kernelmode: 0, usage_in_usermode: used },
+    // Clients divide by the difference of two samples: the time on all CPUs.
+    system_cpu_usage: usage === undefined ? 0 : nanoseconds(usage.sampledAtMs * processors),
+    online_cpus: processors,
+    throttling_data: { periods: 0, throttled_periods: 0, throttled_time: 0 },
+  };
+}
+
+function blockCounts({ readBytes, writtenBytes }: ContainerUsage) {
+  const count = (op: string, value: number) => ({ major: 0, minor: 0, op, value });
+  return { io_service_bytes_recursive: [count('read', readBytes), count('write', writtenBytes)] };
+}
+
+/** Clients subtract the file cache in `stats` from `usage`. */
+function memoryFigures({ memory, memoryBytes, memoryLimitBytes }: ContainerUsage) {
+  // An earlier version of a node reports only the difference.
+  if (memory === undefined) return { usage: memoryBytes, limit: memoryLimitBytes, stats: {} };
+  const { usageBytes, maxUsageBytes, parts } = memory;
+  return {
+    usage: usageBytes,
+    ...(maxUsageBytes === undefined ? {} : { max_usage: maxUsageBytes }),
+    stats: Object.fromEntries(parts.map(({ name, value }) => [name, value])),
+    limit: memoryLimitBytes,
+  };
+}
+
+/** Returns a usage sample; CPU percentages are relative to `before`. */
+function statsJson(usage: ContainerUsage, before: ContainerUsage | undefined, processors: number) {
+  const { id, name, sampledAtMs, receivedBytes, sentBytes, processes } = usage;
+  return {
+    id,
+    name: `/${name}`,
+    read: timeText(sampledAtMs),
+    preread: timeText(before?.sampledAtMs),
+    num_procs: 0,
+    pids_stats: { current: processes },
+    cpu_stats: processorTimes(usage, processors),
+    precpu_stats: processorTimes(before, processors),
+    memory_stats: memoryFigures(usage),
+    blkio_stats: blockCounts(usage),
+    networks: { eth0: { rx_bytes: receivedBytes, tx_bytes: sentBytes } },
+  };
+}
+
+/** Returns the sample of a stopped container. */
+function idleStats(id: string, name: string) {
+  const idle = { cpu_usage: { total_usage: 0, usage_in_kernelmode: 0, usage_in_usermode: 0 } };
+  return {
+    id,
+    name: `/${name}`,
+    read: timeText(undefined),
+    preread: timeText(undefined),
+    pids_stats: {},
+    cpu_stats: idle,
+    precpu_stats: idle,
+    memory_stats: {},
+    blkio_stats: {},
+  };
+}

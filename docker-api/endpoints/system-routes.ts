@@ -1,13 +1,26 @@
-import { SkepError, toCancellation } from '../../lib/errors.ts';
+import { notFound, toCancellation } from '../../lib/errors.ts';
+import { EVENT_FILTERS, eventFilter } from '../../lib/events/event-filter.ts';
 import { ownMachine } from '../../platform/machine.ts';
-import type { ImageMessage, LocalContainerMessage, VolumeMessage } from '../../proto/messages.ts';
+import { ownOperatingSystem } from '../../platform/operating-system.ts';
+import type { ImageMessage, LocalContainerMessage, NodeInfo, VolumeMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
+import { filtersOf } from '../filters.ts';
 import { cachedStepJson, imageSummary, sharedBytes } from '../images/image-json.ts';
+import { jsonText } from '../json/json-text.ts';
+import { eventJson } from '../swarm/event-json.ts';
+import { registryLoginOf } from '../swarm/registry-auth.ts';
+import { infoJson } from '../system/info-json.ts';
 import { loginOf } from '../system/login.ts';
-import { swarmHeader } from '../system/swarm-header.ts';
 import { versionJson } from '../system/version-json.ts';
-import { volumeJson } from '../volumes/volume-json.ts';
 import { summariesOf } from './container-list.ts';
+import { periodOf } from './log-options.ts';
+import { swarmInfo } from './swarm-routes.ts';
+import { volumeJson } from './volume-routes.ts';
+
+/** Returns the state of the swarm for the response header: `active/manager`, `inactive`. */
+function swarmHeader({ swarmState, role }: Pick<NodeInfo, 'swarmState' | 'role'>): string {
+  return swarmState === 'active' ? `active/${role}` : swarmState;
+}
 
 async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const headers = {
@@ -33,7 +46,7 @@ async function checkLogin(request: DockerRequest, { images }: NodeCalls): Promis
 const NOT_COUNTED = -1;
 const KINDS = ['container', 'image', 'volume', 'build-cache'];
 
-/** Measures volumes one by one, to give each the whole disk. */
+/** Measures volumes one after another, because each measurement reads the disk as fast as possible. */
 async function volumesJson(
   volumes: readonly VolumeMessage[],
   { call }: DockerRequest,
@@ -73,24 +86,21 @@ async function imagesJson(
 
 async function diskUsage(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, call } = request;
-  const asked = query.texts('type');
-  const isAsked = (kind: string) => (asked.length === 0 ? KINDS : asked).includes(kind);
+  const types = query.texts('type');
+  const isRequested = (kind: string) => (types.length === 0 ? KINDS : types).includes(kind);
   const [usage, { images }, { containers }, { volumes }] = await Promise.all([
     node.images.diskUsage({}, call),
     node.local.listImages({}, call),
-    node.containers.list({ all: true, size: isAsked('container') }, call),
+    node.containers.list({ all: true, size: isRequested('container') }, call),
     node.local.listVolumes({}, call),
   ]);
   const value = {
-    ...(isAsked('image')
-      ? {
-          LayersSize: usage.layersBytes,
-          Images: await imagesJson(images, containers, request, node),
-        }
+    ...(isRequested('image')
+      ? { LayersSize: usage.layersBytes, Images: await imagesJson(images, containers, request, node) }
       : {}),
-    ...(isAsked('container') ? { Containers: await summariesOf(containers, request, node) } : {}),
-    ...(isAsked('volume') ? { Volumes: await volumesJson(volumes, request, node) } : {}),
-    ...(isAsked('build-cache')
+    ...(isRequested('container') ? { Containers: await summariesOf(containers, request, node) } : {}),
+    ...(isRequested('volume') ? { Volumes: await volumesJson(volumes, request, node) } : {}),
+    ...(isRequested('build-cache')
       ? { BuildCache: node.buildCache().map(cachedStepJson), BuilderSize: usage.buildCacheBytes }
       : {}),
   };
@@ -103,9 +113,60 @@ async function plugins(): Promise<Answer> {
 
 /** `docker inspect NAME` tries plugins last, and only a 404 means that the object does not exist. */
 async function inspectPlugin({ parameters }: DockerRequest): Promise<Answer> {
-  throw new SkepError('NOT_FOUND', `plugin "${parameters.name}" not found`, {
-    help: 'Skep does not support plugins',
-  });
+  throw notFound(`plugin "${parameters.name}" not found`, { help: 'Skep does not support plugins' });
+}
+
+async function info({ call }: DockerRequest, node: NodeCalls): Promise<Answer> {
+  const [own, { containers }, swarm, system] = await Promise.all([
+    node.local.info({}, call),
+    node.containers.list({ all: true, size: false }, call),
+    swarmInfo(node, call),
+    ownOperatingSystem(),
+  ]);
+  return {
+    kind: 'json',
+    value: infoJson(own, containers, swarm, {
+      machine: ownMachine(),
+      system,
+      registries: node.registries,
+      nowMs: Date.now(),
+    }),
+  };
+}
+
+async function* eventLines({ query, call }: DockerRequest, { local }: NodeCalls): AsyncGenerator<Uint8Array> {
+  const isWanted = eventFilter(filtersOf(query.text('filters'), EVENT_FILTERS).values);
+  const period = periodOf(query);
+  // With an end but no start, Docker returns all stored events before the end.
+  const request = period.untilMs === undefined ? period : { sinceMs: 0, ...period };
+  for await (const { events } of local.events(request, call)) {
+    const lines = events.filter(isWanted).map((event) => `${jsonText(eventJson(event))}\n`);
+    if (lines.length > 0) yield Buffer.from(lines.join(''));
+  }
+}
+
+async function events(request: DockerRequest, node: NodeCalls): Promise<Answer> {
+  // Reports invalid filters before the stream starts.
+  filtersOf(request.query.text('filters'), EVENT_FILTERS);
+  return { kind: 'stream', contentType: 'application/json', parts: eventLines(request, node) };
+}
+
+async function inspectDistribution(
+  { parameters, header, call }: DockerRequest,
+  node: NodeCalls,
+): Promise<Answer> {
+  const reference = parameters.name ?? '';
+  const login = registryLoginOf(header('X-Registry-Auth'), reference) ?? null;
+  const { mediaType, digest, sizeBytes, platforms } = await node.distribution(reference, login, call);
+  const value = {
+    Descriptor: { mediaType, digest, size: sizeBytes },
+    Platforms: platforms.map(({ os, architecture, variant }) => ({
+      architecture,
+      os,
+      ...(variant === '' ? {} : { variant }),
+    })),
+  };
+  return { kind: 'json', value };
 }
 
 export const SYSTEM_ROUTES: readonly Route[] = [
@@ -121,4 +182,7 @@ export const SYSTEM_ROUTES: readonly Route[] = [
     answer: diskUsage,
     missing: 'usage counts of the build cache',
   },
+  { method: 'GET', path: '/info', answer: info },
+  { method: 'GET', path: '/events', answer: events },
+  { method: 'GET', path: '/distribution/{name...}/json', answer: inspectDistribution },
 ];

@@ -1,11 +1,13 @@
-import { SkepError } from '../../lib/errors.ts';
-import { matchesLabel } from '../../lib/text/labels.ts';
+import type { Labels } from '../../lib/domain/objects.ts';
+import { notFound } from '../../lib/errors.ts';
+import { ANONYMOUS_VOLUME_LABEL, matchesLabel } from '../../lib/text/labels.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
+import type { VolumeMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf, labelTests } from '../filters.ts';
-import { refused } from '../swarm/field-values.ts';
+import { timeText } from '../json/time-text.ts';
+import { invalidField } from '../swarm/field-values.ts';
 import { namePattern } from '../swarm/object-filters.ts';
-import { labelsOf, volumeJson } from '../volumes/volume-json.ts';
 
 async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const filters = filtersOf(query.text('filters'), ['dangling', 'driver', 'label', 'name']);
@@ -26,22 +28,20 @@ async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promi
 async function create(request: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const body = await request.body();
   if (body.has('ClusterVolumeSpec')) {
-    throw refused(body, 'ClusterVolumeSpec', 'volumes are directories of their node');
+    throw invalidField(body, 'ClusterVolumeSpec', 'volumes are directories of their node');
   }
   const driver = body.text('Driver') || LOCAL_DRIVER;
   if (!canBeDriver(driver))
-    throw new SkepError(
-      'NOT_FOUND',
-      `error looking up volume plugin ${driver}: plugin "${driver}" not found`,
-      { help: 'plugins of Docker do not run here; docs/volume-drivers.md has others' },
-    );
-  const asked = {
+    throw notFound(`error looking up volume plugin ${driver}: plugin "${driver}" not found`, {
+      help: 'Docker plugins are not supported; docs/volume-drivers.md lists other drivers',
+    });
+  const volume = {
     name: body.text('Name'),
     driver,
     labels: body.textMap('Labels'),
     options: body.textMap('DriverOpts'),
   };
-  return { kind: 'json', status: 201, value: volumeJson(await local.createVolume(asked, request.call)) };
+  return { kind: 'json', status: 201, value: volumeJson(await local.createVolume(volume, request.call)) };
 }
 
 async function inspect({ parameters, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
@@ -54,7 +54,7 @@ async function remove({ query, parameters, call }: DockerRequest, { local }: Nod
   return { kind: 'empty', status: 204 };
 }
 
-/** Until version 1.42, named volumes were removed too. */
+/** Before version 1.42, named volumes were removed too. */
 const ONLY_ANONYMOUS = 42;
 
 async function prune({ version, query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
@@ -76,3 +76,20 @@ export const VOLUME_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/volumes/{name}', answer: inspect },
   { method: 'DELETE', path: '/volumes/{name}', answer: remove },
 ];
+
+/** Adds the label by which tools find anonymous volumes. */
+function labelsOf({ labels, anonymous }: VolumeMessage): Labels {
+  return anonymous ? { ...labels, [ANONYMOUS_VOLUME_LABEL]: '' } : labels;
+}
+
+export function volumeJson(volume: VolumeMessage) {
+  return {
+    CreatedAt: timeText(volume.createdAtMs),
+    Driver: volume.driver,
+    Labels: labelsOf(volume),
+    Mountpoint: volume.mountpoint,
+    Name: volume.name,
+    Options: Object.keys(volume.options ?? {}).length === 0 ? null : volume.options,
+    Scope: volume.scope,
+  };
+}

@@ -2,6 +2,7 @@ import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { ImageHistoryEntry, ImageMessage } from '../../proto/messages.ts';
 import type { CachedStep } from '../endpoint.ts';
 import { healthJson } from '../json/health-json.ts';
+import { orNull } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
 
 /** Docker's value for an unknown count. */
@@ -19,7 +20,6 @@ export interface ImageCounts {
 
 const UNCOUNTED: ImageCounts = { containers: NOT_COUNTED, sharedBytes: NOT_COUNTED };
 
-/** Returns an image for lists. */
 export function imageSummary(image: ImageMessage, { containers, sharedBytes }: ImageCounts = UNCOUNTED) {
   const { id, references, digests, createdAtMs, sizeBytes, config } = image;
   return {
@@ -35,10 +35,6 @@ export function imageSummary(image: ImageMessage, { containers, sharedBytes }: I
     Labels: Object.keys(config.labels).length === 0 ? null : config.labels,
     Containers: containers,
   };
-}
-
-function orNull<Item>(items: readonly Item[] | undefined): readonly Item[] | null {
-  return items === undefined || items.length === 0 ? null : items;
 }
 
 function keysOnly(names: readonly string[]) {
@@ -103,7 +99,7 @@ export function historyJson(entry: ImageHistoryEntry, tags: readonly string[]) {
     Id: entry.imageId === '' ? '<missing>' : entry.imageId,
     Created: seconds(entry.createdAtMs),
     CreatedBy: entry.createdBy,
-    Tags: tags.length === 0 ? null : tags,
+    Tags: orNull(tags),
     Size: entry.sizeBytes,
     Comment: entry.comment,
   };
@@ -115,24 +111,23 @@ export interface ImageWithHistory {
   readonly history: readonly Pick<ImageHistoryEntry, 'isEmpty' | 'sizeBytes'>[];
 }
 
-/** Returns the size of shared layers by image ID. */
 export function sharedBytes(all: readonly ImageWithHistory[]): ReadonlyMap<string, number> {
-  const owners = new Map<string, number>();
+  const ownerCounts = new Map<string, number>();
   for (const { image } of all) {
-    for (const layer of new Set(image.layers)) owners.set(layer, (owners.get(layer) ?? 0) + 1);
+    for (const layer of new Set(image.layers)) ownerCounts.set(layer, (ownerCounts.get(layer) ?? 0) + 1);
   }
   return new Map(
     all.map(({ image, history }) => {
       const sizes = history.filter(({ isEmpty }) => !isEmpty).reverse();
-      const shared = image.layers.map((layer, place) =>
-        (owners.get(layer) ?? 0) > 1 ? (sizes[place]?.sizeBytes ?? 0) : 0,
+      const shared = image.layers.map((layer, index) =>
+        (ownerCounts.get(layer) ?? 0) > 1 ? (sizes[index]?.sizeBytes ?? 0) : 0,
       );
       return [image.id, shared.reduce((sum, bytes) => sum + bytes, 0)];
     }),
   );
 }
 
-/** Returns an entry of the build cache. Builds copy entries, so none is in use for longer than a step. */
+/** No entry is in use, because builds copy them. */
 export function cachedStepJson({ key, createdAtMs, lastUsedAtMs, sizeBytes }: CachedStep) {
   return {
     ID: key.replace(/^sha256:/, ''),

@@ -4,7 +4,6 @@ import type { BuildMessage } from '../../proto/messages.ts';
 
 const COUNTED: readonly ImageProgress['phase'][] = ['downloading', 'unpacking', 'pushing'];
 
-/** Converts the progress of a transfer to Docker's lines for each layer. */
 export function progressJson(
   transfer: Transfer,
   { layer, phase, currentBytes, totalBytes, message }: ImageProgress,
@@ -16,7 +15,6 @@ export function progressJson(
   return { status: phaseWord(transfer, phase), progressDetail, ...named };
 }
 
-/** The direction of a transfer. */
 export type Transfer = 'pull' | 'push';
 
 const PULL_WORDS: Readonly<Record<LayerPhase, string>> = {
@@ -34,7 +32,6 @@ const PUSH_WORDS: Readonly<Record<LayerPhase, string>> = {
   done: 'Pushed',
   present: 'Layer already exists',
 };
-/** Returns Docker's words for a phase. */
 export function phaseWord(transfer: Transfer, phase: LayerPhase): string {
   return (transfer === 'pull' ? PULL_WORDS : PUSH_WORDS)[phase];
 }
@@ -50,7 +47,7 @@ function streamLine(stream: string) {
   return { stream };
 }
 
-/** Returns the line of a step. Steps of other stages count when they are known. */
+/** Steps of other stages count when they are known. */
 function stepLine({ number, name }: NonNullable<BuildMessage['step']>, totalSteps: number) {
   const [, place = '1', last = '1'] = PLACE.exec(name) ?? [];
   const total = Math.max(totalSteps, number + Number(last) - Number(place));
@@ -58,7 +55,8 @@ function stepLine({ number, name }: NonNullable<BuildMessage['step']>, totalStep
 }
 
 /** The classic builder prints errors in red. */
-const [RED, PLAIN] = ['\u001b[91m', '\u001b[0m'];
+const RED = '\u001b[91m';
+const PLAIN = '\u001b[0m';
 
 function resultLines(
   { imageId }: NonNullable<BuildMessage['result']>,
@@ -76,28 +74,28 @@ function resultLines(
  * requested names.
  */
 export function createBuildLines(references: readonly string[]): BuildLines {
-  const texts = new Map<string, InstanceType<typeof TextDecoder>>();
-  let subject = 0;
+  const decoders = new Map<string, InstanceType<typeof TextDecoder>>();
+  let currentStep = 0;
   const outputText = ({ step, stream, data }: NonNullable<BuildMessage['output']>): string => {
     // A character may be split between two pieces.
-    const decoder = texts.get(`${step} ${stream}`) ?? new TextDecoder();
-    texts.set(`${step} ${stream}`, decoder);
+    const decoder = decoders.get(`${step} ${stream}`) ?? new TextDecoder();
+    decoders.set(`${step} ${stream}`, decoder);
     const text = decoder.decode(data, { stream: true });
     return stream === 'stderr' && text !== '' ? `${RED}${text}${PLAIN}` : text;
   };
   return ({ totalSteps, step, output, progress, warnings, result }) => {
     const lines: unknown[] = warnings.map((warning) => streamLine(`[Warning] ${warning}\n`));
     if (step?.state === 'started') {
-      subject = step.number;
+      currentStep = step.number;
       lines.push(stepLine(step, totalSteps));
     }
     if (step?.state === 'cached') lines.push(streamLine(' ---> Using cache\n'));
     if (step?.imageId !== undefined)
       lines.push(streamLine(` ---> ${step.imageId.replace(SHORT_ID, '$1')}\n`));
-    lines.push(...progress.map((news) => progressJson('pull', news)));
+    lines.push(...progress.map((item) => progressJson('pull', item)));
     if (output !== undefined) {
-      if (output.step !== subject) lines.push(streamLine(` ---> Step ${output.step}\n`));
-      subject = output.step;
+      if (output.step !== currentStep) lines.push(streamLine(` ---> Step ${output.step}\n`));
+      currentStep = output.step;
       lines.push(streamLine(outputText(output)));
     }
     return result === undefined ? lines : [...lines, ...resultLines(result, references)];

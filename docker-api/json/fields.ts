@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, type SkepError } from '../../lib/errors.ts';
 import { NANOSECONDS_PER_MS } from '../../lib/text/units.ts';
 import type { WholeNumber } from './json-text.ts';
 
@@ -11,7 +11,7 @@ const INT64_BITS = 64;
  */
 export interface Fields {
   /** The path in the body: `HostConfig`. */
-  readonly place: string;
+  readonly path: string;
   /** Reports whether the field exists and is not null. */
   has(name: string): boolean;
   raw(name: string): unknown;
@@ -28,79 +28,80 @@ export interface Fields {
   entries(): readonly (readonly [string, unknown])[];
 }
 
-function show(value: unknown): string {
+function describeValue(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
-  const kind = Array.isArray(value)
-    ? 'a list'
-    : typeof value === 'object'
-      ? 'an object'
-      : JSON.stringify(value);
-  return kind.length > MAX_SHOWN_LENGTH ? `${kind.slice(0, MAX_SHOWN_LENGTH)}…` : kind;
+  if (Array.isArray(value)) return 'a list';
+  if (typeof value === 'object') return 'an object';
+  const text = JSON.stringify(value);
+  return text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
 }
 
-/** Returns the error for a value of the wrong type. */
-export function wrongKind(place: string, wanted: string, value: unknown): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${place || 'the body'} must be ${wanted}, not ${show(value)}`);
+export function wrongKind(path: string, expected: string, value: unknown): SkepError {
+  return invalidArgument(`${path || 'the body'} must be ${expected}, not ${describeValue(value)}`);
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function requireText(place: string, value: unknown): string {
+function requireText(path: string, value: unknown): string {
   if (value === null) return '';
-  if (typeof value !== 'string') throw wrongKind(place, 'a text', value);
+  if (typeof value !== 'string') throw wrongKind(path, 'a string', value);
   return value;
 }
 
-function requireWhole(place: string, value: unknown): WholeNumber {
+function requireInteger(path: string, value: unknown): WholeNumber {
   if (typeof value === 'bigint' && BigInt.asIntN(INT64_BITS, value) === value) return value;
   if (typeof value === 'number' && Number.isInteger(value)) return value;
-  throw wrongKind(place, 'a 64-bit integer', value);
+  throw wrongKind(path, 'a 64-bit integer', value);
 }
 
-function requireList(place: string, value: unknown): readonly unknown[] {
+function requireList(path: string, value: unknown): readonly unknown[] {
   if (value === undefined || value === null) return [];
-  if (!Array.isArray(value)) throw wrongKind(place, 'a list', value);
+  if (!Array.isArray(value)) throw wrongKind(path, 'a list', value);
   return value;
 }
 
-/** Wraps an object of the body; `place` names it in errors. */
-export function fieldsOf(value: unknown, place = ''): Fields {
+/** Errors name the object by its `path`. */
+export function fieldsOf(value: unknown, path = ''): Fields {
   const source = value === undefined || value === null ? {} : value;
-  if (!isObject(source)) throw wrongKind(place, 'an object', value);
+  if (!isObject(source)) throw wrongKind(path, 'an object', value);
   // Of names that differ only in case, the last one wins, like duplicate names.
   const byName = new Map(Object.entries(source).map(([name, field]) => [name.toLowerCase(), field]));
   const raw = (name: string) => byName.get(name.toLowerCase()) ?? undefined;
-  const at = (name: string) => (place === '' ? name : `${place}.${name}`);
+  const pathOf = (name: string) => (path === '' ? name : `${path}.${name}`);
   return {
-    place,
+    path,
     has: (name) => raw(name) !== undefined,
     raw,
-    text: (name) => requireText(at(name), raw(name) ?? null),
+    text: (name) => requireText(pathOf(name), raw(name) ?? null),
     flag: (name) => {
       const field = raw(name) ?? false;
-      if (typeof field !== 'boolean') throw wrongKind(at(name), 'a boolean', field);
+      if (typeof field !== 'boolean') throw wrongKind(pathOf(name), 'a boolean', field);
       return field;
     },
     number: (name) => {
       const field = raw(name);
-      return field === undefined ? undefined : Number(requireWhole(at(name), field));
+      return field === undefined ? undefined : Number(requireInteger(pathOf(name), field));
     },
     durationMs: (name) => {
       const field = raw(name);
-      return field === undefined ? undefined : Number(requireWhole(at(name), field)) / NANOSECONDS_PER_MS;
+      return field === undefined
+        ? undefined
+        : Number(requireInteger(pathOf(name), field)) / NANOSECONDS_PER_MS;
     },
-    fields: (name) => fieldsOf(raw(name), at(name)),
+    fields: (name) => fieldsOf(raw(name), pathOf(name)),
     list: (name) =>
-      requireList(at(name), raw(name)).map((item, place) => fieldsOf(item, `${at(name)}[${place}]`)),
+      requireList(pathOf(name), raw(name)).map((item, index) => fieldsOf(item, `${pathOf(name)}[${index}]`)),
     texts: (name) =>
-      requireList(at(name), raw(name)).map((item, place) => requireText(`${at(name)}[${place}]`, item)),
+      requireList(pathOf(name), raw(name)).map((item, index) =>
+        requireText(`${pathOf(name)}[${index}]`, item),
+      ),
     textMap: (name) => {
       const field = raw(name) ?? {};
-      if (!isObject(field)) throw wrongKind(at(name), 'an object', field);
+      if (!isObject(field)) throw wrongKind(pathOf(name), 'an object', field);
       return Object.fromEntries(
-        Object.entries(field).map(([key, text]) => [key, requireText(`${at(name)}.${key}`, text)]),
+        Object.entries(field).map(([key, text]) => [key, requireText(`${pathOf(name)}.${key}`, text)]),
       );
     },
     entries: () => Object.entries(source),

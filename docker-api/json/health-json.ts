@@ -1,7 +1,6 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import { nanoseconds, type WholeNumber } from './json-text.ts';
 
-/** Returns a health check in Docker's format. */
 export function healthJson(health: HealthCheck, duration: (ms: number) => WholeNumber = nanoseconds) {
   return {
     Test: health.test,

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { NANOSECONDS_PER_MS } from '../../lib/text/units.ts';
 
 /** Go's int64 exceeds JavaScript's 53 bits: larger numbers are bigints. */
@@ -6,13 +6,18 @@ export type WholeNumber = number | bigint;
 
 const MAX_INT64 = 2n ** 63n - 1n;
 
+/** Returns null for an empty list, as Docker does. */
+export function orNull<Item>(items: readonly Item[] | undefined): readonly Item[] | null {
+  return items === undefined || items.length === 0 ? null : items;
+}
+
 /** Converts milliseconds to Docker's nanoseconds. */
 export function nanoseconds(ms: number): WholeNumber {
   const rounded = Math.round(ms * NANOSECONDS_PER_MS);
   if (Number.isSafeInteger(rounded)) return rounded;
-  const whole = Math.trunc(ms);
+  const wholeMs = Math.trunc(ms);
   const exact =
-    BigInt(whole) * BigInt(NANOSECONDS_PER_MS) + BigInt(Math.round((ms - whole) * NANOSECONDS_PER_MS));
+    BigInt(wholeMs) * BigInt(NANOSECONDS_PER_MS) + BigInt(Math.round((ms - wholeMs) * NANOSECONDS_PER_MS));
   return exact > MAX_INT64 ? MAX_INT64 : exact;
 }
 
@@ -41,28 +46,28 @@ function isRemembered(value: unknown): value is Remembered {
 }
 
 /**
- * Caches the JSON of immutable objects, so that lists of thousands only copy bytes. The result must be the whole
- * response or an item of a list that is. `more` is extra input, which must be the same for the same object.
+ * Caches the JSON of immutable objects, so that lists of thousands only copy bytes. The result can only be a whole
+ * response, or an item of a list that is one. `context` must always have the same effect on the same object.
  */
-export function rememberJson<Source extends object, More extends readonly unknown[]>(
-  translate: (source: Source, ...more: More) => object,
-): (source: Source, ...more: More) => object {
+export function rememberJson<Source extends object, Context extends readonly unknown[]>(
+  translate: (source: Source, ...context: Context) => object,
+): (source: Source, ...context: Context) => object {
   const known = new WeakMap<Source, Remembered>();
-  return (source, ...more) => {
-    const found = known.get(source);
-    if (found !== undefined) return found;
-    const made = { [BYTES]: jsonBytes(translate(source, ...more)) };
-    known.set(source, made);
-    return made;
+  return (source, ...context) => {
+    const cached = known.get(source);
+    if (cached !== undefined) return cached;
+    const remembered = { [BYTES]: jsonBytes(translate(source, ...context)) };
+    known.set(source, remembered);
+    return remembered;
   };
 }
 
 /** Adds a field at the end of a cached, non-empty object. */
 export function withField(object: object, name: string, value: unknown): object {
-  const open = jsonBytes(object).subarray(0, -1);
+  const start = jsonBytes(object).subarray(0, -1);
   return {
     [BYTES]: Buffer.concat([
-      open,
+      start,
       Buffer.from(`,${JSON.stringify(name)}:`),
       jsonBytes(value),
       Buffer.from('}'),
@@ -73,13 +78,13 @@ export function withField(object: object, name: string, value: unknown): object 
 function listBytes(items: readonly Uint8Array[]): Buffer {
   const [start, comma, end] = Buffer.from('[,]');
   const list = Buffer.allocUnsafe(items.reduce((sum, item) => sum + item.length + 1, 1));
-  let at = 0;
+  let offset = 0;
   for (const item of items) {
-    list[at] = (at === 0 ? start : comma) ?? 0;
-    list.set(item, at + 1);
-    at += item.length + 1;
+    list[offset] = (offset === 0 ? start : comma) ?? 0;
+    list.set(item, offset + 1);
+    offset += item.length + 1;
   }
-  list[at] = end ?? 0;
+  list[offset] = end ?? 0;
   return list;
 }
 
@@ -106,7 +111,7 @@ const TOKEN = /"(?:[^"\\]|\\.)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g;
 
 /** Parses JSON with integers above 2^53 as bigints. Throws SyntaxError. */
 function parseLongNumbers(text: string): unknown {
-  // Without escapes, a marker that is not in the text is in none of its values.
+  // Removes escapes, which could hide the marker in a string.
   const plain = text.replace(TOKEN, (token) =>
     token.startsWith('"') && token.includes('\\') ? JSON.stringify(JSON.parse(token)) : token,
   );
@@ -120,11 +125,11 @@ function parseLongNumbers(text: string): unknown {
   );
 }
 
-/** Parses JSON from a client. Throws INVALID_ARGUMENT; `what` names the text. */
-export function parseJson(text: string, what: string): unknown {
+/** Throws INVALID_ARGUMENT, which names the text as `subject`. */
+export function parseJson(text: string, subject: string): unknown {
   try {
     return LONG_NUMBER.test(text) ? parseLongNumbers(text) : JSON.parse(text);
   } catch (cause) {
-    throw new SkepError('INVALID_ARGUMENT', `${what} is not valid JSON`, { cause });
+    throw invalidArgument(`${subject} is not valid JSON`, { cause });
   }
 }

@@ -3,7 +3,7 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { describeError, SkepError, systemCodeOf, toSkepError } from '../../lib/errors.ts';
+import { describeError, invalidArgument, SkepError, systemCodeOf, toSkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createByteGatherer } from '../../lib/text/user-text.ts';
 import type { Call } from '../../proto/method.ts';
@@ -16,9 +16,9 @@ import { MISSING_ROUTES } from '../missing-routes.ts';
 import { queryOf } from '../query.ts';
 import { refusalText, STATUS_OF_ERROR } from '../refusal-text.ts';
 import { ROUTES } from '../routes.ts';
-import { REST_OF_REQUEST_MS, type Recipient, responseOn, sendAnswer, writeJson } from './send-answer.ts';
+import { endResponse, type Recipient, responseOn, sendAnswer, writeJson } from './send-answer.ts';
 
-/** The time limit for the headers. Bodies and streams have none. */
+/** Bodies and streams have no time limit. */
 const HEADERS_TIMEOUT_MS = 30_000;
 /** Clients reuse connections, and report an error when one closes during a request. */
 const IDLE_TIMEOUT_MS = 600_000;
@@ -56,7 +56,7 @@ function callOf(recipient: Recipient, signal: AbortSignal): Call {
   };
 }
 
-function refuse(recipient: Recipient, thrown: unknown, statuses: Route['statuses']): void {
+function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statuses']): void {
   const { request, response, isUpgrade } = recipient;
   const error = toSkepError(thrown);
   if (response.headersSent || response.socket === null) {
@@ -65,19 +65,11 @@ function refuse(recipient: Recipient, thrown: unknown, statuses: Route['statuses
     return;
   }
   const status = statuses?.[error.code] ?? STATUS_OF_ERROR[error.code];
-  const { complete, headers, socket } = request;
+  const { complete, headers } = request;
   const isRead = complete || (headers['content-length'] ?? headers['transfer-encoding'] ?? '0') === '0';
   const more = !isRead && isUpgrade ? { Connection: 'close' } : {};
   writeJson(recipient, status, { message: refusalText(error) }, more);
-  if (isRead || isUpgrade) {
-    response.end();
-    return;
-  }
-  // The connection may close at the end of the response.
-  const ending = setTimeout(() => socket.destroy(), REST_OF_REQUEST_MS);
-  request.once('close', () => clearTimeout(ending));
-  request.once('end', () => response.end());
-  request.resume();
+  endResponse(recipient);
 }
 
 async function serve(
@@ -89,13 +81,13 @@ async function serve(
   // A finished request no longer has its connection.
   const { socket } = request;
   const closed = new AbortController();
-  const leave = () => closed.abort();
-  socket.once('close', leave);
+  const onClose = () => closed.abort();
+  socket.once('close', onClose);
   recipient.response.once('close', () => {
     if (recipient.isUpgrade) return;
     // The connection may be used for thousands of further requests.
-    socket.off('close', leave);
-    leave();
+    socket.off('close', onClose);
+    onClose();
   });
   const [path = '/', search = ''] = splitOnce(request.url ?? '/', '?');
   let statuses: Route['statuses'];
@@ -128,7 +120,7 @@ async function serve(
         path,
         error: describeError(error),
       });
-    refuse(recipient, error, statuses);
+    sendError(recipient, error, statuses);
   }
 }
 
@@ -146,21 +138,21 @@ function splitOnce(text: string, mark: string): readonly string[] {
 /** Reads the body after Node has released the connection, with the length in the headers. */
 async function* bodyOnSocket(request: IncomingMessage): AsyncGenerator<Uint8Array> {
   const { socket } = request;
-  let left = Number(request.headers['content-length'] ?? 0);
-  while (left > 0) {
-    const piece: Buffer | null = socket.read(Math.min(left, socket.readableLength || left));
+  let remaining = Number(request.headers['content-length'] ?? 0);
+  while (remaining > 0) {
+    const piece: Buffer | null = socket.read(Math.min(remaining, socket.readableLength || remaining));
     if (piece !== null) {
-      left -= piece.length;
+      remaining -= piece.length;
       yield piece;
     } else if (socket.readableEnded || socket.destroyed) {
       return;
     } else {
       await new Promise<void>((resolve) => {
-        const settle = () => {
-          for (const event of ['readable', 'end', 'close']) socket.off(event, settle);
+        const onEvent = () => {
+          for (const event of ['readable', 'end', 'close']) socket.off(event, onEvent);
           resolve();
         };
-        for (const event of ['readable', 'end', 'close']) socket.on(event, settle);
+        for (const event of ['readable', 'end', 'close']) socket.on(event, onEvent);
       });
     }
   }
@@ -178,7 +170,7 @@ const STATUS_OF_FAULT: Readonly<Record<string, string>> = {
 };
 
 /** Responds to an invalid request, unless a response has started. */
-function refuseBytes(error: Error, socket: Duplex, isAnswered: boolean): void {
+function refuseInvalidRequest(error: Error, socket: Duplex, isAnswered: boolean): void {
   const code = systemCodeOf(error);
   const isOfRequest = code.startsWith('HPE_') || code in STATUS_OF_FAULT;
   if (!isOfRequest || isAnswered || !socket.writable) {
@@ -191,16 +183,20 @@ function refuseBytes(error: Error, socket: Duplex, isAnswered: boolean): void {
   socket.end(`HTTP/1.1 ${status}\r\n${head.join('\r\n')}\r\n\r\n${body}`);
 }
 
-function answerOn(server: Server | SecureServer, options: DockerServerOptions, refusalOf: RefusalOf): void {
+function handleRequests(
+  server: Server | SecureServer,
+  options: DockerServerOptions,
+  refusalOf: RefusalOf,
+): void {
   const headers: Headers = {
     'Api-Version': formatApiVersion(MAX_API_VERSION),
     'Docker-Experimental': 'false',
     Ostype: 'linux',
     Server: `Skep/${options.version} (linux)`,
   };
-  const all = { ...options, refusalOf };
+  const serverOptions = { ...options, refusalOf };
   const answered = new WeakSet<Duplex>();
-  server.on('clientError', (error, socket) => refuseBytes(error, socket, answered.has(socket)));
+  server.on('clientError', (error, socket) => refuseInvalidRequest(error, socket, answered.has(socket)));
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     const { socket } = request;
     answered.add(socket);
@@ -208,21 +204,21 @@ function answerOn(server: Server | SecureServer, options: DockerServerOptions, r
     // The end of the connection reports a client that disconnects.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
-    void serve(all, { request, response, isUpgrade: false, headers }, bodyOf(request));
+    void serve(serverOptions, { request, response, isUpgrade: false, headers }, bodyOf(request));
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => undefined);
     // Data after the headers is the body or the first input.
     if (head.length > 0) socket.unshift(head);
     const response = responseOn(request);
-    void serve(all, { request, response, isUpgrade: true, headers }, bodyOnSocket(request));
+    void serve(serverOptions, { request, response, isUpgrade: true, headers }, bodyOnSocket(request));
   });
 }
 
 /** Returns a server for the Docker API over HTTP, not yet listening. */
 export function createDockerServer(options: DockerServerOptions): Server {
   const server = createServer(HTTP_OPTIONS);
-  answerOn(server, options, () => null);
+  handleRequests(server, options, () => null);
   return server;
 }
 
@@ -244,16 +240,15 @@ export function createSecureDockerServer(
     allowHalfOpen: true,
   });
   server.maxConnections = MAX_TCP_CONNECTIONS;
-  answerOn(server, options, (socket) => refusalOf(socket as TLSSocket));
+  handleRequests(server, options, (socket) => refusalOf(socket as TLSSocket));
   return server;
 }
 
 /** Larger than any specification: a config of a megabyte in base64, a seccomp profile as text. */
 const MAX_JSON_BYTES = 4 * 1024 * 1024;
-/** The time limit for receiving JSON. */
 const JSON_TIMEOUT_MS = 60_000;
 
-async function bounded<T>(work: Promise<T>): Promise<T> {
+async function withTimeout<T>(work: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(
@@ -268,18 +263,18 @@ async function bounded<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-async function gather(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
+async function readBytes(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   const gatherer = createByteGatherer('the request body', MAX_JSON_BYTES);
   try {
     for await (const piece of input) gatherer.add(piece);
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    throw new SkepError('INVALID_ARGUMENT', thrown.message);
+    throw invalidArgument(thrown.message);
   }
   return gatherer.bytes();
 }
 
 async function readFields(input: AsyncIterable<Uint8Array>): Promise<Fields> {
-  const text = Buffer.from(await bounded(gather(input))).toString('utf8');
+  const text = Buffer.from(await withTimeout(readBytes(input))).toString('utf8');
   return fieldsOf(text.trim() === '' ? {} : parseJson(text, 'the request body'));
 }

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 
-import { SkepError } from '../../lib/errors.ts';
+import { notFound, SkepError } from '../../lib/errors.ts';
 import type { ExecHeader, TerminalSize } from '../../proto/messages.ts';
 
 /** The maximum number of execs; finished ones are removed first. */
@@ -30,7 +30,7 @@ export interface Exec {
 
 export interface ExecTable {
   /** Throws RESOURCE_EXHAUSTED when too many are running. */
-  add(header: ExecHeader, asked: Pick<Exec, 'user' | 'detachKeys' | 'outputs' | 'runStartedAtMs'>): Exec;
+  add(header: ExecHeader, options: Pick<Exec, 'user' | 'detachKeys' | 'outputs' | 'runStartedAtMs'>): Exec;
   /** Throws NOT_FOUND. */
   get(id: string): Exec;
   /** Returns those that are running or can still be started. */
@@ -40,7 +40,7 @@ export interface ExecTable {
 /** Docker splits a single call of Skep into several requests. */
 export function createExecTable(): ExecTable {
   const execs = new Map<string, Exec>();
-  const makeRoom = () => {
+  const removeOldest = () => {
     if (execs.size < MAX_EXECS) return;
     const all = [...execs.values()];
     const oldest = all.find(({ state }) => state === 'ended') ?? all.find(({ state }) => state === 'created');
@@ -49,17 +49,17 @@ export function createExecTable(): ExecTable {
     execs.delete(oldest.id);
   };
   return {
-    add: (header, asked) => {
-      makeRoom();
+    add: (header, options) => {
+      removeOldest();
       const id = randomBytes(ID_BYTES).toString('hex');
-      const exec: Exec = { id, header, ...asked, state: 'created', exitCode: null, pid: 0, resize: null };
+      const exec: Exec = { id, header, ...options, state: 'created', exitCode: null, pid: 0, resize: null };
       execs.set(id, exec);
       return exec;
     },
     get: (id) => {
       const exec = execs.get(id);
       if (exec !== undefined) return exec;
-      throw new SkepError('NOT_FOUND', `No such exec instance: ${id.slice(0, 2 * ID_BYTES)}`);
+      throw notFound(`No such exec instance: ${id.slice(0, 2 * ID_BYTES)}`);
     },
     ofContainer: (containerId, runStartedAtMs) =>
       [...execs.values()]

@@ -23,24 +23,24 @@ type Waiter = (turn: Turn) => void;
 
 export function createFirstStreams(): FirstStreams {
   const waiting = new Map<string, readonly Waiter[]>();
-  const drop = (id: string, waiter: Waiter) => {
-    const left = (waiting.get(id) ?? []).filter((one) => one !== waiter);
-    if (left.length === 0) waiting.delete(id);
-    else waiting.set(id, left);
+  const removeWaiter = (id: string, waiter: Waiter) => {
+    const others = (waiting.get(id) ?? []).filter((other) => other !== waiter);
+    if (others.length === 0) waiting.delete(id);
+    else waiting.set(id, others);
   };
   return {
     turnOf: (id, signal) =>
       new Promise((resolve, reject) => {
         const waiter: Waiter = (turn) => {
-          signal.removeEventListener('abort', giveUp);
+          signal.removeEventListener('abort', onAbort);
           resolve(turn);
         };
-        const giveUp = () => {
-          drop(id, waiter);
+        const onAbort = () => {
+          removeWaiter(id, waiter);
           reject(toCancellation(signal));
         };
-        if (signal.aborted) return giveUp();
-        signal.addEventListener('abort', giveUp, { once: true });
+        if (signal.aborted) return onAbort();
+        signal.addEventListener('abort', onAbort, { once: true });
         waiting.set(id, [...(waiting.get(id) ?? []), waiter]);
       }),
     start: async (id) => {

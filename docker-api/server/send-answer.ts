@@ -1,22 +1,18 @@
 import { type IncomingMessage, ServerResponse } from 'node:http';
+import { Socket } from 'node:net';
 import type { Duplex, Writable } from 'node:stream';
 import { createWebSocketStream, WebSocketServer } from 'ws';
 import type { Answer, Headers } from '../endpoint.ts';
 import { jsonBytes } from '../json/json-text.ts';
-import { missClient } from './miss-client.ts';
 
-/**
- * The time that a client may continue to send a rejected request. It can then read the response instead of a connection
- * error.
- */
-export const REST_OF_REQUEST_MS = 5_000;
+/** The time that a client may continue to send a request after its response. */
+const REST_OF_REQUEST_MS = 5_000;
 
 export interface Recipient {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   /** True when the client requested the raw connection. */
   readonly isUpgrade: boolean;
-  /** Headers of every response. */
   readonly headers: Headers;
 }
 
@@ -38,9 +34,20 @@ export function writeJson(
   response.write('\n');
 }
 
-export function sendJson(...answer: Parameters<typeof writeJson>): void {
-  writeJson(...answer);
-  answer[0].response.end();
+/**
+ * Ends a response after the rest of the request has arrived. The connection may close at the end of the response, and a
+ * client that still writes would get an error instead of the response.
+ */
+export function endResponse({ request, response, isUpgrade }: Recipient): void {
+  if (request.complete || isUpgrade) {
+    response.end();
+    return;
+  }
+  const { socket } = request;
+  const ending = setTimeout(() => response.end(() => socket.destroy()), REST_OF_REQUEST_MS);
+  request.once('close', () => clearTimeout(ending));
+  request.once('end', () => response.end());
+  request.resume();
 }
 
 /** Returns the data after the request. Detaches Node's HTTP parser. */
@@ -67,7 +74,7 @@ function takeConnection({ request, response, isUpgrade }: Recipient): Duplex {
 
 type Connection = Extract<Answer, { kind: 'connection' }>;
 
-async function pass(answer: Connection, connection: Duplex): Promise<void> {
+async function forward(answer: Connection, connection: Duplex): Promise<void> {
   try {
     await sendParts(connection, answer.talk(inputOf(connection)));
   } finally {
@@ -79,9 +86,9 @@ async function pass(answer: Connection, connection: Duplex): Promise<void> {
 async function talk(recipient: Recipient, answer: Connection): Promise<void> {
   const { headers, isUpgrade } = recipient;
   const connection = takeConnection(recipient);
-  missClient(connection);
+  closeWithoutClient(connection);
   if (answer.protocol === 'websocket') {
-    await pass(answer, await openWebSocket(recipient.request, connection));
+    await forward(answer, await openWebSocket(recipient.request, connection));
     return;
   }
   const all = {
@@ -91,15 +98,16 @@ async function talk(recipient: Recipient, answer: Connection): Promise<void> {
   };
   const lines = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
   connection.write(`HTTP/1.1 ${isUpgrade ? '101 UPGRADED' : '200 OK'}\r\n${lines.join('')}\r\n`);
-  await pass(answer, connection);
+  await forward(answer, connection);
 }
 
-/** Sends a complete response. Throws errors of a stream; the response knows whether the head was sent. */
+/** Throws errors of a stream; the response knows whether the head was sent. */
 export async function sendAnswer(recipient: Recipient, answer: Answer): Promise<void> {
   const { response, headers } = recipient;
   switch (answer.kind) {
     case 'json':
-      sendJson(recipient, answer.status ?? 200, answer.value, answer.headers);
+      writeJson(recipient, answer.status ?? 200, answer.value, answer.headers);
+      response.end();
       return;
     case 'text':
       response.writeHead(200, {
@@ -119,9 +127,10 @@ export async function sendAnswer(recipient: Recipient, answer: Answer): Promise<
         response.writeHead(200, { ...headers, 'Content-Type': answer.contentType, ...answer.headers });
         response.flushHeaders();
       };
-      const isLater = answer.head === 'with the first part';
-      if (!isLater) begin();
-      await sendParts(response, answer.parts, isLater ? begin : undefined);
+      const waitsForPart = answer.head === 'with the first part';
+      if (!waitsForPart) begin();
+      await sendParts(response, answer.parts, waitsForPart ? begin : undefined);
+      endResponse(recipient);
       return;
     }
     case 'connection':
@@ -161,19 +170,19 @@ function openWebSocket(request: IncomingMessage, socket: Duplex): Promise<Duplex
 function drained(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
     if (stream.destroyed || !stream.writableNeedDrain) return resolve();
-    const settle = () => {
-      stream.off('drain', settle);
-      stream.off('close', settle);
+    const onEvent = () => {
+      stream.off('drain', onEvent);
+      stream.off('close', onEvent);
       resolve();
     };
-    stream.on('drain', settle);
-    stream.on('close', settle);
+    stream.on('drain', onEvent);
+    stream.on('close', onEvent);
   });
 }
 
 /**
- * Writes all parts at the reader's speed, then the end. When the reader disconnects, the source is stopped and its
- * errors are thrown. `onFirst` is called before the first part, or before the end without any.
+ * Writes all parts at the reader's speed. When the reader disconnects, the source is stopped and its errors are thrown.
+ * `onFirst` is called before the first part, or at the end without any.
  */
 async function sendParts(
   stream: Writable,
@@ -181,8 +190,8 @@ async function sendParts(
   onFirst: () => void = () => undefined,
 ): Promise<void> {
   const iterator = parts[Symbol.asyncIterator]();
-  const leave = () => void iterator.return?.()?.catch(() => undefined);
-  stream.once('close', leave);
+  const onClose = () => void iterator.return?.()?.catch(() => undefined);
+  stream.once('close', onClose);
   try {
     let isFirst = true;
     for (;;) {
@@ -192,9 +201,27 @@ async function sendParts(
       if (next.done === true || stream.destroyed) break;
       if (!stream.write(next.value)) await drained(stream);
     }
-    if (!stream.destroyed) stream.end();
   } finally {
-    stream.off('close', leave);
-    leave();
+    stream.off('close', onClose);
+    onClose();
   }
+}
+
+/** The interval for detecting a lost local client. */
+const CHECK_EVERY_MS = 1_000;
+/** The interval for a remote client, plus the kernel's own timeout. */
+const KEEP_ALIVE_MS = 15_000;
+/**
+ * Closes a connection whose client has disconnected. Until something is written, this looks like a client that has
+ * finished sending. An empty write shows the difference on a local socket, and the kernel's keep-alive on others.
+ */
+function closeWithoutClient(connection: Duplex): void {
+  if (connection instanceof Socket) connection.setKeepAlive(true, KEEP_ALIVE_MS);
+  // An error also closes the connection, and the other code handles that.
+  connection.on('error', () => undefined);
+  const timer = setInterval(() => {
+    // Pending data has the same effect as an empty write.
+    if (connection.writable && connection.writableLength === 0) connection.write(NOTHING);
+  }, CHECK_EVERY_MS);
+  connection.once('close', () => clearInterval(timer));
 }

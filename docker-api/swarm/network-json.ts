@@ -33,7 +33,6 @@ export function driverOptions({ spec: { options = {}, encrypted = false } }: Net
   return { ...options, ...(encrypted ? { encrypted: '' } : {}) };
 }
 
-/** Returns a network for lists. */
 export function networkJson(network: Network, scope: NetworkScope): Json {
   const { id, spec, createdAtMs, subnet6 } = network;
   return {
@@ -61,7 +60,6 @@ export function runsInNetwork({ macAddress }: NetworkMember): boolean {
   return macAddress !== undefined;
 }
 
-/** Returns the containers in a network on this node, by ID. */
 export function membersJson(network: Network, members: readonly NetworkMember[]): Json {
   return Object.fromEntries(
     members.filter(runsInNetwork).map(({ containerId, name, address, address6, macAddress }) => [
@@ -77,7 +75,7 @@ export function membersJson(network: Network, members: readonly NetworkMember[])
   );
 }
 
-/** Returns the services in a network with their tasks on all nodes. `nodeAddress` returns a node's address. */
+/** Returns the services in a network with their tasks on all nodes. */
 export function networkServicesJson(
   { services, users }: NetworkUse,
   nodeAddress: (nodeId: string) => string,
@@ -101,7 +99,6 @@ export function networkServicesJson(
   return Object.fromEntries(entries);
 }
 
-/** Returns a network as part of a task. */
 export function attachedNetworkJson(network: Network): Json {
   const { name, labels, driver, internal, attachable, ingress } = network.spec;
   const configs = subnetsJson(network);

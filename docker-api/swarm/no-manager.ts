@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import type { NodeInfo } from '../../proto/messages.ts';
 
 /** Clients search for the first sentence and print the rest. */
@@ -33,15 +33,12 @@ export function noManager({
 
 const SEQUENCE = 'update out of sequence';
 
-/** Parses an object version. Throws INVALID_ARGUMENT, or CONFLICT for an impossible one. */
-export function versionOf(text: string, what: string): number {
+/** Throws INVALID_ARGUMENT, or CONFLICT for an impossible one. */
+export function versionOf(text: string, subject: string): number {
   if (!/^\d{1,15}$/.test(text)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `invalid ${what} version '${text.slice(0, 60)}': expected a number`,
-    );
+    throw invalidArgument(`invalid ${subject} version '${text.slice(0, 60)}': expected a number`);
   }
   // Zero would disable the managers' check.
-  if (Number(text) === 0) throw new SkepError('CONFLICT', `${what}: ${SEQUENCE}`);
+  if (Number(text) === 0) throw new SkepError('CONFLICT', `${subject}: ${SEQUENCE}`);
   return Number(text);
 }

@@ -41,7 +41,7 @@ function descriptionJson(description: NodeDescription, rootCertificate: string):
   };
 }
 
-/** Returns a node. `rootCertificate` is the cluster's, in PEM. */
+/** `rootCertificate` is the cluster's, in PEM. */
 export function nodeJson(node: Node, rootCertificate: string): Json {
   const { spec, description, status, manager } = node;
   return {

@@ -1,4 +1,4 @@
-import { RE2JS, RE2JSException } from 're2js';
+import { RE2JS, RE2JSSyntaxException } from 're2js';
 import {
   type Labels,
   type Network,
@@ -8,7 +8,7 @@ import {
   TASK_STATE_ORDER,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import { canServePorts } from '../../lib/network/ports.ts';
 import { withoutConstraints } from '../../lib/placement/placement.ts';
@@ -25,7 +25,14 @@ import { desiredStateOf } from './task-json.ts';
 export const SERVICE_FILTERS = ['id', 'label', 'mode', 'name', 'runtime'];
 export const NODE_FILTERS = ['id', 'label', 'membership', 'name', 'node.label', 'role'];
 export const TASK_FILTERS = [
-  ...['desired-state', 'id', 'label', 'name', 'node', 'runtime', 'service', '_up-to-date'],
+  'desired-state',
+  'id',
+  'label',
+  'name',
+  'node',
+  'runtime',
+  'service',
+  '_up-to-date',
 ];
 export const SECRET_FILTERS = ['id', 'label', 'name', 'names'];
 export const CONFIG_FILTERS = ['id', 'label', 'name'];
@@ -43,11 +50,12 @@ function hasLabels(labels: Labels, filters: readonly string[]): boolean {
   return filters.every((filter) => matchesLabel(labels, filter));
 }
 
-function requireWords(filters: Filters, name: string, words: readonly string[]): readonly string[] {
+/** Throws INVALID_ARGUMENT unless all values of the filter are among the words. */
+export function requireWords(filters: Filters, name: string, words: readonly string[]): readonly string[] {
   const values = filters.values(name);
   const unknown = values.find((value) => !words.includes(value));
   if (unknown === undefined) return values;
-  throw new SkepError('INVALID_ARGUMENT', `invalid filter '${name}=${unknown.slice(0, 60)}'`, {
+  throw invalidArgument(`invalid filter '${name}=${unknown.slice(0, 60)}'`, {
     help: `use ${words.join(', ')}`,
   });
 }
@@ -60,7 +68,7 @@ function hasRuntime(filters: Filters): boolean {
 const STATES = Object.keys(TASK_STATE_ORDER).map((state) => state.toLowerCase());
 const MODES: readonly ServiceMode['kind'][] = ['replicated', 'global', 'replicated-job', 'global-job'];
 
-/** Returns the requested filter for services. Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT. */
 export function serviceFilter(filters: Filters): (service: Service) => boolean {
   const modes = requireWords(filters, 'mode', MODES);
   return ({ id, spec }) =>
@@ -71,7 +79,7 @@ export function serviceFilter(filters: Filters): (service: Service) => boolean {
     hasRuntime(filters);
 }
 
-/** Returns the requested filter for nodes. `label` matches the labels of the node's daemon. */
+/** `label` matches the labels of the node's daemon. */
 export function nodeFilter(filters: Filters): (node: Node) => boolean {
   const roles = requireWords(filters, 'role', ['worker', 'manager']);
   // All known nodes are accepted members.
@@ -95,7 +103,7 @@ export function isUpToDate(task: Task, service: Service | undefined): boolean {
   );
 }
 
-/** After a service is removed, its stack's label is still on the tasks' containers. */
+/** Returns the labels for the filter. The tasks of a removed service still have the label of its stack. */
 function labelsOf(task: Task, service: Service | undefined): Labels {
   return service?.spec.labels ?? task.serviceLabels?.items ?? task.spec.container.labels;
 }
@@ -131,8 +139,9 @@ export function namePattern(filter: string, patterns: readonly string[]): (name:
     try {
       return RE2JS.compile(text);
     } catch (thrown) {
-      if (!(thrown instanceof RE2JSException)) throw thrown;
-      throw new SkepError('INVALID_ARGUMENT', `invalid filter '${filter}=${text.slice(0, 60)}'`, {
+      if (!(thrown instanceof RE2JSSyntaxException)) throw thrown;
+      const reason = thrown.getDescription();
+      throw invalidArgument(`invalid filter '${filter}=${text.slice(0, 60)}': ${reason}`, {
         cause: thrown,
       });
     }
@@ -155,10 +164,8 @@ export function isBuiltIn({ network }: ShownNetwork): boolean {
   return BUILT_IN.has(network.spec.name);
 }
 
-/** Returns the requested filter for networks. Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT. */
 export function networkFilter(filters: Filters): (shown: ShownNetwork) => boolean {
-  const isOneOf = (name: string, value: string) =>
-    filters.values(name).length === 0 || filters.values(name).includes(value);
   const hasName = namePattern('name', filters.values('name'));
   const hasId = namePattern('id', filters.values('id'));
   const dangling = filters.flag('dangling');
@@ -168,20 +175,20 @@ export function networkFilter(filters: Filters): (shown: ShownNetwork) => boolea
     return (
       hasName(name) &&
       hasId(network.id) &&
-      isOneOf('driver', driver === 'none' ? 'null' : driver) &&
-      isOneOf('scope', scope) &&
-      isOneOf('type', isBuiltIn(shown) ? 'builtin' : 'custom') &&
-      filters.values('label').every((label) => matchesLabel(labels, label)) &&
+      isAnyOf(driver === 'none' ? 'null' : driver, filters.values('driver')) &&
+      isAnyOf(scope, filters.values('scope')) &&
+      isAnyOf(isBuiltIn(shown) ? 'builtin' : 'custom', filters.values('type')) &&
+      hasLabels(labels, filters.values('label')) &&
       (dangling === undefined || dangling === (!members.some(runsInNetwork) && !isBuiltIn(shown)))
     );
   };
 }
 
 /** Finds a network by ID, name or start of an ID. Throws NOT_FOUND, INVALID_ARGUMENT. */
-export function findShown(all: readonly ShownNetwork[], reference: string): ShownNetwork {
+export function findNetwork(all: readonly ShownNetwork[], reference: string): ShownNetwork {
   const named = ({ network }: ShownNetwork) => ({ id: network.id, name: network.spec.name });
-  const [only, another] = findNetworks(all, named, reference);
-  if (only === undefined) throw new SkepError('NOT_FOUND', `network ${reference} not found`);
-  if (another === undefined) return only;
-  throw new SkepError('INVALID_ARGUMENT', `network ${reference} is ambiguous: several IDs start with it`);
+  const [found, other] = findNetworks(all, named, reference);
+  if (found === undefined) throw notFound(`network ${reference} not found`);
+  if (other === undefined) return found;
+  throw invalidArgument(`network ${reference} is ambiguous: several IDs start with it`);
 }

@@ -6,7 +6,6 @@ export type Json = Readonly<Record<string, unknown>>;
 /** The networks of the cluster by ID, for the prefix lengths of addresses. */
 export type NetworksById = ReadonlyMap<string, Network>;
 
-/** Returns the common fields of swarm objects. */
 export function metaJson({ id, version, createdAtMs, updatedAtMs }: Meta): Json {
   return {
     ID: id,

@@ -1,8 +1,9 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { isDigest, parseReference } from '../../lib/images/image-reference.ts';
 import { fieldsOf } from '../json/fields.ts';
 import { parseJson } from '../json/json-text.ts';
+import { loginAt } from '../system/login.ts';
 
 /**
  * Parses the login for an image's registry in the header X-Registry-Auth; undefined without one. Throws
@@ -14,15 +15,10 @@ export function registryLoginOf(header: string | undefined, image: string): Regi
   const text = Buffer.from(header, 'base64').toString('utf8');
   const auth = fieldsOf(parseJson(text === '' ? '{}' : text, 'the header X-Registry-Auth'));
   if (auth.text('registrytoken') !== '') {
-    throw new SkepError('INVALID_ARGUMENT', 'a registry token cannot be stored for the nodes', {
+    throw invalidArgument('a registry token cannot be stored for the nodes', {
       help: 'log in with a username, or with an identity token',
     });
   }
-  const login = {
-    username: auth.text('username'),
-    password: auth.text('password'),
-    identityToken: auth.text('identitytoken'),
-  };
-  if (login.username === '' && login.identityToken === '') return undefined;
-  return { server: parseReference(image).domain, ...login };
+  const login = loginAt(parseReference(image).domain, auth);
+  return login.username === '' && login.identityToken === '' ? undefined : login;
 }

@@ -1,5 +1,7 @@
 import type { Service, ServiceEndpoint, ServiceSpec, UpdateStatus } from '../../lib/domain/objects.ts';
 import { addressWithPrefix } from '../../lib/network/ip-address.ts';
+import { runVersion } from '../../lib/schedules/runs.ts';
+import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import type { ServiceStatus } from '../../proto/messages.ts';
 import { timeText } from '../json/time-text.ts';
@@ -39,9 +41,26 @@ function withRuntime(spec: Json): Json {
   return { ...spec, TaskTemplate: { ...(spec.TaskTemplate as Json), Runtime: 'container' } };
 }
 
-/** Returns a service with its state. `hasDefaults` includes defaults that the client did not set. */
+/** Clients wait for the tasks of a job, but those of a service with a schedule start later. */
+function idleStatus({ spec, updatedAtMs }: Service): UpdateStatus | undefined {
+  if (!isJob(spec.mode) || scheduleOf(spec) === undefined) return undefined;
+  const times = { startedAtMs: updatedAtMs, completedAtMs: updatedAtMs };
+  return { state: 'completed', ...times, message: 'the next run starts at its time' };
+}
+
+/** Every change of a job's tasks starts a new run, and so does its schedule. */
+function jobStatusJson(service: Service): Json {
+  const startedAtMs = service.runs?.items.findLast((run) => run.startedAtMs !== undefined)?.startedAtMs;
+  return {
+    JobIteration: { Index: runVersion(service) },
+    ...(startedAtMs === undefined ? {} : { LastExecution: timeText(startedAtMs) }),
+  };
+}
+
+/** `hasDefaults` includes defaults that the client did not set. */
 export function serviceJson(service: Service, networks: NetworksById, hasDefaults = true): Json {
-  const { spec, previousSpec, updateStatus, specVersion, writtenForm } = service;
+  const { spec, previousSpec, updateStatus, writtenForm } = service;
+  const status = updateStatus ?? idleStatus(service);
   const specJson = (shown: ServiceSpec, form: string | undefined) =>
     withRuntime(asWritten(serviceSpecJson(shown), form, hasDefaults));
   return {
@@ -51,8 +70,7 @@ export function serviceJson(service: Service, networks: NetworksById, hasDefault
       ? {}
       : { PreviousSpec: specJson(previousSpec, previousForm(writtenForm) ?? writtenForm) }),
     Endpoint: endpointJson(service, networks),
-    ...(updateStatus === undefined ? {} : { UpdateStatus: updateJson(updateStatus) }),
-    // Every change of a job's tasks starts a new run.
-    ...(isJob(spec.mode) ? { JobStatus: { JobIteration: { Index: specVersion } } } : {}),
+    ...(status === undefined ? {} : { UpdateStatus: updateJson(status) }),
+    ...(isJob(spec.mode) ? { JobStatus: jobStatusJson(service) } : {}),
   };
 }

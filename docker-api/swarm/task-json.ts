@@ -35,7 +35,7 @@ function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): 
     const network = networks.get(networkId);
     if (network === undefined || (network.spec.ingress && ports.length === 0)) return [];
     const addresses = [addressWithPrefix(address, network), address6WithPrefix(address6, network)];
-    return [{ Network: attachedNetworkJson(network), Addresses: addresses.filter((one) => one !== '') }];
+    return [{ Network: attachedNetworkJson(network), Addresses: addresses.filter((text) => text !== '') }];
   });
 }
 
@@ -45,7 +45,7 @@ export function desiredStateOf({ desiredState, status }: Task, isJob: boolean): 
   return isJob && isToComplete ? 'complete' : desiredState.toLowerCase();
 }
 
-function fieldsOf(task: Task, networks: NetworksById, isJob: boolean): Json {
+function taskFields(task: Task, networks: NetworksById, isJob: boolean): Json {
   const { nodeId, assignedGeneric } = task;
   // Slots of jobs start at 0, and clients wait for each of them.
   const slot = isJob ? Math.max(0, task.slot - 1) : task.slot;
@@ -64,20 +64,20 @@ function fieldsOf(task: Task, networks: NetworksById, isJob: boolean): Json {
   };
 }
 
-/** Returns a task. `isJob`: its service is a job. */
+/** `isJob`: the service of the task is a job. */
 export function taskJson(task: Task, networks: NetworksById, isJob: boolean): Json {
-  return { ...fieldsOf(task, networks, isJob), Spec: taskSpecJson(task.spec) };
+  return { ...taskFields(task, networks, isJob), Spec: taskSpecJson(task.spec) };
 }
 
 /** Tasks of a service share their specification. */
-const rememberedSpec = rememberJson(taskSpecJson);
+const cachedSpecJson = rememberJson(taskSpecJson);
 
-const rememberedTask = rememberJson((task: Task, networks: NetworksById, isJob: boolean) =>
-  withField(fieldsOf(task, networks, isJob), 'Spec', rememberedSpec(task.spec)),
+const cachedTaskJson = rememberJson((task: Task, networks: NetworksById, isJob: boolean) =>
+  withField(taskFields(task, networks, isJob), 'Spec', cachedSpecJson(task.spec)),
 );
 
-/** Returns a task for lists, which tools poll. A very new network may be missing once. */
+/** Returns a task for lists, which tools poll. The result is cached when all of its networks are known. */
 export function listedTask(task: Task, networks: NetworksById, isJob: boolean): object {
-  const isWhole = task.attachments.every(({ networkId }) => networks.has(networkId));
-  return isWhole ? rememberedTask(task, networks, isJob) : taskJson(task, networks, isJob);
+  const isComplete = task.attachments.every(({ networkId }) => networks.has(networkId));
+  return isComplete ? cachedTaskJson(task, networks, isJob) : taskJson(task, networks, isJob);
 }

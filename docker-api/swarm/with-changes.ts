@@ -1,10 +1,7 @@
 import { isSameData, ownEntry } from '../../lib/same-data.ts';
+import { isObject } from '../json/fields.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
-
-function isFields(value: unknown): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 /** Keeps the original of each item that was shown; others are new. */
 function changeList(
@@ -13,8 +10,8 @@ function changeList(
   wanted: readonly unknown[],
 ): unknown {
   return wanted.map((item) => {
-    const place = shown.findIndex((one) => isSameData(one, item));
-    return place < 0 ? item : current[place];
+    const index = shown.findIndex((other) => isSameData(other, item));
+    return index < 0 ? item : current[index];
   });
 }
 
@@ -32,7 +29,7 @@ function change(current: unknown, shown: unknown, wanted: unknown): unknown {
   if (Array.isArray(current) && Array.isArray(shown) && Array.isArray(wanted)) {
     return current.length === shown.length ? changeList(current, shown, wanted) : wanted;
   }
-  return isFields(current) && isFields(shown) && isFields(wanted)
+  return isObject(current) && isObject(shown) && isObject(wanted)
     ? changeFields(current, shown, wanted)
     : wanted;
 }

@@ -1,6 +1,6 @@
 import type { ClusterSpec } from '../../lib/domain/objects.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import type { Fields } from '../json/fields.ts';
+import { type Fields, isObject } from '../json/fields.ts';
 import { countOf } from './field-values.ts';
 import type { Json } from './object-json.ts';
 
@@ -15,7 +15,6 @@ interface WrittenForm {
   readonly unused: Json;
   /** True when the networks are beside the task, as before version 1.25. */
   readonly hasNetworksBeside?: true;
-  /** The format of the previous specification. */
   readonly previous?: WrittenForm;
 }
 
@@ -38,10 +37,6 @@ const ALWAYS_SHOWN: readonly string[] = [
 /** Fields whose keys are chosen by the user. */
 const MAPS: readonly string[] = ['Labels', 'Sysctls', 'Options'];
 
-function isObject(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 /** Returns the value of a name, ignoring case as Go does. */
 function entryOf(value: unknown, name: string): unknown {
   if (Array.isArray(value)) return value[Number(name)];
@@ -50,54 +45,58 @@ function entryOf(value: unknown, name: string): unknown {
   return key === undefined ? undefined : (value[key] ?? undefined);
 }
 
-function leftOutOf(shown: Json, written: unknown, place = ''): readonly (readonly [string, unknown])[] {
+/** Returns the fields of the complete specification that the client did not write, by path. */
+function leftOutOf(shown: Json, written: unknown, prefix = ''): readonly (readonly [string, unknown])[] {
   return Object.entries(shown).flatMap(([name, value]) => {
-    const path = `${place}${name}`;
+    const path = `${prefix}${name}`;
     if (ALWAYS_SHOWN.includes(path) || value === undefined) return [];
-    const said = entryOf(written, name);
-    if (said === undefined) return [[path, value] as const];
-    return isObject(value) && !MAPS.includes(name) ? leftOutOf(value, said, `${path}.`) : [];
+    const entry = entryOf(written, name);
+    if (entry === undefined) return [[path, value] as const];
+    return isObject(value) && !MAPS.includes(name) ? leftOutOf(value, entry, `${path}.`) : [];
   });
 }
 
-/** Returns the values at a path, with `*` replaced by indexes. */
+/** Returns the values at a path with the path of each, in which an index replaces `*`. */
 function valuesAt(
   value: unknown,
   [name, ...rest]: readonly string[],
 ): readonly (readonly [string, unknown])[] {
   if (name === undefined) return value === undefined ? [] : [['', value]];
-  const names = name === '*' && Array.isArray(value) ? Object.keys(value) : [name];
-  return names.flatMap((each) =>
-    valuesAt(entryOf(value, each), rest).map(([path, found]) => [`${each}.${path}`, found] as const),
+  const keys = name === '*' && Array.isArray(value) ? Object.keys(value) : [name];
+  return keys.flatMap((key) =>
+    valuesAt(entryOf(value, key), rest).map(
+      ([path, found]) => [path === '' ? key : `${key}.${path}`, found] as const,
+    ),
   );
+}
+
+function isFilledList(value: unknown): boolean {
+  return Array.isArray(value) && value.length > 0;
 }
 
 /** Returns the client's format to store; `shown` is the complete specification. */
 export function writtenForm(written: unknown, shown: Json): string {
-  const inTask = entryOf(entryOf(written, 'TaskTemplate'), 'Networks');
-  const beside = entryOf(written, 'Networks');
-  const hasNetworksBeside =
-    Array.isArray(beside) && beside.length > 0 && !(Array.isArray(inTask) && inTask.length > 0);
+  const taskNetworks = entryOf(entryOf(written, 'TaskTemplate'), 'Networks');
+  const serviceNetworks = entryOf(written, 'Networks');
+  const hasNetworksBeside = isFilledList(serviceNetworks) && !isFilledList(taskNetworks);
   const paths = UNUSED.filter((path) => hasNetworksBeside || !path.startsWith('Networks'));
   const unused = paths
     .flatMap((path) => valuesAt(written, path.split('.')))
-    .filter(([path]) => valuesAt(shown, path.slice(0, -1).split('.')).length === 0);
+    .filter(([path]) => valuesAt(shown, path.split('.')).length === 0);
   const form: WrittenForm = {
     leftOut: Object.fromEntries(leftOutOf(hasNetworksBeside ? withNetworksBeside(shown) : shown, written)),
-    unused: Object.fromEntries(unused.map(([path, value]) => [path.slice(0, -1), value])),
+    unused: Object.fromEntries(unused),
     ...(hasNetworksBeside ? { hasNetworksBeside } : {}),
   };
   return JSON.stringify(form);
 }
 
-/** Adds the format of the previous specification; `previous` is undefined without one. */
 export function withPreviousForm(form: string, previous: string | undefined): string {
   if (!previous) return form;
   const { previous: _older, ...last }: WrittenForm = JSON.parse(previous);
   return JSON.stringify({ ...JSON.parse(form), previous: last });
 }
 
-/** Returns the previous format, for a rollback; undefined without one. */
 export function previousForm(form: string | undefined): string | undefined {
   if (!form) return undefined;
   const { previous }: WrittenForm = JSON.parse(form);
@@ -112,7 +111,7 @@ function withNetworksBeside(shown: Json): Json {
 /** Sets or removes the value at a path. A list gets no new items. */
 function withValueAt(value: unknown, [name = '', ...rest]: readonly string[], next: unknown): unknown {
   if (Array.isArray(value)) {
-    return value.map((item, place) => (String(place) === name ? withValueAt(item, rest, next) : item));
+    return value.map((item, index) => (String(index) === name ? withValueAt(item, rest, next) : item));
   }
   const fields = isObject(value) ? value : {};
   const { [name]: current, ...others } = fields;
@@ -133,8 +132,9 @@ export function asWritten(shown: Json, form: string | undefined, hasDefaults: bo
   for (const [path, value] of Object.entries(unused)) {
     const names = path.split('.');
     const item = names.findLastIndex((name) => /^\d+$/.test(name));
-    const isThere = item < 0 || valuesAt(result, names.slice(0, item + 1)).length > 0;
-    if (isThere) result = withValueAt(result, names, value);
+    // A field of a list item only returns if the item still exists.
+    const hasItem = item < 0 || valuesAt(result, names.slice(0, item + 1)).length > 0;
+    if (hasItem) result = withValueAt(result, names, value);
   }
   return result as Json;
 }
@@ -158,7 +158,6 @@ interface KeptSettings {
 
 const NOTHING: KeptSettings = { labels: {}, raft: {}, forceRotate: 0 };
 
-/** Parses the stored settings. */
 export function keptSettings({ keptSettings: text }: Pick<ClusterSpec, 'keptSettings'>): KeptSettings {
   return text === undefined ? NOTHING : { ...NOTHING, ...JSON.parse(text) };
 }
@@ -180,7 +179,7 @@ export function settingsToKeep(spec: Fields, current: ClusterSpec): Pick<Cluster
 }
 
 /** Returns the stored settings in Docker's format. */
-export function keptJson(spec: ClusterSpec): {
+export function storedDockerSettings(spec: ClusterSpec): {
   readonly labels: Json;
   readonly raft: Json;
   readonly authority: Json;

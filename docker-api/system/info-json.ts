@@ -5,7 +5,7 @@ import type { RegistryRules } from '../endpoint.ts';
 import { timeText } from '../json/time-text.ts';
 import { machineOf } from '../swarm/node-json.ts';
 
-export interface HostOfInfo {
+export interface HostInfo {
   readonly machine: Machine;
   readonly system: OperatingSystem;
   /** Absent = unknown. */
@@ -42,10 +42,11 @@ export function infoJson(
   own: NodeInfo,
   containers: readonly Pick<LocalContainerMessage, 'state'>[],
   swarm: unknown,
-  { machine, system, registries, nowMs }: HostOfInfo,
+  { machine, system, registries, nowMs }: HostInfo,
 ) {
   const count = (state: string) => containers.filter((container) => container.state === state).length;
-  const [running, paused] = [count('running'), count('paused')];
+  const running = count('running');
+  const paused = count('paused');
   return {
     ID: own.nodeId,
     Containers: containers.length,

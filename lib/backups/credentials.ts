@@ -1,9 +1,9 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 /** The variable with the content of a private SSH key. */
 export const SSH_KEY = 'SSH_PRIVATE_KEY';
 
-const KNOWN = /^(AWS_[A-Z0-9_]+|HTTPS?_PROXY|NO_PROXY|SSL_CERT_FILE)$/;
+const S3_VARIABLES = /^(AWS_[A-Z0-9_]+|HTTPS?_PROXY|NO_PROXY|SSL_CERT_FILE)$/;
 
 /**
  * Reads the credentials for a storage: lines such as `AWS_ACCESS_KEY_ID=…`, or a private SSH key. Errors never contain
@@ -17,10 +17,10 @@ export function parseCredentials(text: string): Readonly<Record<string, string>>
     if (content === '' || content.startsWith('#')) continue;
     const split = content.indexOf('=');
     const name = content.slice(0, split);
-    if (split < 1 || !KNOWN.test(name)) {
-      const what = split < 1 ? 'has no NAME=VALUE' : 'sets another variable than those for S3';
-      throw new SkepError('INVALID_ARGUMENT', `invalid credentials: line ${index + 1} ${what}`, {
-        help: 'AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=… for S3, or a private key for SSH',
+    if (split < 1 || !S3_VARIABLES.test(name)) {
+      const what = split < 1 ? 'is not NAME=VALUE' : 'sets a variable that S3 does not use';
+      throw invalidArgument(`invalid credentials: line ${index + 1} ${what}`, {
+        help: 'use AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=… for S3, or a private key for SSH',
       });
     }
     found[name] = content.slice(split + 1).replace(/^(["'])(.*)\1$/, '$2');

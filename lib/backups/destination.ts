@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 
 /** Where backups are stored. */
 export type Destination =
@@ -6,7 +6,7 @@ export type Destination =
   | { readonly kind: 'folder'; readonly path: string }
   | {
       readonly kind: 'sftp';
-      /** Empty for the one of the node's SSH configuration. */
+      /** Empty to use the one in the node's SSH configuration. */
       readonly user: string;
       readonly host: string;
       readonly port?: number;
@@ -15,28 +15,28 @@ export type Destination =
   /** `url` is `https://host/bucket/path`. */
   | { readonly kind: 's3'; readonly url: string };
 
-const HELP = 'use /folder, sftp:user@host:/folder or s3:https://host/bucket';
-
 function invalid(text: string, why: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `invalid storage for backups "${text}": ${why}`, { help: HELP });
+  return invalidArgument(`invalid storage for backups "${text}": ${why}`, {
+    help: 'use /folder, sftp:user@host:/folder or s3:https://host/bucket',
+  });
 }
 
-/** Removes slashes at the end and repeated ones, so that a place has one name. */
+/** Removes repeated and trailing slashes, so that each folder has only one address. */
 function plainPath(text: string, path: string): string {
   const parts = path.split('/').filter((part) => part !== '');
-  if (parts.includes('..') || parts.includes('.')) throw invalid(text, 'its path has a . or ..');
+  if (parts.includes('..') || parts.includes('.')) throw invalid(text, 'its path contains . or ..');
   return `/${parts.join('/')}`;
 }
 
 function parseSftp(text: string): Destination {
-  // The part before the path, in both ways to write it.
+  // A port is only possible after `sftp://`.
   const match =
     /^sftp:\/\/(?:([^@/]+)@)?(\[[^\]]+\]|[^:/@]+)(?::(\d+))?(\/.*)$/.exec(text) ??
     /^sftp:(?:([^@/]+)@)?(\[[^\]]+\]|[^:/@]+)():(\/.*)$/.exec(text);
   const [, user = '', host = '', port = '', path = ''] = match ?? [];
   if (match === null || path === '') throw invalid(text, 'it needs a host and an absolute path');
   if (!/^[\w.:%[\]-]+$/.test(host) || host.startsWith('-') || !/^([\w.][\w.-]*)?$/.test(user)) {
-    throw invalid(text, 'its user or host has characters that none has');
+    throw invalid(text, 'its user or host contains invalid characters');
   }
   const place = { user, host: host.replace(/^\[(.*)\]$/, '$1'), path: plainPath(text, path) };
   return { kind: 'sftp', ...place, ...(port === '' ? {} : { port: Number(port) }) };
@@ -48,20 +48,20 @@ function parseS3(text: string): Destination {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url === undefined || url.pathname === '/') throw invalid(text, 'it needs a host and a bucket');
   if (url.username !== '' || url.password !== '') {
-    throw new SkepError('INVALID_ARGUMENT', 'the address of a storage cannot have a password', {
+    throw invalidArgument('the address of a storage cannot have a password', {
       help: 'put AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=… into a file, and name it with --credentials',
     });
   }
   return { kind: 's3', url: `${url.protocol}//${url.host}${plainPath(text, url.pathname)}` };
 }
 
-/** Parses the address of a storage. Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT. */
 export function parseDestination(text: string): Destination {
-  if (/[\s\p{Cc}"'\\]/u.test(text)) throw invalid(text, 'it has spaces, quotes or control characters');
+  if (/[\s\p{Cc}"'\\]/u.test(text)) throw invalid(text, 'it contains spaces, quotes or control characters');
   if (text.startsWith('/')) return { kind: 'folder', path: plainPath(text, text) };
   if (text.startsWith('sftp:')) return parseSftp(text);
   if (text.startsWith('s3:')) return parseS3(text);
-  throw invalid(text, 'it is none of the known kinds');
+  throw invalid(text, 'its type is unknown');
 }
 
 /** Returns the address in the form that is stored and compared. */
@@ -73,8 +73,8 @@ export function formatDestination(destination: Destination): string {
   return port === undefined ? `sftp:${place}:${path}` : `sftp://${place}:${port}${path}`;
 }
 
-/** Returns the place of one volume's backups in a storage, so that volumes never wait for each other. */
-export function placeOfVolume(destination: Destination, volume: string): Destination {
+/** Each volume has its own restic repository, so that volumes do not wait for each other's locks. */
+export function destinationOfVolume(destination: Destination, volume: string): Destination {
   if (destination.kind === 's3') return { ...destination, url: `${destination.url}/${volume}` };
   return { ...destination, path: `${destination.path === '/' ? '' : destination.path}/${volume}` };
 }

@@ -1,7 +1,7 @@
 import type { BackupRetention } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
+import { DAY_MS } from '../text/units.ts';
 
-/** A stored backup, as far as the rule needs it. */
 export interface DatedBackup {
   readonly id: string;
   readonly createdAtMs: number;
@@ -11,7 +11,6 @@ export const KEEP_ALL: BackupRetention = { last: 0, daily: 0, weekly: 0, monthly
 
 const RULES = ['last', 'daily', 'weekly', 'monthly'] as const;
 const MAX_KEPT = 10_000;
-const DAY_MS = 86_400_000;
 
 /** Parses `7`, or `7,daily=14,weekly=8`. Throws INVALID_ARGUMENT. */
 export function parseRetention(text: string): BackupRetention {
@@ -21,7 +20,7 @@ export function parseRetention(text: string): BackupRetention {
     const rule = RULES.find((one) => one === name);
     const count = Number(digits);
     if (digits === '' || rule === undefined || count < 1 || count > MAX_KEPT) {
-      throw new SkepError('INVALID_ARGUMENT', `invalid number of backups to keep "${text}"`, {
+      throw invalidArgument(`invalid number of backups to keep "${text}"`, {
         help: 'for example 7, or 7,daily=14,weekly=8,monthly=12',
       });
     }
@@ -35,14 +34,14 @@ export function formatRetention(keep: BackupRetention): string {
   return parts.map((rule) => (rule === 'last' ? `${keep.last}` : `${rule}=${keep[rule]}`)).join(',');
 }
 
-/** Returns numbers for the local day, week (from Monday) and month of a time. */
+/** Returns a function that numbers the day, the week (from Monday) and the month of a time in the time zone. */
 function periodsOf(timeZone: string): (timeMs: number) => Record<'daily' | 'weekly' | 'monthly', number> {
-  // Swedish dates are written like 2026-12-21.
+  // Sweden uses the format 2026-12-21.
   const format = new Intl.DateTimeFormat('sv-SE', { timeZone });
   return (timeMs) => {
     const date = format.format(timeMs);
     const daily = Date.parse(date) / DAY_MS;
-    // The first day of 1970 was a Thursday.
+    // Day 0, the first one of 1970, was a Thursday.
     return { daily, weekly: Math.floor((daily + 3) / 7), monthly: Number(date.slice(0, 7).replace('-', '')) };
   };
 }

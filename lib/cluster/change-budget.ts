@@ -1,8 +1,8 @@
 import type { Change, StoreObject, Task } from '../domain/objects.ts';
 
-/** The most changes that one pass of a controller makes; the next pass does the rest. */
+/** The next pass of a controller makes the remaining changes. */
 export const MAX_CHANGES_PER_PASS = 500;
-/** The most bytes of one pass: well below the limit of a log entry, even when the last object is large. */
+/** A pass ends at this size, so that its changes fit into one log entry, even if the last object is large. */
 export const MAX_BYTES_PER_PASS = 640 * 1_024;
 
 /** The changes of one pass and their total size. */
@@ -18,7 +18,7 @@ export function encodedSizeBound(value: unknown): number {
   return text.length + 2 * (text.match(/[\u0080-\uffff]/g)?.length ?? 0);
 }
 
-/** Sizes of shared parts: specifications are never changed in place. */
+/** A cache for parts that many tasks share. Parts are never changed in place. */
 const sizes = new WeakMap<object, number>();
 
 function sizeOfPart(part: object | undefined): number {
@@ -30,14 +30,14 @@ function sizeOfPart(part: object | undefined): number {
   return size;
 }
 
-/** The parts of a task that are numbers, constants or IDs, with their separators in the log. */
-const PLAIN_PART_OF_TASK = 400;
+/** The size of the numbers, constants and IDs in a task, with their separators. */
+const FIXED_TASK_BYTES = 400;
 
-/** Does the same as {@link encodedSizeBound} for tasks, the most numerous objects. */
+/** Does the same as {@link encodedSizeBound}, but faster, because there are many tasks. */
 function taskSizeBound(task: Task): number {
   const { spec, ports, attachments, status, assignedGeneric, serviceLabels, restarts } = task;
   return (
-    PLAIN_PART_OF_TASK +
+    FIXED_TASK_BYTES +
     3 * (task.serviceName.length + status.message.length + (status.error?.length ?? 0)) +
     sizeOfPart(spec) +
     sizeOfPart(ports) +
@@ -53,7 +53,6 @@ export function emptyBudget(): ChangeBudget {
   return { changes: [], bytes: 0 };
 }
 
-/** Reports whether the pass must stop: its changes must fit in one log entry. */
 export function isBudgetSpent(budget: ChangeBudget): boolean {
   return budget.changes.length >= MAX_CHANGES_PER_PASS || budget.bytes >= MAX_BYTES_PER_PASS;
 }

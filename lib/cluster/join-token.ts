@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import { encodeBase36 } from '../identifiers.ts';
 import type { Random } from '../seams.ts';
 
@@ -33,11 +33,11 @@ export function formatJoinToken(token: JoinToken): string {
   return `${PREFIX}-${token.rootHash}-${token.secret}`;
 }
 
-/** Parses a join token. Throws INVALID_ARGUMENT without the text, which may contain most of a secret. */
+/** Throws INVALID_ARGUMENT without the text, which may contain most of a secret. */
 export function parseJoinToken(text: string): JoinToken {
   const match = TOKEN_PATTERN.exec(text.trim());
   if (match === null) {
-    throw new SkepError('INVALID_ARGUMENT', `invalid join token: ${describeMistake(text.trim())}`, {
+    throw invalidArgument(`invalid join token: ${describeMistake(text.trim())}`, {
       help: 'print the token again on a manager: skep swarm join-token worker',
     });
   }

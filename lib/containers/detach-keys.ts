@@ -24,23 +24,17 @@ export function parseDetachKeys(text: string | undefined): readonly number[] {
   return text === '' ? [] : text.split(',').map((key) => keyCode(text, key));
 }
 
-export interface DetachMatch {
-  /** The typed bytes of the sequence that are held back so far. */
-  readonly matched: number;
-}
-
 export interface DetachScan {
-  readonly match: DetachMatch;
+  /** The number of bytes at the end of the input that may begin the sequence. They are held back. */
+  readonly matched: number;
   /** The bytes for the container. */
   readonly passed: Uint8Array;
   /** True when the whole sequence was typed; the bytes after it are dropped. */
   readonly detached: boolean;
 }
 
-export const NO_MATCH: DetachMatch = { matched: 0 };
-
-/** Returns the length of the longest start of the sequence that ends the held bytes plus `byte`. */
-function advance(keys: readonly number[], held: readonly number[], byte: number): number {
+/** Returns how many of the bytes at the end of `held` and `byte` are the start of the sequence. */
+function matchedWith(keys: readonly number[], held: readonly number[], byte: number): number {
   const typed = [...held, byte];
   for (let length = Math.min(typed.length, keys.length); length > 0; length--) {
     if (typed.slice(typed.length - length).every((value, index) => value === keys[index])) return length;
@@ -49,18 +43,18 @@ function advance(keys: readonly number[], held: readonly number[], byte: number)
 }
 
 /**
- * Looks for the detach sequence in typed bytes, across reads. Bytes that turn out not to belong to it are passed on in
- * order.
+ * Searches the typed bytes for the detach sequence, which may span several reads: `matchedBefore` is the result of the
+ * previous one, or 0.
  */
-export function scanForDetach(keys: readonly number[], match: DetachMatch, typed: Uint8Array): DetachScan {
-  if (keys.length === 0) return { match, passed: typed, detached: false };
+export function scanForDetach(keys: readonly number[], matchedBefore: number, typed: Uint8Array): DetachScan {
+  if (keys.length === 0) return { matched: 0, passed: typed, detached: false };
   const passed: number[] = [];
-  let { matched } = match;
+  let matched = matchedBefore;
   for (const byte of typed) {
     const held = keys.slice(0, matched);
-    matched = advance(keys, held, byte);
+    matched = matchedWith(keys, held, byte);
     passed.push(...[...held, byte].slice(0, held.length + 1 - matched));
-    if (matched === keys.length) return { match: NO_MATCH, passed: Uint8Array.from(passed), detached: true };
+    if (matched === keys.length) return { matched: 0, passed: Uint8Array.from(passed), detached: true };
   }
-  return { match: { matched }, passed: Uint8Array.from(passed), detached: false };
+  return { matched, passed: Uint8Array.from(passed), detached: false };
 }

@@ -1,23 +1,23 @@
 import type { DeviceMapping } from '../domain/container-spec.ts';
 
-const PERMISSIONS_PATTERN = /^[rwm]{1,3}$/;
+const PERMISSIONS = /^[rwm]{1,3}$/;
 export const ALL_PERMISSIONS = 'rwm';
 
 /** Reports whether the text is a combination of `r`, `w` and `m`, each at most once. */
 export function isDevicePermissions(text: string): boolean {
-  return PERMISSIONS_PATTERN.test(text) && new Set(text).size === text.length;
+  return PERMISSIONS.test(text) && new Set(text).size === text.length;
 }
 
 /** Device numbers have 12 and 20 bits (linux/kdev_t.h). */
-const MOST_MAJOR = 4_095;
-const MOST_MINOR = 1_048_575;
+const MAX_MAJOR = 4_095;
+const MAX_MINOR = 1_048_575;
 
 /** Reports whether the text is a line of cgroup v1's devices.allow: `c 10:200 rwm`, `b 8:* r`, `a *:* rwm`. */
 export function isDeviceRule(text: string): boolean {
   const [, major = '', minor = '', permissions = ''] =
     /^[abc] (\d{1,7}|\*):(\d{1,7}|\*) ([rwm]{1,3})$/.exec(text) ?? [];
-  const fits = (number: string, most: number): boolean => number === '*' || Number(number) <= most;
-  return isDevicePermissions(permissions) && fits(major, MOST_MAJOR) && fits(minor, MOST_MINOR);
+  const fits = (number: string, max: number): boolean => number === '*' || Number(number) <= max;
+  return isDevicePermissions(permissions) && fits(major, MAX_MAJOR) && fits(minor, MAX_MINOR);
 }
 
 /**
@@ -45,23 +45,23 @@ export function formatDevice({ pathOnHost, pathInContainer, permissions }: Devic
 }
 
 /**
- * Devices from vendor files (Container Device Interface): `vendor.com/class=name`; and GPUs of any vendor: `gpu=name`,
- * `gpu=all` or a count, `gpus=2`.
+ * A device of a vendor's file (Container Device Interface), `vendor.com/class=name`, or GPUs of any vendor: `gpu=name`,
+ * `gpu=all`, or a number of them, `gpus=2`.
  */
-const PATTERN = /^(?:[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?\/[a-zA-Z0-9][\w.-]*|gpus?)=[a-zA-Z0-9][\w.:-]*$/;
+const NAMED_DEVICE = /^(?:[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?\/[a-zA-Z0-9][\w.-]*|gpus?)=[a-zA-Z0-9][\w.:-]*$/;
 
-/** Reports whether a device is requested by name rather than by path. */
 export function isNamedDevice(text: string): boolean {
-  return PATTERN.test(text);
+  return NAMED_DEVICE.test(text);
 }
 
-/** Splits CSV fields, the format of Docker's GPU requests: `a,"b,c"` is `a` and `b,c`. */
+/** Splits comma-separated values, which may be quoted: `a,"b,c"` is `a` and `b,c`. */
 function csvFields(text: string): readonly string[] {
   return [...text.matchAll(/"((?:[^"]|"")*)"|([^,]+)/g)].map(([, quoted, plain]) =>
     quoted === undefined ? (plain ?? '') : quoted.replaceAll('""', '"'),
   );
 }
 
+/** Returns the name for a number of GPUs. */
 function countName(text: string): string | undefined {
   if (text === 'all' || text === '-1') return 'gpu=all';
   return /^[1-9]\d{0,3}$/.test(text) ? `gpus=${text}` : undefined;
@@ -73,14 +73,16 @@ function countName(text: string): string | undefined {
  */
 export function parseGpus(text: string): readonly string[] | undefined {
   const names: (string | undefined)[] = [];
-  let isOfDevices = false;
+  let hasDevices = false;
   for (const field of csvFields(text)) {
-    const [, key = 'count', value = ''] = /^(?:([a-z]+)=)?(.*)$/s.exec(field) ?? [];
-    if (key === 'device') names.push(...value.split(',').map((name) => `gpu=${name}`));
-    else if (key === 'count') names.push(isOfDevices && field === value ? `gpu=${value}` : countName(value));
-    else if (key === 'driver' ? !['', 'nvidia', 'cdi'].includes(value) : key !== 'capabilities')
-      return undefined;
-    isOfDevices ||= key === 'device';
+    const [, key = '', value = ''] = /^(?:([a-z]+)=)?(.*)$/s.exec(field) ?? [];
+    // In `device=0,1`, the second field is another device.
+    if (key === 'device' || (key === '' && hasDevices)) {
+      names.push(...value.split(',').map((name) => `gpu=${name}`));
+      hasDevices = true;
+    } else if (key === 'count' || key === '') names.push(countName(value));
+    else if (key === 'driver' && !['', 'nvidia', 'cdi'].includes(value)) return undefined;
+    else if (key !== 'driver' && key !== 'capabilities') return undefined;
   }
   if (names.length === 0) return undefined;
   const known = names.filter((name) => name !== undefined && isNamedDevice(name));

@@ -1,14 +1,12 @@
 import { EPERM } from '../errno.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 import { ownEntry } from '../same-data.ts';
 
-/** The action of a rule in a checked seccomp profile of Docker's format. */
-
+/** What happens to a system call. */
 export type SeccompAction =
   | { readonly kind: 'allow' }
   /** The call is allowed and logged in the kernel's audit log. */
   | { readonly kind: 'log' }
-  /** The call fails with this errno. */
   | { readonly kind: 'errno'; readonly errno: number }
   /** SIGSYS. */
   | { readonly kind: 'trap' }
@@ -58,14 +56,14 @@ export interface SeccompProfile {
   readonly rules: readonly SeccompRule[];
 }
 
-/** The word that disables the filter. */
+/** The value that disables the filter. */
 export const UNCONFINED = 'unconfined';
 
 /** The maximum length of a profile; Docker's default profile has 17 KB. */
 export const MAX_PROFILE_LENGTH = 128 * 1_024;
 /**
- * The maximum number of comparisons, counted once for every system call: keeps the filter below the kernel's 4,096
- * instructions.
+ * The maximum number of comparisons, which count for each system call of their rule. It keeps the filter below the
+ * kernel's limit of 4,096 instructions.
  */
 export const MAX_PROFILE_CONDITIONS = 300;
 /** The maximum number of names in all rules. */
@@ -87,14 +85,14 @@ const OPERATORS: ReadonlyMap<string, ArgumentOperator> = new Map([
 ]);
 
 const REFUSED_ACTIONS: Readonly<Record<string, string>> = {
-  SCMP_ACT_TRACE: 'needs a tracer, which containers do not have',
-  SCMP_ACT_NOTIFY: 'needs a process that answers notifications, which containers do not have',
+  SCMP_ACT_TRACE: 'needs a tracer, which Skep does not support',
+  SCMP_ACT_NOTIFY: 'needs a process that answers notifications, which Skep does not support',
 };
 
 type Entry = Readonly<Record<string, unknown>>;
 
-function wrong(where: string, what: string, help = ''): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `seccomp profile: ${where} ${what}`, { help });
+function invalid(where: string, what: string, help = ''): SkepError {
+  return invalidArgument(`seccomp profile: ${where} ${what}`, { help });
 }
 
 function show(value: unknown): string {
@@ -104,22 +102,22 @@ function show(value: unknown): string {
 
 function readObject(where: string, value: unknown): Entry {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw wrong(where, `must be an object, not ${show(value)}`);
+    throw invalid(where, `must be an object, not ${show(value)}`);
   }
   return Object.fromEntries(Object.entries(value));
 }
 
-/** Reads a list; absent and null mean empty, as Go writes them. */
+/** Go writes an empty list as `null`. */
 function readList(where: string, value: unknown): readonly unknown[] {
   if (value === undefined || value === null) return [];
-  if (!Array.isArray(value)) throw wrong(where, `must be a list, not ${show(value)}`);
+  if (!Array.isArray(value)) throw invalid(where, `must be a list, not ${show(value)}`);
   return value;
 }
 
 function readTexts(where: string, value: unknown): readonly string[] {
   return readList(where, value).map((entry) => {
     if (typeof entry !== 'string' || entry === '')
-      throw wrong(where, `contains ${show(entry)}, which is not a name`);
+      throw invalid(where, `contains ${show(entry)}, which is not a name`);
     return entry;
   });
 }
@@ -127,11 +125,11 @@ function readTexts(where: string, value: unknown): readonly string[] {
 function readErrno(where: string, value: unknown): number {
   if (value === undefined || value === null) return EPERM;
   if (typeof value === 'number' && Number.isInteger(value) && value >= 0 && value <= MAX_ERRNO) return value;
-  throw wrong(where, `must be between 0 and ${MAX_ERRNO}, not ${show(value)}`);
+  throw invalid(where, `must be between 0 and ${MAX_ERRNO}, not ${show(value)}`);
 }
 
 function readAction(where: string, value: unknown, errnoWhere: string, errnoRet: unknown): SeccompAction {
-  // Errno 0 is valid, but an invalid errno is rejected for every action.
+  // An invalid errno is rejected for every action, although only SCMP_ACT_ERRNO uses it.
   const errno = readErrno(errnoWhere, errnoRet);
   switch (value) {
     case 'SCMP_ACT_ALLOW':
@@ -150,8 +148,8 @@ function readAction(where: string, value: unknown, errnoWhere: string, errnoRet:
     default:
   }
   const reason = typeof value === 'string' ? ownEntry(REFUSED_ACTIONS, value) : undefined;
-  if (reason !== undefined) throw wrong(where, `${show(value)} ${reason}`);
-  throw wrong(
+  if (reason !== undefined) throw invalid(where, `${show(value)} ${reason}`);
+  throw invalid(
     where,
     `has the unknown action ${show(value)}`,
     'for example: SCMP_ACT_ALLOW or SCMP_ACT_ERRNO',
@@ -166,7 +164,7 @@ function readUnsigned(where: string, value: unknown): bigint {
     const number = BigInt(value);
     if (number < UNSIGNED_64_BITS) return number;
   }
-  throw wrong(
+  throw invalid(
     where,
     `must be an integer of at most 64 bits, not ${show(value)}`,
     'write numbers above 2^53 as strings',
@@ -177,11 +175,11 @@ function readCondition(where: string, value: unknown): ArgumentCondition {
   const entry = readObject(where, value);
   const { index = 0, op } = entry;
   if (typeof index !== 'number' || !Number.isInteger(index) || index < 0 || index > MAX_ARGUMENT_INDEX) {
-    throw wrong(`${where}.index`, `must be between 0 and ${MAX_ARGUMENT_INDEX}, not ${show(index)}`);
+    throw invalid(`${where}.index`, `must be between 0 and ${MAX_ARGUMENT_INDEX}, not ${show(index)}`);
   }
   const operator = typeof op === 'string' ? OPERATORS.get(op) : undefined;
   if (operator === undefined) {
-    throw wrong(
+    throw invalid(
       `${where}.op`,
       `has the unknown operator ${show(op)}`,
       `use one of ${[...OPERATORS.keys()].join(', ')}`,
@@ -198,7 +196,7 @@ function readCondition(where: string, value: unknown): ArgumentCondition {
 function readKernel(where: string, value: unknown): KernelVersion | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   const match = typeof value === 'string' ? /^(\d{1,4})\.(\d{1,4})$/.exec(value) : null;
-  if (match === null) throw wrong(where, `must be a version such as 4.8, not ${show(value)}`);
+  if (match === null) throw invalid(where, `must be a version such as 4.8, not ${show(value)}`);
   return { major: Number(match[1]), minor: Number(match[2]) };
 }
 
@@ -216,7 +214,7 @@ function readRule(where: string, value: unknown): SeccompRule {
   const entry = readObject(where, value);
   const single = entry.name === undefined || entry.name === '' ? [] : [entry.name];
   const names = readTexts(`${where}.names`, [...single, ...readList(`${where}.names`, entry.names)]);
-  if (names.length === 0) throw wrong(where, 'has no system call names');
+  if (names.length === 0) throw invalid(where, 'has no system call names');
   return {
     names,
     action: readAction(`${where}.action`, entry.action, `${where}.errnoRet`, entry.errnoRet),
@@ -231,12 +229,12 @@ function readRule(where: string, value: unknown): SeccompRule {
 function requireSize(rules: readonly SeccompRule[]): void {
   const names = rules.reduce((sum, rule) => sum + rule.names.length, 0);
   if (names > MAX_PROFILE_NAMES) {
-    throw wrong('syscalls', `contain ${names} names, more than the ${MAX_PROFILE_NAMES} allowed`);
+    throw invalid('syscalls', `contain ${names} names, more than the ${MAX_PROFILE_NAMES} allowed`);
   }
   const conditions = rules.reduce((sum, rule) => sum + rule.names.length * rule.conditions.length, 0);
   if (conditions > MAX_PROFILE_CONDITIONS) {
     const text = `contain ${conditions} argument comparisons, more than the ${MAX_PROFILE_CONDITIONS} allowed`;
-    throw wrong('syscalls', text, 'each comparison counts once for every system call in its rule');
+    throw invalid('syscalls', text, 'each comparison counts once for every system call in its rule');
   }
 }
 
@@ -244,7 +242,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    throw new SkepError('INVALID_ARGUMENT', 'seccomp profile: invalid JSON', {
+    throw invalidArgument('seccomp profile: invalid JSON', {
       cause,
       help: "use the format of Docker's seccomp profiles, or the word unconfined",
     });
@@ -258,18 +256,26 @@ function parseJson(text: string): unknown {
  */
 export function parseSeccompProfile(text: string): SeccompProfile {
   if (text.length > MAX_PROFILE_LENGTH) {
-    throw wrong('the profile', `has ${text.length} characters, more than the ${MAX_PROFILE_LENGTH} allowed`);
+    throw invalid(
+      'the profile',
+      `has ${text.length} characters, more than the ${MAX_PROFILE_LENGTH} allowed`,
+    );
   }
-  const whole = readObject('it', parseJson(text));
-  if (whole.listenerPath !== undefined && whole.listenerPath !== '') {
-    throw wrong('listenerPath', 'asks for notifications, which containers cannot have');
+  const document = readObject('it', parseJson(text));
+  if (document.listenerPath !== undefined && document.listenerPath !== '') {
+    throw invalid('listenerPath', 'requests notifications, which Skep does not support');
   }
-  const rules = readList('syscalls', whole.syscalls).map((rule, index) =>
+  const rules = readList('syscalls', document.syscalls).map((rule, index) =>
     readRule(`syscalls[${index}]`, rule),
   );
   requireSize(rules);
   return {
-    defaultAction: readAction('defaultAction', whole.defaultAction, 'defaultErrnoRet', whole.defaultErrnoRet),
+    defaultAction: readAction(
+      'defaultAction',
+      document.defaultAction,
+      'defaultErrnoRet',
+      document.defaultErrnoRet,
+    ),
     rules,
   };
 }

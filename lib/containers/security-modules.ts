@@ -1,9 +1,9 @@
 import type { ContainerSpec, SelinuxLabel } from '../domain/container-spec.ts';
-import { SkepError } from '../errors.ts';
+import { failedPrecondition, SkepError } from '../errors.ts';
 import { UNCONFINED } from './seccomp-profile.ts';
 
 /** Reports whether a container changes the defaults of the kernel's security modules. */
-export function asksSecurityModules({ apparmorProfile, selinux, mounts }: ContainerSpec): boolean {
+export function changesSecurityModules({ apparmorProfile, selinux, mounts }: ContainerSpec): boolean {
   const isRelabelled = mounts.some((mount) => mount.kind === 'bind' && mount.relabel !== undefined);
   return (apparmorProfile ?? selinux) !== undefined || isRelabelled;
 }
@@ -13,14 +13,14 @@ export const OWN_PROFILE = 'skep-default';
 /** Docker's default profile, which does the same. */
 export const DOCKER_PROFILE = 'docker-default';
 
-interface ProfileWish {
+interface ProfileRequest {
   readonly privileged?: boolean;
   /** `unconfined` or the name of a profile. */
   readonly apparmorProfile?: string;
 }
 
 /** Returns the name of the profile that a container runs under. */
-export function wantedProfile({ privileged, apparmorProfile }: ProfileWish): string {
+export function wantedProfile({ privileged, apparmorProfile }: ProfileRequest): string {
   return apparmorProfile ?? (privileged === true ? UNCONFINED : OWN_PROFILE);
 }
 
@@ -34,13 +34,13 @@ export function loadedProfiles(listing: string): ReadonlySet<string> {
 type ProfileStep = 'enter' | 'load' | 'go-without';
 
 /**
- * Returns the next step. `canLoad`: the node has apparmor_parser, and it did not fail. Throws FAILED_PRECONDITION for a
+ * `canLoad` is true if the node has apparmor_parser, and it has not failed. Throws FAILED_PRECONDITION for a
  * user's profile that is not loaded.
  */
 export function profileStep(wanted: string, loaded: ReadonlySet<string>, canLoad: boolean): ProfileStep {
   if (wanted === UNCONFINED || loaded.has(wanted)) return 'enter';
   if (wanted === OWN_PROFILE) return canLoad ? 'load' : 'go-without';
-  throw new SkepError('FAILED_PRECONDITION', `the AppArmor profile "${wanted}" is not loaded on this node`, {
+  throw failedPrecondition(`the AppArmor profile "${wanted}" is not loaded on this node`, {
     help: 'load it with apparmor_parser --replace FILE on every node that may run the container',
   });
 }
@@ -50,7 +50,7 @@ export function profileOfLabel(label: string): string {
   return label.trim().replace(/ \(\w+\)$/, '');
 }
 
-/** Returns the other profiles that may send signals to containers: the daemon's, if it has one. */
+/** Returns the profiles outside of containers that may send signals to them, such as that of the daemon. */
 function foreignPeers(daemonProfile: string): readonly string[] {
   return daemonProfile === UNCONFINED || daemonProfile === ''
     ? [UNCONFINED]
@@ -58,9 +58,9 @@ function foreignPeers(daemonProfile: string): readonly string[] {
 }
 
 /**
- * Returns the profile's text for apparmor_parser, independent of the files that come with it. It allows everything
- * except changes to the node: mounts, most of /proc and /sys. Patterns cannot express "all but this name", so
- * exceptions are spelled out letter by letter.
+ * Returns the profile's text for apparmor_parser, which includes no other files. The profile allows everything except
+ * changes to the node: mounts, most of /proc and /sys. Patterns cannot express "all but this name", so exceptions are
+ * spelled out letter by letter.
  */
 export function ownProfileText(daemonProfile: string): string {
   const peers = foreignPeers(daemonProfile);
@@ -119,7 +119,6 @@ export interface ContainerContexts {
 interface ContainerLabels {
   /** The label of its processes; absent = that of the process that starts them. */
   readonly program?: string;
-  /** The label of its files. */
   readonly file: string;
   /** The label of its image layers. */
   readonly layer: string;
@@ -127,12 +126,11 @@ interface ContainerLabels {
 
 /** Usual policies have the categories c0 to c1023. */
 const CATEGORIES = 1_024;
-/** The level of everything that several containers may use. */
+/** The level of files that several containers may use. */
 const SHARED_LEVEL = 's0';
-/** The level of files of containers without a label: no container's level is above it. */
+/** The level of files of containers without a label. Containers with a label cannot access them. */
 const UNLABELLED_LEVEL = `s0:c${CATEGORIES - 2},c${CATEGORIES - 1}`;
 
-/** Parses a context; undefined when it is invalid. */
 export function parseContext(text: string): SelinuxContext | undefined {
   const [user = '', role = '', type = '', ...level] = text.trim().replace(/\0$/, '').split(':');
   return user === '' || role === '' || type === '' ? undefined : { user, role, type, level: level.join(':') };
@@ -149,9 +147,7 @@ export function contextText({ user, role, type, level }: SelinuxContext): string
   return [user, role, type, ...(level === '' ? [] : [level])].join(':');
 }
 
-/**
- * Parses a policy's `lxc_contexts`: `process = "system_u:…"`. Returns undefined when it has no contexts for containers.
- */
+/** Parses a policy's `lxc_contexts`: `process = "system_u:…"`. */
 export function contextsOf(text: string): ContainerContexts | undefined {
   const contextAt = (name: string) => {
     const [, value = ''] = new RegExp(`^\\s*${name}\\s*=\\s*"?([^"\\n]*)"?\\s*$`, 'm').exec(text) ?? [];
@@ -162,10 +158,10 @@ export function contextsOf(text: string): ContainerContexts | undefined {
   return { program, file, layer: contextAt('ro_file') ?? file };
 }
 
-/** Returns the level with the category pair at an index: 0 = c0,c1. */
-function levelAt(place: number): string {
+/** Returns the level with the pair of categories at an index: 0 is `s0:c0,c1`, 1 is `s0:c0,c2`. */
+function levelAt(index: number): string {
   let first = 0;
-  let rest = place;
+  let rest = index;
   for (let width = CATEGORIES - 1; rest >= width; width--) {
     rest -= width;
     first++;
@@ -180,17 +176,17 @@ const LEVELS = (CATEGORIES * (CATEGORIES - 1)) / 2;
  * it can still use files labelled for it alone.
  */
 export function freeLevel(id: string, taken: ReadonlySet<string>): string {
-  let place = 0;
-  for (const letter of id) place = (place * 31 + (letter.codePointAt(0) ?? 0)) % LEVELS;
+  let index = 0;
+  for (const letter of id) index = (index * 31 + (letter.codePointAt(0) ?? 0)) % LEVELS;
   for (let tries = 0; tries < LEVELS; tries++) {
-    const level = levelAt((place + tries) % LEVELS);
+    const level = levelAt((index + tries) % LEVELS);
     if (!taken.has(level) && level !== UNLABELLED_LEVEL) return level;
   }
   throw new SkepError('RESOURCE_EXHAUSTED', 'all SELinux levels are in use by containers on this node');
 }
 
 /** The settings of a container that determine its label. */
-export interface LabelWish {
+export interface LabelRequest {
   readonly selinux?: SelinuxLabel;
   readonly privileged?: boolean;
   /** True when it shares processes or memory with the node. */
@@ -200,35 +196,35 @@ export interface LabelWish {
 }
 
 /**
- * Reports whether labels are off. As in Docker, a container without label options has none where a label would cause
- * problems.
+ * Reports whether labels are off. As in Docker, this is the default for privileged containers, and for those that share
+ * processes or memory with the node.
  */
-function isDisabled({ selinux, privileged, isOnNode }: LabelWish): boolean {
+function isDisabled({ selinux, privileged, isOnNode }: LabelRequest): boolean {
   if (selinux !== undefined) return selinux.disabled === true;
   return privileged === true || isOnNode;
 }
 
-export function labelsOf(wish: LabelWish, contexts: ContainerContexts, level: string): ContainerLabels {
-  const { selinux = {}, joined } = wish;
-  const fileOf = (own: string, user?: string, type?: string): string =>
+export function labelsOf(request: LabelRequest, contexts: ContainerContexts, level: string): ContainerLabels {
+  const { selinux = {}, joined } = request;
+  const fileOf = (fileLevel: string, user?: string, type?: string): string =>
     contextText({
       ...contexts.file,
       ...(user === undefined ? {} : { user }),
       ...(type === undefined ? {} : { type }),
-      level: contexts.file.level === '' ? '' : own,
+      level: contexts.file.level === '' ? '' : fileLevel,
     });
   const layer = contextText(contexts.layer);
-  if (isDisabled(wish)) return { file: fileOf(UNLABELLED_LEVEL), layer };
-  const usual = (joined === undefined ? undefined : parseContext(joined)) ?? {
+  if (isDisabled(request)) return { file: fileOf(UNLABELLED_LEVEL), layer };
+  const defaults = (joined === undefined ? undefined : parseContext(joined)) ?? {
     ...contexts.program,
     level: contexts.program.level === '' ? '' : level,
   };
-  const { user, role, type, level: asked, fileType } = selinux;
+  const { user, role, type, level: requested, fileType } = selinux;
   const program = {
-    user: user ?? usual.user,
-    role: role ?? usual.role,
-    type: type ?? usual.type,
-    level: asked ?? usual.level,
+    user: user ?? defaults.user,
+    role: role ?? defaults.role,
+    type: type ?? defaults.type,
+    level: requested ?? defaults.level,
   };
   return { program: contextText(program), file: fileOf(program.level, user, fileType), layer };
 }
@@ -251,40 +247,18 @@ export function labelOfRoot(mountinfo: string): string {
   return quoted ?? plain ?? '';
 }
 
-/** Directories that the node needs unchanged; the contents of those in the first list may be relabelled. */
-const WHOLE_FOLDERS = [
-  '/',
-  '/etc',
-  '/home',
-  '/media',
-  '/mnt',
-  '/opt',
-  '/root',
-  '/run',
-  '/srv',
-  '/tmp',
-  '/var',
-];
-const SYSTEM_FOLDERS = [
-  '/bin',
-  '/boot',
-  '/dev',
-  '/lib',
-  '/lib32',
-  '/lib64',
-  '/proc',
-  '/sbin',
-  '/sys',
-  '/usr',
-];
-const PARTS_OF_VAR = ['/var/cache', '/var/lib', '/var/log', '/var/run', '/var/spool', '/var/tmp'];
+/** Directories that the node needs with their labels. Folders inside them may be relabelled. */
+const SHARED_FOLDERS =
+  '/ /etc /home /media /mnt /opt /root /run /srv /tmp /var /var/cache /var/lib /var/log /var/run /var/spool /var/tmp';
+/** Directories that the node needs with the labels of all their content. */
+const SYSTEM_FOLDERS = '/bin /boot /dev /lib /lib32 /lib64 /proc /sbin /sys /usr';
 
 /** Throws FAILED_PRECONDITION for a directory whose label the node needs. The path must not contain links. */
 export function checkRelabel(path: string): void {
-  const isWhole = [...WHOLE_FOLDERS, ...PARTS_OF_VAR].includes(path);
-  const isOfSystem = SYSTEM_FOLDERS.some((folder) => path === folder || path.startsWith(`${folder}/`));
-  if (!isWhole && !isOfSystem) return;
-  throw new SkepError('FAILED_PRECONDITION', `cannot relabel ${path} for containers: the node needs it`, {
+  const isShared = SHARED_FOLDERS.split(' ').includes(path);
+  const isSystem = SYSTEM_FOLDERS.split(' ').some((folder) => `${path}/`.startsWith(`${folder}/`));
+  if (!isShared && !isSystem) return;
+  throw failedPrecondition(`cannot relabel ${path} for containers: the node needs it`, {
     help: 'bind a separate directory, or omit :z and :Z and use --security-opt label=disable',
   });
 }

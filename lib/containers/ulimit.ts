@@ -1,6 +1,6 @@
 import type { Ulimit } from '../domain/container-spec.ts';
 
-/** The word for "no limit" in specifications and on the command line. */
+/** Means "no limit" in specifications and on the command line. */
 export const UNLIMITED = -1;
 
 /**

@@ -1,10 +1,10 @@
 import type { Labels } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 // The options of a volume may contain passwords: `o: "username=app,password=…"` of the driver `local`, or `api_key: …` of
-// another one. `password-secret=smb_password` takes the value from a secret of the task.
+// another driver. `password-secret=smb_password` sets `password` to the content of the task's secret `smb_password`.
 
-/** What people see in place of a password. */
+/** Replaces passwords in output. */
 export const HIDDEN = '********';
 const FROM_SECRET = '-secret';
 const SECRET_NAME =
@@ -16,7 +16,7 @@ function isSecret(name: string): boolean {
 
 type ChangeOption = (name: string, value: string) => readonly [name: string, value: string];
 
-/** Changes each option, and each `name=value` in an option that is a list. */
+/** Changes each option, and each `name=value` in the list of the option `o`. */
 function changeOptions(options: Labels, change: ChangeOption): Labels {
   const changeWord = (word: string): string => {
     const end = word.indexOf('=');
@@ -31,39 +31,38 @@ function changeOptions(options: Labels, change: ChangeOption): Labels {
   );
 }
 
+/** Returns all options, and each `name=value` in the list of the option `o`. */
+function flatOptions(options: Labels): readonly (readonly [name: string, value: string])[] {
+  const found: (readonly [string, string])[] = [];
+  changeOptions(options, (name, value) => {
+    found.push([name, value]);
+    return [name, value];
+  });
+  return found;
+}
+
 /** Returns the options with passwords replaced by {@link HIDDEN}. */
 export function hideSecrets(options: Labels): Labels {
   return changeOptions(options, (name, value) => [name, isSecret(name) ? HIDDEN : value]);
 }
 
-/** Returns the options with the passwords of `original` in place of {@link HIDDEN}. Throws when it has none. */
+/** Returns the options with the passwords of `original` in place of {@link HIDDEN}. Throws when `original` has none. */
 export function restoreSecrets(options: Labels, original: Labels): Labels {
-  const known = new Map<string, string>();
-  changeOptions(original, (name, value) => {
-    known.set(name, value);
-    return [name, value];
-  });
+  const known = new Map(flatOptions(original));
   return changeOptions(options, (name, value) => {
     if (value !== HIDDEN) return [name, value];
     const before = known.get(name);
     if (before !== undefined) return [name, before];
-    throw new SkepError('INVALID_ARGUMENT', `the value of ${name} in the options of a volume is hidden`, {
-      help: 'type it again',
+    throw invalidArgument(`the value of ${name} in the options of a volume is hidden`, {
+      help: 'enter it again',
     });
   });
 }
 
-/** Returns the names of the secrets that options refer to. */
-export function secretsWanted(options: Labels): readonly string[] {
-  const names: string[] = [];
-  changeOptions(options, (name, value) => {
-    if (name.endsWith(FROM_SECRET)) names.push(value);
-    return [name, value];
-  });
-  return names;
+export function secretsInOptions(options: Labels): readonly string[] {
+  return flatOptions(options).flatMap(([name, value]) => (name.endsWith(FROM_SECRET) ? [value] : []));
 }
 
-/** Returns the options with the contents of secrets. */
 export function withSecrets(options: Labels, contents: ReadonlyMap<string, string>): Labels {
   return changeOptions(options, (name, value) => {
     const content = name.endsWith(FROM_SECRET) ? contents.get(value) : undefined;
@@ -71,15 +70,8 @@ export function withSecrets(options: Labels, contents: ReadonlyMap<string, strin
   });
 }
 
-/** Returns a text without the passwords in the options. */
 export function withoutSecrets(text: string, options: Labels, contents: Iterable<string>): string {
-  const secrets = new Set(contents);
-  changeOptions(options, (name, value) => {
-    if (isSecret(name)) secrets.add(value);
-    return [name, value];
-  });
-  return [...secrets].reduce(
-    (left, secret) => (secret === '' ? left : left.replaceAll(secret, HIDDEN)),
-    text,
-  );
+  const inOptions = flatOptions(options).flatMap(([name, value]) => (isSecret(name) ? [value] : []));
+  const secrets = [...contents, ...inOptions].filter((secret) => secret !== '');
+  return secrets.reduce((result, secret) => result.replaceAll(secret, HIDDEN), text);
 }

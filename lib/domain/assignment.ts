@@ -8,7 +8,7 @@ import type {
   VirtualAddress,
 } from './objects.ts';
 
-/** How to reach another node, under the overlay and in it. */
+/** How to reach another node, outside of the overlay networks and in them. */
 export interface PeerItem {
   readonly kind: 'peer';
   /** Node ID. */
@@ -46,6 +46,18 @@ export interface BalancerItem {
   readonly ports: readonly PortConfig[];
   /** The web requests for the service; absent = none. */
   readonly routing?: Ingress;
+  /** Present when an update can divide the web requests between two versions. */
+  readonly split?: TrafficSplit;
+  /** True when the service may have no tasks until a web request needs one. */
+  readonly sleeps?: boolean;
+}
+
+/** How web requests are divided between two versions of a service. */
+export interface TrafficSplit {
+  /** Identifies the release in the cookies of visitors; empty = none is in progress. */
+  readonly release: string;
+  /** The share of the new version in percent. */
+  readonly share: number;
 }
 
 /** A certificate for web sites. */
@@ -84,8 +96,13 @@ export interface BackendItem {
   readonly hostname?: string;
   /** True when the task is running and should be, on a node that is up. */
   readonly ready: boolean;
-  /** The share of new connections, 1 to 4; absent = 4. Lower while health checks fail occasionally. */
+  /**
+   * The share of new connections in relation to the other tasks of the service; absent = 4. Lower while health checks
+   * fail occasionally, and different for two versions that divide the connections. Earlier releases use at most 4.
+   */
   readonly weight?: number;
+  /** True when the task belongs to the new version of a {@link TrafficSplit}. */
+  readonly isNew?: boolean;
   /** Local names for other containers, as `NAME:ALIAS`; absent = none. Known only to the node itself. */
   readonly links?: readonly string[];
   /** The MAC address set by the user; absent = generated. Known only to the node itself. */
@@ -138,9 +155,9 @@ export interface NetworkState {
 
 /** The part of the assignments about web requests. */
 export interface IngressState {
-  /** The network in which nodes reach all these tasks; empty = there is none. */
+  /** The network in which nodes reach the tasks of `backends`; empty = there is none. */
   readonly networkId: string;
-  /** Those with `routing`. */
+  /** The balancers with `routing`. */
   readonly balancers: readonly BalancerItem[];
   /** The tasks of these services. */
   readonly backends: readonly BackendItem[];

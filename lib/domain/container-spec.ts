@@ -43,7 +43,7 @@ export type Mount =
       readonly sizeBytes?: number;
       /** Permission bits of the mount's root; absent = 0o1777. */
       readonly mode?: number;
-      /** More options for lib/containers/tmpfs-options.ts: `exec,uid=1000`. */
+      /** More mount options, which lib/validation/mount.ts defines: `exec,uid=1000`. */
       readonly options?: string;
     }
   | {

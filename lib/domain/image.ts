@@ -40,3 +40,8 @@ export interface ImageProgress {
   /** A sentence for the user, such as the reason for a retry; usually empty. */
   readonly message: string;
 }
+
+/** Returns a message about the whole image. */
+export function imageMessage(message: string): ImageProgress {
+  return { layer: '', phase: 'waiting', currentBytes: 0, totalBytes: 0, message };
+}

@@ -22,7 +22,6 @@ export interface PortBinding {
 export interface LocalNetworkSpec {
   /** Name or ID. */
   readonly network: string;
-  /** Additional names of the container on the network. */
   readonly aliases: readonly string[];
   /** Absent = any free address. */
   readonly address?: string;
@@ -48,7 +47,6 @@ export interface LocalContainerSpec {
   readonly ports: readonly PortBinding[];
   /** Publishes every port that the image exposes on a free port of the node. */
   readonly publishAll: boolean;
-  /** True when the container is removed after it exits. */
   readonly autoRemove: boolean;
   /** The parent control group; absent = the daemon's. */
   readonly cgroupParent?: string;

@@ -10,6 +10,7 @@ import type {
   NodeSpec,
   NodeStatus,
   PortConfig,
+  Repository,
   Revision,
   Secret,
   Service,
@@ -131,7 +132,8 @@ export type StoreObject =
   | Stack
   | Volume
   | Backup
-  | SiteCertificate;
+  | SiteCertificate
+  | Repository;
 export type StoreObjectKind = StoreObject['kind'];
 
 /** One write of a transaction. The store sets `version` and the timestamps. */

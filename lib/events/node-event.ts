@@ -1,7 +1,6 @@
 import type { Event, Labels } from '../domain/objects.ts';
 
-/** A container, image, volume or network of one node, as reported by events. */
-export interface NodeThing {
+export interface NodeObject {
   readonly type: 'container' | 'image' | 'volume' | 'network';
   readonly id: string;
   readonly attributes: Labels;
@@ -9,7 +8,6 @@ export interface NodeThing {
   readonly state: string;
   /** A container's health; empty = no health check, or unknown. */
   readonly health: string;
-  /** The exit code of a container. */
   readonly exitCode?: number;
   /** The networks and volumes of a running container; absent = none. */
   readonly uses?: readonly Use[];
@@ -19,19 +17,18 @@ export interface NodeThing {
 export interface Use {
   readonly type: 'network' | 'volume';
   readonly id: string;
-  /** Attributes of the event when it starts. */
   readonly attributes: Labels;
   /** Attributes of the event when it ends. */
   readonly attributesAfter: Labels;
 }
 
-const APPEARS: Readonly<Record<NodeThing['type'], string>> = {
+const CREATE_ACTIONS: Readonly<Record<NodeObject['type'], string>> = {
   container: 'create',
   image: 'tag',
   volume: 'create',
   network: 'create',
 };
-const GOES: Readonly<Record<NodeThing['type'], string>> = {
+const REMOVE_ACTIONS: Readonly<Record<NodeObject['type'], string>> = {
   container: 'destroy',
   image: 'untag',
   volume: 'destroy',
@@ -49,10 +46,10 @@ function actionsBetween(before: string, after: string): readonly string[] {
   return before === 'running' ? ['die'] : [];
 }
 
-const RUNS: ReadonlySet<string> = new Set(['running', 'paused']);
+const STATES_IN_USE: ReadonlySet<string> = new Set(['running', 'paused']);
 
-function usesOf(thing: NodeThing | undefined): readonly Use[] {
-  return thing !== undefined && RUNS.has(thing.state) ? (thing.uses ?? []) : [];
+function usesOf(object: NodeObject | undefined): readonly Use[] {
+  return object !== undefined && STATES_IN_USE.has(object.state) ? (object.uses ?? []) : [];
 }
 
 function usesOnlyIn(one: readonly Use[], other: readonly Use[]): readonly Use[] {
@@ -63,45 +60,51 @@ function usesOnlyIn(one: readonly Use[], other: readonly Use[]): readonly Use[] 
  * Returns the events between two observations of an object, in Docker's order; undefined = the object does not exist.
  */
 export function nodeEvents(
-  before: NodeThing | undefined,
-  after: NodeThing | undefined,
+  before: NodeObject | undefined,
+  after: NodeObject | undefined,
   nowMs: number,
 ): readonly Event[] {
-  const thing = after ?? before;
-  if (thing === undefined) return [];
-  const { type, id, attributes } = thing;
+  const object = after ?? before;
+  if (object === undefined) return [];
+  const { type, id, attributes } = object;
   const at = { scope: 'local' as const, timeMs: nowMs };
   const event = (action: string, more: Labels = {}): Event => ({
-    ...{ type, action, id, attributes: { ...attributes, ...more }, ...at },
+    type,
+    action,
+    id,
+    attributes: { ...attributes, ...more },
+    ...at,
   });
-  const [was, is] = [usesOf(before), usesOf(after)];
-  const come = usesOnlyIn(is, was).map((use): Event => {
-    const action = use.type === 'network' ? 'connect' : 'mount';
-    return { type: use.type, action, id: use.id, attributes: { container: id, ...use.attributes }, ...at };
+  const [usesBefore, usesAfter] = [usesOf(before), usesOf(after)];
+  const useEvent = (use: Use, action: string, useAttributes: Labels): Event => ({
+    type: use.type,
+    action,
+    id: use.id,
+    attributes: { container: id, ...useAttributes },
+    ...at,
   });
-  const gone = usesOnlyIn(was, is).map((use): Event => {
-    const action = use.type === 'network' ? 'disconnect' : 'unmount';
-    return {
-      type: use.type,
-      action,
-      id: use.id,
-      attributes: { container: id, ...use.attributesAfter },
-      ...at,
-    };
-  });
+  const begun = usesOnlyIn(usesAfter, usesBefore).map((use) =>
+    useEvent(use, use.type === 'network' ? 'connect' : 'mount', use.attributes),
+  );
+  const ended = usesOnlyIn(usesBefore, usesAfter).map((use) =>
+    useEvent(use, use.type === 'network' ? 'disconnect' : 'unmount', use.attributesAfter),
+  );
   const actions = actionsBetween(before?.state ?? 'created', after?.state ?? 'exited');
-  const [ends, begins] = actions.includes('die') ? [actions, []] : [[], actions];
+  // The end of a container precedes that of its networks and volumes. Its start follows theirs.
+  const [actionsBefore, actionsAfter] = actions.includes('die') ? [actions, []] : [[], actions];
   const oldName = before?.attributes.name;
   const isRenamed = before !== undefined && oldName !== attributes.name;
-  const isJudged = after !== undefined && !['', 'starting', before?.health].includes(after.health);
+  const hasNewHealth = after !== undefined && !['', 'starting', before?.health].includes(after.health);
   return [
-    ...(before === undefined ? [event(APPEARS[type])] : []),
+    ...(before === undefined ? [event(CREATE_ACTIONS[type])] : []),
     ...(isRenamed ? [event('rename', type === 'container' ? { oldName: `/${oldName}` } : {})] : []),
-    ...ends.map((action) => event(action, action === 'die' ? { exitCode: String(thing.exitCode ?? 0) } : {})),
-    ...gone,
-    ...come,
-    ...begins.map((action) => event(action)),
-    ...(isJudged ? [event(`health_status: ${after.health}`)] : []),
-    ...(after === undefined ? [event(GOES[type])] : []),
+    ...actionsBefore.map((action) =>
+      event(action, action === 'die' ? { exitCode: String(object.exitCode ?? 0) } : {}),
+    ),
+    ...ended,
+    ...begun,
+    ...actionsAfter.map((action) => event(action)),
+    ...(hasNewHealth ? [event(`health_status: ${after.health}`)] : []),
+    ...(after === undefined ? [event(REMOVE_ACTIONS[type])] : []),
   ];
 }

@@ -1,16 +1,16 @@
-import { nodeName } from '../cluster/node-loss.ts';
-import type { Event, Labels, Node, Service, StoreObject, Task } from '../domain/objects.ts';
+import { nodeName } from '../cluster/nodes.ts';
+import type { Event, Labels, Node, Repository, Service, StoreObject, Task } from '../domain/objects.ts';
 import { taskName } from '../identifiers.ts';
 import { isSameData } from '../same-data.ts';
+import { failureText, isReleasing } from '../services/release.ts';
 
 /** The types of objects whose changes are events. The others are internal to managers. */
-type EventObject = Extract<
-  StoreObject,
-  { readonly kind: 'service' | 'task' | 'node' | 'network' | 'secret' | 'config' }
->;
+const KINDS_WITH_EVENTS = ['service', 'task', 'node', 'network', 'secret', 'config', 'repository'] as const;
 
-function isTold(object: StoreObject): object is EventObject {
-  return ['service', 'task', 'node', 'network', 'secret', 'config'].includes(object.kind);
+type EventObject = Extract<StoreObject, { readonly kind: (typeof KINDS_WITH_EVENTS)[number] }>;
+
+function hasEvents(object: StoreObject): object is EventObject {
+  return (KINDS_WITH_EVENTS as readonly string[]).includes(object.kind);
 }
 
 function nameOf(object: EventObject): string {
@@ -27,17 +27,23 @@ function factsOf(object: EventObject): Labels {
       return nodeFacts(object);
     case 'task':
       return taskFacts(object);
+    case 'repository':
+      return repositoryFacts(object);
     default:
       return {};
   }
 }
 
-function serviceFacts({ spec, updateStatus }: Service): Labels {
+function serviceFacts({ spec, updateStatus, release }: Service): Labels {
   const { mode, task } = spec;
+  const { failure, share } = release ?? {};
   return {
     image: task.container.image,
     ...('replicas' in mode ? { replicas: String(mode.replicas) } : {}),
     ...(updateStatus === undefined ? {} : { updatestate: updateStatus.state }),
+    // The traffic of a new version, or the reason why it was withdrawn.
+    ...(isReleasing({ release }) ? { traffic: `${share}%` } : {}),
+    ...(failure === undefined ? {} : { withdrawn: failureText(failure) ?? failure.cause }),
   };
 }
 
@@ -54,8 +60,12 @@ function taskFacts({ status, desiredState }: Task): Labels {
   return { state: status.state.toLowerCase(), desiredstate: desiredState.toLowerCase() };
 }
 
-/** Returns the service and the node of a task. */
-function placeOf(object: EventObject): Labels {
+function repositoryFacts({ status }: Repository): Labels {
+  const { state, commit, message } = status;
+  return { state, ...(commit === '' ? {} : { commit }), ...(message === '' ? {} : { message }) };
+}
+
+function taskAttributes(object: EventObject): Labels {
   if (object.kind !== 'task') return {};
   const { serviceId, serviceName, nodeId, status } = object;
   const exitCode = status.container?.exitCode;
@@ -78,8 +88,14 @@ function differences(before: Labels, after: Labels): Labels {
   );
 }
 
-/** Reports whether a change matters to users; many changes of tasks and nodes do not. */
-function isWorthTelling(before: EventObject, after: EventObject, changed: Labels): boolean {
+/** Returns why the number of replicas of a service that scales itself has changed. */
+function scalingOf(before: EventObject, after: EventObject): Labels {
+  if (before.kind !== 'service' || after.kind !== 'service' || after.scaling === undefined) return {};
+  return before.scaling?.changedAtMs === after.scaling.changedAtMs ? {} : { scaling: after.scaling.cause };
+}
+
+/** Reports whether a change is an event. Many changes of tasks and nodes do not matter to users. */
+function mattersToUsers(before: EventObject, after: EventObject, changed: Labels): boolean {
   if (Object.keys(changed).length > 0) return true;
   return 'spec' in after && 'spec' in before && after.kind !== 'task' && !isSameData(before.spec, after.spec);
 }
@@ -94,13 +110,13 @@ export function objectEvent(
   nowMs: number,
 ): Event | undefined {
   const object = after ?? before;
-  if (object === undefined || !isTold(object)) return undefined;
+  if (object === undefined || !hasEvents(object)) return undefined;
   const common = { type: object.kind, id: object.id, scope: 'swarm', timeMs: nowMs } as const;
-  const named = { name: nameOf(object), ...placeOf(object) };
+  const named = { name: nameOf(object), ...taskAttributes(object) };
   if (before === undefined) return { ...common, action: 'create', attributes: named };
   if (after === undefined) return { ...common, action: 'remove', attributes: named };
-  if (!isTold(before)) return undefined;
+  if (!hasEvents(before)) return undefined;
   const changed = differences(factsOf(before), factsOf(object));
-  if (!isWorthTelling(before, object, changed)) return undefined;
-  return { ...common, action: 'update', attributes: { ...named, ...changed } };
+  if (!mattersToUsers(before, object, changed)) return undefined;
+  return { ...common, action: 'update', attributes: { ...named, ...changed, ...scalingOf(before, object) } };
 }

@@ -1,4 +1,4 @@
-/** An error in a template with its offset in the text. */
+/** `at` is the offset of the fault in the text. */
 export class TemplateFault extends Error {
   readonly at: number;
   /** A hint; empty when the message is enough. */

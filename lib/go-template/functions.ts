@@ -1,5 +1,6 @@
-import { Misuse, type Spend, type TemplateFunction } from './misuse.ts';
+import { type CountOutput, Misuse, type TemplateFunction } from './misuse.ts';
 import {
+  FormattedValue,
   isList,
   isTable,
   isTrue,
@@ -8,34 +9,33 @@ import {
   NIL_TABLE,
   numberText,
   plain,
-  Shown,
   type Table,
   TemplateObject,
   textOf,
   typeName,
 } from './values.ts';
 
-const VERB = /%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?([\s\S]?)/gu;
-const DOTTED = /^%[-+# 0]*(?:\*|\d+)?\./;
+const VERBS = /%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?([\s\S]?)/gu;
+const HAS_PRECISION = /^%[-+# 0]*(?:\*|\d+)?\./;
 const DEFAULT_PRECISION = 6;
 /** The maximum number of digits that JavaScript writes. */
 const MAX_PRECISION = 100;
 
-interface Place {
+interface Verb {
   readonly flags: string;
   readonly width: number;
   readonly precision: number | undefined;
   readonly letter: string;
 }
 
-/** Returns Go's type name for error messages. */
-function goType(value: unknown): string {
-  const found = plain(value);
-  if (typeof found === 'string') return 'string';
-  if (typeof found === 'boolean') return 'bool';
-  if (typeof found === 'bigint') return 'int';
-  if (typeof found === 'number') return Number.isInteger(found) ? 'int' : 'float64';
-  return isList(found) ? '[]interface {}' : 'map[string]interface {}';
+/** Returns the name of the type in Go, which `printf` shows for `%T` and for mismatched values. */
+function goTypeName(value: unknown): string {
+  const data = plain(value);
+  if (typeof data === 'string') return 'string';
+  if (typeof data === 'boolean') return 'bool';
+  if (typeof data === 'bigint') return 'int';
+  if (typeof data === 'number') return Number.isInteger(data) ? 'int' : 'float64';
+  return isList(data) ? '[]interface {}' : 'map[string]interface {}';
 }
 
 function quote(text: string): string {
@@ -50,7 +50,7 @@ function signed(text: string, flags: string): string {
 const BASES: Readonly<Record<string, number>> = { d: 10, b: 2, o: 8, x: 16, X: 16 };
 const BASE_MARKS: Readonly<Record<string, string>> = { b: '0b', o: '0', x: '0x', X: '0X' };
 
-function wholeNumber(value: number | bigint, { letter, flags, precision }: Place): string {
+function wholeNumber(value: number | bigint, { letter, flags, precision }: Verb): string {
   const number = BigInt(value);
   const digits = (number < 0n ? -number : number).toString(BASES[letter]).padStart(precision ?? 0, '0');
   const mark = flags.includes('#') ? (BASE_MARKS[letter] ?? '') : '';
@@ -63,7 +63,8 @@ function exponential(value: number, precision: number | undefined): string {
   return `${digits}e${power.charAt(0)}${power.slice(1).padStart(2, '0')}`;
 }
 
-function fraction(value: number | bigint, { letter, flags, precision }: Place): string {
+/** Formats a number for %e, %f or %g. */
+function fraction(value: number | bigint, { letter, flags, precision }: Verb): string {
   const number = Number(value);
   const digits = Math.min(precision ?? DEFAULT_PRECISION, MAX_PRECISION);
   if (letter === 'f' || letter === 'F') return signed(number.toFixed(digits), flags);
@@ -82,49 +83,50 @@ function hexadecimal(text: string, letter: string): string {
   return letter === 'X' ? bytes.toUpperCase() : bytes;
 }
 
-/** Formats a value with a verb; undefined when they do not match. */
-function shown(value: unknown, place: Place): string | undefined {
-  const { letter, flags, precision } = place;
-  if (value instanceof Shown && value.content !== undefined && letter === 's') return value.content;
-  const found = plain(value);
-  const isNumber = typeof found === 'number' || typeof found === 'bigint';
+/** Formats a value for a verb of `printf`; undefined if they do not match. */
+function formatted(value: unknown, verb: Verb): string | undefined {
+  const { letter, flags, precision } = verb;
+  if (value instanceof FormattedValue && value.content !== undefined && letter === 's') return value.content;
+  const data = plain(value);
+  const isNumber = typeof data === 'number' || typeof data === 'bigint';
   if (letter === 'v') {
-    if (flags.includes('#') && typeof found === 'string') return quote(found);
-    return isNumber && found === value ? signed(textOf(value), flags) : textOf(value);
+    if (flags.includes('#') && typeof data === 'string') return quote(data);
+    return isNumber && data === value ? signed(textOf(value), flags) : textOf(value);
   }
-  if (letter === 'T') return goType(value);
-  if (letter === 't') return typeof found === 'boolean' ? String(found) : undefined;
-  if (isList(found)) {
-    const parts = found.map((item) => shown(item, place) ?? misfit(item, letter));
+  if (letter === 'T') return goTypeName(value);
+  if (letter === 't') return typeof data === 'boolean' ? String(data) : undefined;
+  if (isList(data)) {
+    const parts = data.map((item) => formatted(item, verb) ?? mismatch(item, letter));
     return `[${parts.join(' ')}]`;
   }
-  if (typeof found === 'string') {
-    const cut = precision === undefined ? found : [...found].slice(0, precision).join('');
+  if (typeof data === 'string') {
+    const cut = precision === undefined ? data : [...data].slice(0, precision).join('');
     if (letter === 's') return cut;
     if (letter === 'q') return quote(cut);
     return letter === 'x' || letter === 'X' ? hexadecimal(cut, letter) : undefined;
   }
-  if (value !== found && letter === 's') return textOf(value);
+  if (value !== data && letter === 's') return textOf(value);
   if (!isNumber) return undefined;
-  if ('eEfFgG'.includes(letter)) return typeof found === 'bigint' ? undefined : fraction(found, place);
-  const isWhole = typeof found === 'bigint' || Number.isInteger(found);
+  if ('eEfFgG'.includes(letter)) return typeof data === 'bigint' ? undefined : fraction(data, verb);
+  const isWhole = typeof data === 'bigint' || Number.isInteger(data);
   if (!isWhole) return undefined;
-  if (letter in BASES) return wholeNumber(found, place);
-  if ('cqU'.includes(letter) && found >= 0 && found <= 0x10ffff) {
-    const character = String.fromCodePoint(Number(found));
-    if (letter === 'U') return `U+${Number(found).toString(16).toUpperCase().padStart(4, '0')}`;
+  if (letter in BASES) return wholeNumber(data, verb);
+  if ('cqU'.includes(letter) && data >= 0 && data <= 0x10ffff) {
+    const character = String.fromCodePoint(Number(data));
+    if (letter === 'U') return `U+${Number(data).toString(16).toUpperCase().padStart(4, '0')}`;
     return letter === 'c' ? character : `'${character}'`;
   }
   return undefined;
 }
 
-function misfit(value: unknown, letter: string): string {
+/** Returns the text that Go shows for a value that does not match its verb. */
+function mismatch(value: unknown, letter: string): string {
   if (value === undefined || value === null) return `%!${letter}(<nil>)`;
   if (isTable(value) || value instanceof TemplateObject) return textOf(value);
-  return `%!${letter}(${goType(value)}=${textOf(value)})`;
+  return `%!${letter}(${goTypeName(value)}=${textOf(value)})`;
 }
 
-function padded(text: string, { flags, width, letter }: Place): string {
+function padded(text: string, { flags, width, letter }: Verb): string {
   const missing = width - [...text].length;
   if (missing <= 0) return text;
   if (flags.includes('-')) return text + ' '.repeat(missing);
@@ -133,8 +135,8 @@ function padded(text: string, { flags, width, letter }: Place): string {
   return sign + '0'.repeat(missing) + text.slice(sign.length);
 }
 
-/** Implements Go's `fmt.Sprintf`; as there, the text shows verbs that do not match their values. */
-function formatText(format: string, values: readonly unknown[], spend: Spend): string {
+/** Implements Go's `fmt.Sprintf`, including the texts for missing, unused and mismatched values. */
+function formatText(format: string, values: readonly unknown[], spend: CountOutput): string {
   let next = 0;
   const numberFor = (text: string | undefined): number | undefined => {
     if (text !== '*') return text === undefined ? undefined : Number(text);
@@ -142,68 +144,70 @@ function formatText(format: string, values: readonly unknown[], spend: Spend): s
     if (typeof value !== 'number') throw new Misuse('a "*" in the format needs an integer');
     return value;
   };
-  const text = format.replace(VERB, (whole, flags: string, width?: string, digits?: string, letter = '') => {
+  const text = format.replace(VERBS, (whole, flags: string, width?: string, digits?: string, letter = '') => {
     if (letter === '%') return '%';
     if (letter === '') return '%!(NOVERB)';
     const givenWidth = numberFor(width) ?? 0;
-    const precision = numberFor(digits) ?? (DOTTED.test(whole) ? 0 : undefined);
-    const place: Place = {
+    const precision = numberFor(digits) ?? (HAS_PRECISION.test(whole) ? 0 : undefined);
+    const verb: Verb = {
       flags: givenWidth < 0 ? `${flags}-` : flags,
       width: Math.abs(givenWidth),
       precision: precision === undefined || precision < 0 ? undefined : precision,
       letter,
     };
-    spend(place.width + (place.precision ?? 0));
+    spend(verb.width + (verb.precision ?? 0));
     if (next >= values.length) return `%!${letter}(MISSING)`;
     const value = values[next++];
-    const made = padded(shown(value, place) ?? misfit(value, letter), place);
+    const made = padded(formatted(value, verb) ?? mismatch(value, letter), verb);
     spend(made.length);
     return made;
   });
   if (next >= values.length) return text;
   const extra = values
     .slice(next)
-    .map((value) => (value === null || value === undefined ? '<nil>' : `${goType(value)}=${textOf(value)}`));
+    .map((value) =>
+      value === null || value === undefined ? '<nil>' : `${goTypeName(value)}=${textOf(value)}`,
+    );
   return `${text}%!(EXTRA ${extra.join(', ')})`;
 }
 
-type Basic = string | number | bigint | boolean;
+type Comparable = string | number | bigint | boolean;
 
-function basicOf(value: unknown): Basic | null {
-  const found = plain(value);
-  if (found === undefined || found === null) return null;
-  if (isList(found) || isTable(found) || found instanceof TemplateObject || typeof found === 'function') {
-    throw new Misuse(`${typeName(found)} cannot be compared`);
+function comparableOf(value: unknown): Comparable | null {
+  const data = plain(value);
+  if (data === undefined || data === null) return null;
+  if (isList(data) || isTable(data) || data instanceof TemplateObject || typeof data === 'function') {
+    throw new Misuse(`${typeName(data)} cannot be compared`);
   }
-  return found as Basic;
+  return data as Comparable;
 }
 
-function isNumber(value: Basic): value is number | bigint {
+function isNumber(value: Comparable): value is number | bigint {
   return typeof value === 'number' || typeof value === 'bigint';
 }
 
-function expectAlike(left: Basic, right: Basic): void {
+function requireComparable(left: Comparable, right: Comparable): void {
   if (typeof left === typeof right || (isNumber(left) && isNumber(right))) return;
   throw new Misuse(`${typeName(left)} and ${typeName(right)} cannot be compared`);
 }
 
-function isSame(left: unknown, right: unknown): boolean {
-  const [one, other] = [basicOf(left), basicOf(right)];
+function isEqual(left: unknown, right: unknown): boolean {
+  const [one, other] = [comparableOf(left), comparableOf(right)];
   if (one === null || other === null) return one === other;
-  expectAlike(one, other);
+  requireComparable(one, other);
   // A bigint equals the number with the same value.
   return isNumber(one) && isNumber(other) ? Number(one) === Number(other) : one === other;
 }
 
 function isLess(left: unknown, right: unknown): boolean {
-  const [one, other] = [basicOf(left), basicOf(right)];
+  const [one, other] = [comparableOf(left), comparableOf(right)];
   if (one === null || other === null || typeof one === 'boolean')
     throw new Misuse(`${typeName(left)} cannot be ordered`);
-  expectAlike(one, other);
+  requireComparable(one, other);
   return one < other;
 }
 
-function ofTwo(name: string, compare: (left: unknown, right: unknown) => boolean): TemplateFunction {
+function comparison(name: string, compare: (left: unknown, right: unknown) => boolean): TemplateFunction {
   return (values) => {
     if (values.length !== 2) throw new Misuse(`${name} takes two arguments, not ${values.length}`);
     return compare(values[0], values[1]);
@@ -216,14 +220,14 @@ const COMPARISONS: readonly (readonly [name: string, call: TemplateFunction])[] 
     'eq',
     ([first, ...others]) => {
       if (others.length === 0) throw new Misuse('eq takes at least two arguments');
-      return others.some((other) => isSame(first, other));
+      return others.some((other) => isEqual(first, other));
     },
   ],
-  ['ne', ofTwo('ne', (left, right) => !isSame(left, right))],
-  ['lt', ofTwo('lt', isLess)],
-  ['le', ofTwo('le', (left, right) => isLess(left, right) || isSame(left, right))],
-  ['gt', ofTwo('gt', (left, right) => !isLess(left, right) && !isSame(left, right))],
-  ['ge', ofTwo('ge', (left, right) => !isLess(left, right))],
+  ['ne', comparison('ne', (left, right) => !isEqual(left, right))],
+  ['lt', comparison('lt', isLess)],
+  ['le', comparison('le', (left, right) => isLess(left, right) || isEqual(left, right))],
+  ['gt', comparison('gt', (left, right) => !isLess(left, right) && !isEqual(left, right))],
+  ['ge', comparison('ge', (left, right) => !isLess(left, right))],
 ];
 
 function textAt(values: readonly unknown[], index: number, name: string): string {
@@ -232,7 +236,7 @@ function textAt(values: readonly unknown[], index: number, name: string): string
   return value;
 }
 
-function countAt(values: readonly unknown[], index: number, name: string): number {
+function integerAt(values: readonly unknown[], index: number, name: string): number {
   const value = plain(values[index]);
   if (typeof value === 'number' && Number.isInteger(value) && value >= 0) return value;
   throw new Misuse(
@@ -240,7 +244,7 @@ function countAt(values: readonly unknown[], index: number, name: string): numbe
   );
 }
 
-function expectCount(values: readonly unknown[], count: number, name: string, example: string): void {
+function requireCount(values: readonly unknown[], count: number, name: string, example: string): void {
   if (values.length === count) return;
   throw new Misuse(`${name} takes ${count} value${count === 1 ? '' : 's'}, not ${values.length}: ${example}`);
 }
@@ -250,44 +254,45 @@ function missingIn(table: Table): unknown {
   return Object.values(table).every((value) => typeof value === 'string') ? '' : undefined;
 }
 
-function itemOf(value: unknown, key: unknown): unknown {
-  const [found, place] = [value === NIL_TABLE ? {} : value === NIL_LIST ? [] : plain(value), plain(key)];
-  if (isTable(found)) {
-    if (typeof place !== 'string')
-      throw new Misuse(`the keys of an object are strings, not ${typeName(place)}`);
-    return Object.hasOwn(found, place) ? found[place] : missingIn(found);
+/** Implements `index` for one key. */
+function itemOf(value: unknown, keyValue: unknown): unknown {
+  const data = value === NIL_TABLE ? {} : value === NIL_LIST ? [] : plain(value);
+  const key = plain(keyValue);
+  if (isTable(data)) {
+    if (typeof key !== 'string') throw new Misuse(`the keys of an object are strings, not ${typeName(key)}`);
+    return Object.hasOwn(data, key) ? data[key] : missingIn(data);
   }
-  if (found instanceof TemplateObject && typeof place === 'string') {
-    const field = found.field(place);
+  if (data instanceof TemplateObject && typeof key === 'string') {
+    const field = data.field(key);
     if (field !== undefined) return field;
-    throw new Misuse(`unknown field ${place}`);
+    throw new Misuse(`unknown field ${key}`);
   }
-  const items = typeof found === 'string' ? new TextEncoder().encode(found) : found;
+  const items = typeof data === 'string' ? new TextEncoder().encode(data) : data;
   if (!isList(items) && !(items instanceof Uint8Array))
-    throw new Misuse(`${typeName(found)} cannot be indexed`);
-  if (typeof place !== 'number') throw new Misuse(`a list is indexed by numbers, not ${typeName(place)}`);
-  if (place < 0 || place >= items.length) throw new Misuse(`index out of range: ${place}`);
-  return items[place];
+    throw new Misuse(`${typeName(data)} cannot be indexed`);
+  if (typeof key !== 'number') throw new Misuse(`a list is indexed by numbers, not ${typeName(key)}`);
+  if (key < 0 || key >= items.length) throw new Misuse(`index out of range: ${key}`);
+  return items[key];
 }
 
 function sliceOf([value, ...bounds]: readonly unknown[]): unknown {
-  const found = plain(value);
-  if (typeof found !== 'string' && !isList(found)) throw new Misuse(`${typeName(found)} cannot be sliced`);
+  const data = plain(value);
+  if (typeof data !== 'string' && !isList(data)) throw new Misuse(`${typeName(data)} cannot be sliced`);
   if (bounds.length > 3) throw new Misuse('slice takes a value and at most three indexes');
-  const places = bounds.map((_, index) => countAt(bounds, index, 'slice'));
-  const bytes = typeof found === 'string' ? new TextEncoder().encode(found) : found;
-  const [from = 0, to = bytes.length] = places;
+  const indexes = bounds.map((_, index) => integerAt(bounds, index, 'slice'));
+  const bytes = typeof data === 'string' ? new TextEncoder().encode(data) : data;
+  const [from = 0, to = bytes.length] = indexes;
   if (from > to || to > bytes.length) throw new Misuse(`index out of range: ${Math.max(from, to)}`);
   return isList(bytes) ? bytes.slice(from, to) : new TextDecoder().decode(bytes.slice(from, to));
 }
 
 function lengthOf(value: unknown): number {
   if (value === NIL_LIST || value === NIL_TABLE) return 0;
-  const found = plain(value);
-  if (typeof found === 'string') return new TextEncoder().encode(found).length;
-  if (isList(found)) return found.length;
-  if (isTable(found)) return Object.keys(found).length;
-  throw new Misuse(`${typeName(found)} has no length`);
+  const data = plain(value);
+  if (typeof data === 'string') return new TextEncoder().encode(data).length;
+  if (isList(data)) return data.length;
+  if (isTable(data)) return Object.keys(data).length;
+  throw new Misuse(`${typeName(data)} has no length`);
 }
 
 /** Implements Go's `fmt.Sprint`: adds spaces only between two values that are not strings. */
@@ -301,7 +306,7 @@ function printed(values: readonly unknown[]): string {
     .join('');
 }
 
-const HTML: Readonly<Record<string, string>> = {
+const HTML_ENTITIES: Readonly<Record<string, string>> = {
   '&': '&amp;',
   '<': '&lt;',
   '>': '&gt;',
@@ -310,7 +315,7 @@ const HTML: Readonly<Record<string, string>> = {
   '\0': '\ufffd',
 };
 
-/** Escapes text for a JavaScript string, whatever surrounds it. */
+/** Escapes text for a JavaScript string, which may be part of an HTML page. */
 function scriptText(text: string): string {
   return text
     .replace(/[\\'"]/g, '\\$&')
@@ -326,14 +331,14 @@ const BUILT_IN: readonly (readonly [name: string, call: TemplateFunction])[] = [
   [
     'not',
     (values) => {
-      expectCount(values, 1, 'not', 'not .Self');
+      requireCount(values, 1, 'not', 'not .Self');
       return !isTrue(values[0]);
     },
   ],
   [
     'len',
     (values) => {
-      expectCount(values, 1, 'len', 'len .Names');
+      requireCount(values, 1, 'len', 'len .Names');
       return lengthOf(values[0]);
     },
   ],
@@ -348,7 +353,7 @@ const BUILT_IN: readonly (readonly [name: string, call: TemplateFunction])[] = [
   ['print', printed],
   ['println', (values) => `${values.map(textOf).join(' ')}\n`],
   ['printf', (values, spend) => formatText(textAt(values, 0, 'printf'), values.slice(1), spend)],
-  ['html', (values) => printed(values).replace(/[&<>"'\0]/g, (character) => HTML[character] ?? '')],
+  ['html', (values) => printed(values).replace(/[&<>"'\0]/g, (character) => HTML_ENTITIES[character] ?? '')],
   ['js', (values) => scriptText(printed(values))],
   [
     'urlquery',
@@ -370,9 +375,9 @@ function truncated(text: string, length: number): string {
   return new TextDecoder().decode(bytes.slice(0, end));
 }
 
-function ofText(name: string, change: (text: string) => string): TemplateFunction {
+function textFunction(name: string, change: (text: string) => string): TemplateFunction {
   return (values) => {
-    expectCount(values, 1, name, `${name} .Name`);
+    requireCount(values, 1, name, `${name} .Name`);
     return change(textAt(values, 0, name));
   };
 }
@@ -382,35 +387,35 @@ const DOCKER: readonly (readonly [name: string, call: TemplateFunction])[] = [
   [
     'json',
     (values) => {
-      expectCount(values, 1, 'json', 'json .');
+      requireCount(values, 1, 'json', 'json .');
       return jsonText(values[0]);
     },
   ],
   [
     'split',
     (values) => {
-      expectCount(values, 2, 'split', 'split .Image ":"');
+      requireCount(values, 2, 'split', 'split .Image ":"');
       return textAt(values, 0, 'split').split(textAt(values, 1, 'split'));
     },
   ],
   [
     'join',
     (values) => {
-      expectCount(values, 2, 'join', 'join .Args " "');
+      requireCount(values, 2, 'join', 'join .Args " "');
       const list = plain(values[0]) ?? [];
       if (!isList(list)) throw new Misuse(`join takes a list, not ${typeName(list)}`);
       return list.map((_, index) => textAt(list, index, 'join')).join(textAt(values, 1, 'join'));
     },
   ],
-  ['title', ofText('title', titled)],
-  ['lower', ofText('lower', (text) => text.toLowerCase())],
-  ['upper', ofText('upper', (text) => text.toUpperCase())],
+  ['title', textFunction('title', titled)],
+  ['lower', textFunction('lower', (text) => text.toLowerCase())],
+  ['upper', textFunction('upper', (text) => text.toUpperCase())],
   [
     'pad',
     (values, spend) => {
-      expectCount(values, 3, 'pad', 'pad .Name 1 2');
+      requireCount(values, 3, 'pad', 'pad .Name 1 2');
       const text = textAt(values, 0, 'pad');
-      const [before, after] = [countAt(values, 1, 'pad'), countAt(values, 2, 'pad')];
+      const [before, after] = [integerAt(values, 1, 'pad'), integerAt(values, 2, 'pad')];
       spend(before + after);
       return text === '' ? '' : `${' '.repeat(before)}${text}${' '.repeat(after)}`;
     },
@@ -418,8 +423,8 @@ const DOCKER: readonly (readonly [name: string, call: TemplateFunction])[] = [
   [
     'truncate',
     (values) => {
-      expectCount(values, 2, 'truncate', 'truncate .ID 12');
-      return truncated(textAt(values, 0, 'truncate'), countAt(values, 1, 'truncate'));
+      requireCount(values, 2, 'truncate', 'truncate .ID 12');
+      return truncated(textAt(values, 0, 'truncate'), integerAt(values, 1, 'truncate'));
     },
   ],
 ];
@@ -433,14 +438,14 @@ export const FUNCTIONS: Functions = new Map([...BUILT_IN, ...DOCKER]);
 
 export const FUNCTION_NAMES: readonly string[] = ['and', 'or', ...FUNCTIONS.keys()].sort();
 
-function asHeading([value]: readonly unknown[]): unknown {
+function unchanged([value]: readonly unknown[]): unknown {
   return value;
 }
 
-/** The functions for headings, which only align the text and do not change it. */
+/** The functions for the headings of a table. They can only align the text, so the others return it unchanged. */
 export const HEADING_FUNCTIONS: Functions = new Map([
   ...FUNCTIONS,
   ...['json', 'split', 'join', 'title', 'lower', 'upper', 'truncate'].map(
-    (name) => [name, asHeading] as const,
+    (name) => [name, unchanged] as const,
   ),
 ]);

@@ -1,7 +1,7 @@
 /** A function of a template was called with invalid arguments. */
 export class Misuse extends Error {}
 
-/** Counts `length` new characters, and ends the template when the total exceeds its limit. */
-export type Spend = (length: number) => void;
+/** Counts characters of the output, and throws when the template has written too many. */
+export type CountOutput = (length: number) => void;
 
-export type TemplateFunction = (values: readonly unknown[], spend: Spend) => unknown;
+export type TemplateFunction = (values: readonly unknown[], spend: CountOutput) => unknown;

@@ -3,7 +3,7 @@ import { TemplateFault } from './fault.ts';
 import { type Segment, splitTemplate, type Token } from './tokens.ts';
 import type { Choice, Command, Operand, Pipeline, Statement, Template } from './tree.ts';
 
-/** The end of a block: `end`, or `else` with the unread words of its condition. */
+/** The end of a block: `end`, or `else` with its unread words, such as `if .A`. `text` is the end of the template. */
 interface Ending {
   readonly word: 'end' | 'else' | 'text';
   readonly rest: Words;
@@ -14,8 +14,7 @@ interface Block {
   readonly ending: Ending;
 }
 
-/** Parses the statements of a template. */
-class Reader {
+class TemplateParser {
   readonly #segments: readonly Segment[];
   readonly #functions: readonly string[];
   readonly defined = new Map<string, readonly Statement[]>();
@@ -26,7 +25,7 @@ class Reader {
     this.#functions = functions;
   }
 
-  /** Parses a block. `opening` is the offset of the block that must be closed; undefined for the whole template. */
+  /** `opening` is the offset of the block that must be closed; undefined for the whole template. */
   readBlock(
     variables: readonly string[],
     opening: number | undefined,
@@ -35,7 +34,7 @@ class Reader {
   ): Block {
     if (depth > MAX_DEPTH)
       throw new TemplateFault(`blocks are nested more than ${MAX_DEPTH} deep`, opening ?? 0);
-    const known: Known = { functions: this.#functions, variables: [...variables] };
+    const scope: Scope = { functions: this.#functions, variables: [...variables] };
     const statements: Statement[] = [];
     for (;;) {
       const segment = this.#segments[this.#next++];
@@ -57,14 +56,14 @@ class Reader {
         words.take();
         return { statements, ending: { word, rest: words } };
       }
-      statements.push(...this.#readStatement(word, words, known, segment.at, depth, isLoop));
+      statements.push(...this.#readStatement(word, words, scope, segment.at, depth, isLoop));
     }
   }
 
   #readStatement(
     word: string,
     words: Words,
-    known: Known,
+    scope: Scope,
     at: number,
     depth: number,
     isLoop: boolean,
@@ -74,7 +73,7 @@ class Reader {
       case 'with':
       case 'range':
         words.take();
-        return [this.#readChoice(word, words, known, at, depth, isLoop)];
+        return [this.#readChoice(word, words, scope, at, depth, isLoop)];
       case 'break':
       case 'continue':
         words.take();
@@ -85,31 +84,31 @@ class Reader {
       case 'block':
       case 'template':
         words.take();
-        return this.#readNamed(word, words, known, at, depth);
+        return this.#readNamed(word, words, scope, at, depth);
       default:
-        return [{ kind: 'show', pipeline: wholePipeline(words, known) }];
+        return [{ kind: 'show', pipeline: wholePipeline(words, scope) }];
     }
   }
 
   #readChoice(
     kind: Choice['kind'],
     words: Words,
-    known: Known,
+    scope: Scope,
     at: number,
     depth: number,
     isLoop: boolean,
   ): Choice {
     // Variables of the condition are visible in both branches, but not after them.
-    const inner: Known = { functions: known.functions, variables: [...known.variables] };
+    const inner: Scope = { functions: scope.functions, variables: [...scope.variables] };
     const pipeline = wholePipeline(words, inner, kind === 'range');
     const body = this.readBlock(inner.variables, at, depth + 1, isLoop || kind === 'range');
     if (body.ending.word === 'end') {
       expectEnd(body.ending.rest);
       return { kind, pipeline, body: body.statements, otherwise: [] };
     }
+    // `{{else if …}}` and `{{else with …}}`.
     const { rest } = body.ending;
-    const next = rest.peek()?.text;
-    if (next !== undefined && next === kind && kind !== 'range') {
+    if (kind !== 'range' && rest.peek()?.text === kind) {
       rest.take();
       const choice = this.#readChoice(kind, rest, inner, at, depth + 1, isLoop);
       return { kind, pipeline, body: body.statements, otherwise: [choice] };
@@ -125,7 +124,7 @@ class Reader {
   #readNamed(
     kind: 'define' | 'block' | 'template',
     words: Words,
-    known: Known,
+    scope: Scope,
     at: number,
     depth: number,
   ): readonly Statement[] {
@@ -133,7 +132,7 @@ class Reader {
     if (name?.kind !== 'text')
       throw new TemplateFault(`{{${kind}}} needs a quoted name`, at, `write {{${kind} "name"}}`);
     let data: Pipeline | undefined;
-    if (kind !== 'define' && words.peek() !== undefined) data = readPipeline(words, known);
+    if (kind !== 'define' && words.peek() !== undefined) data = readPipeline(words, scope);
     if (kind === 'block' && data === undefined)
       throw new TemplateFault('{{block}} needs a value', at, 'write {{block "name" .}}');
     expectEnd(words);
@@ -151,22 +150,22 @@ class Reader {
 function expectEnd(words: Words): void {
   const rest = words.peek();
   if (rest !== undefined)
-    throw new TemplateFault(`unexpected "${rest.text}"`, rest.at, 'unexpected extra value');
+    throw new TemplateFault(`unexpected "${rest.text}"`, rest.at, 'remove it, or move it into its own {{ }}');
 }
 
-function wholePipeline(words: Words, known: Known, isRange = false): Pipeline {
-  const pipeline = readPipeline(words, known, 0, isRange);
+function wholePipeline(words: Words, scope: Scope, isRange = false): Pipeline {
+  const pipeline = readPipeline(words, scope, 0, isRange);
   expectEnd(words);
   return pipeline;
 }
 
-/** Parses a template of Go's text/template. `written` converts the text outside of actions. Throws TemplateFault. */
+/** Parses a template of Go's text/template. `convertText` changes the text outside of actions. Throws TemplateFault. */
 export function parseTemplate(
   text: string,
   functions: readonly string[],
-  written?: (text: string) => string,
+  convertText?: (text: string) => string,
 ): Template {
-  const reader = new Reader(splitTemplate(text, written), functions);
+  const reader = new TemplateParser(splitTemplate(text, convertText), functions);
   const { statements } = reader.readBlock([], undefined, 0, false);
   return { body: statements, defined: reader.defined };
 }
@@ -206,7 +205,7 @@ class Words {
 }
 
 /** The names that a pipeline can use. */
-interface Known {
+interface Scope {
   readonly functions: readonly string[];
   /** Visible variables, the latest last; a pipeline adds its own. */
   readonly variables: string[];
@@ -230,20 +229,20 @@ function numberOf({ text, at }: Token): number | bigint {
     !Number.isSafeInteger(value) &&
     /^(?:0[xXbBoO][\da-fA-F]+|\d+)$/.test(unsigned)
   ) {
-    const whole = isNegative ? -BigInt(unsigned) : BigInt(unsigned);
-    if (BigInt.asIntN(64, whole) !== whole) throw new TemplateFault(`integer overflow: ${text}`, at);
-    return whole;
+    const integer = isNegative ? -BigInt(unsigned) : BigInt(unsigned);
+    if (BigInt.asIntN(64, integer) !== integer) throw new TemplateFault(`integer overflow: ${text}`, at);
+    return integer;
   }
   return isNegative ? -value : value;
 }
 
-function unknownFunction({ text, at }: Token, { functions }: Known): TemplateFault {
+function unknownFunction({ text, at }: Token, { functions }: Scope): TemplateFault {
   const near = nearestWord(text, functions);
   const help = near === null ? `available functions: ${functions.join(', ')}` : `did you mean ${near}?`;
   return new TemplateFault(`function "${text}" not defined`, at, help);
 }
 
-function readStart(words: Words, known: Known, depth: number): Operand {
+function readStart(words: Words, scope: Scope, depth: number): Operand {
   const token = words.take();
   if (token === undefined) throw new TemplateFault('missing value', words.at, 'use a field such as .ID');
   const place = { fields: [], at: token.at };
@@ -257,7 +256,7 @@ function readStart(words: Words, known: Known, depth: number): Operand {
     case 'field':
       return { kind: 'dot', fields: [token.text], at: token.at };
     case 'variable':
-      if (token.text !== '$' && !known.variables.includes(token.text)) {
+      if (token.text !== '$' && !scope.variables.includes(token.text)) {
         throw new TemplateFault(
           `undefined variable "${token.text}"`,
           token.at,
@@ -268,13 +267,13 @@ function readStart(words: Words, known: Known, depth: number): Operand {
     case 'word': {
       const value = CONSTANTS.get(token.text);
       if (value !== undefined) return { kind: 'constant', value, ...place };
-      if (!known.functions.includes(token.text)) throw unknownFunction(token, known);
+      if (!scope.functions.includes(token.text)) throw unknownFunction(token, scope);
       return { kind: 'function', name: token.text, ...place };
     }
     case 'mark': {
       if (token.text !== '(')
         throw new TemplateFault(`unexpected "${token.text}"`, token.at, 'missing value before the pipe');
-      const pipeline = readPipeline(words, known, depth + 1);
+      const pipeline = readPipeline(words, scope, depth + 1);
       if (!words.takeMark(')'))
         throw new TemplateFault('unclosed left parenthesis', token.at, 'close it with ")"');
       return { kind: 'pipeline', pipeline, ...place };
@@ -283,8 +282,8 @@ function readStart(words: Words, known: Known, depth: number): Operand {
 }
 
 /** Parses `.A.B`, `$x.A`, `(…).A` or a constant. */
-function readOperand(words: Words, known: Known, depth: number): Operand {
-  const start = readStart(words, known, depth);
+function readOperand(words: Words, scope: Scope, depth: number): Operand {
+  const start = readStart(words, scope, depth);
   const fields = [...start.fields];
   for (let next = words.peek(); next?.kind === 'field' && next.glued; next = words.peek()) {
     const isDot = start.kind === 'dot' && start.fields.length === 0;
@@ -305,12 +304,12 @@ function isEnd(token: Token | undefined): boolean {
   return token === undefined || (token.kind === 'mark' && token.text !== '(');
 }
 
-function readCommand(words: Words, known: Known, depth: number): Command {
-  const first = readOperand(words, known, depth);
+function readCommand(words: Words, scope: Scope, depth: number): Command {
+  const first = readOperand(words, scope, depth);
   if (first.kind === 'constant' && first.value === null)
     throw new TemplateFault('nil is not a command', first.at);
   const values: Operand[] = [];
-  while (!isEnd(words.peek())) values.push(readOperand(words, known, depth));
+  while (!isEnd(words.peek())) values.push(readOperand(words, scope, depth));
   return { first, values };
 }
 
@@ -324,11 +323,11 @@ function readVariables(
     const token = words.peek(ahead);
     return token?.kind === 'mark' && marks.includes(token.text);
   };
-  const isSecond = words.peek(2)?.kind === 'variable' && isMark(1, ',') && isMark(3, ':=', '=');
-  const isDeclaration = words.peek()?.kind === 'variable' && (isMark(1, ':=', '=') || isSecond);
+  const hasTwo = words.peek(2)?.kind === 'variable' && isMark(1, ',') && isMark(3, ':=', '=');
+  const isDeclaration = words.peek()?.kind === 'variable' && (isMark(1, ':=', '=') || hasTwo);
   if (!isDeclaration) return { variables, assigns: false };
-  if (isSecond && !isRange) throw new TemplateFault('only range can declare two variables', words.at);
-  for (let count = isSecond ? 2 : 1; count > 0; count--) {
+  if (hasTwo && !isRange) throw new TemplateFault('only range can declare two variables', words.at);
+  for (let count = hasTwo ? 2 : 1; count > 0; count--) {
     variables.push(words.take()?.text ?? '');
     if (count > 1) words.take();
   }
@@ -336,24 +335,24 @@ function readVariables(
 }
 
 /** Parses `$x := a b | c d` up to a closing parenthesis or the end. Throws TemplateFault. */
-function readPipeline(words: Words, known: Known, depth = 0, isRange = false): Pipeline {
+function readPipeline(words: Words, scope: Scope, depth = 0, isRange = false): Pipeline {
   const { at } = words;
   if (depth > MAX_DEPTH) throw new TemplateFault(`parentheses are nested more than ${MAX_DEPTH} deep`, at);
   const { variables, assigns } = readVariables(words, isRange);
-  const commands = [readCommand(words, known, depth)];
+  const commands = [readCommand(words, scope, depth)];
   while (words.takeMark('|')) {
-    const command = readCommand(words, known, depth);
+    const command = readCommand(words, scope, depth);
     if (
       command.first.kind === 'constant' ||
       (command.first.kind === 'dot' && command.first.fields.length === 0)
     ) {
-      throw new TemplateFault('after "|" comes a function', command.first.at);
+      throw new TemplateFault('expected a function after "|"', command.first.at);
     }
     commands.push(command);
   }
-  const unknown = assigns ? variables.find((name) => !known.variables.includes(name)) : undefined;
+  const unknown = assigns ? variables.find((name) => !scope.variables.includes(name)) : undefined;
   if (unknown !== undefined)
     throw new TemplateFault(`undefined variable "${unknown}"`, at, `declare it with {{${unknown} := …}}`);
-  if (!assigns) known.variables.push(...variables);
+  if (!assigns) scope.variables.push(...variables);
   return { commands, variables, assigns, at };
 }

@@ -4,12 +4,12 @@ import { FUNCTIONS, type Functions } from './functions.ts';
 import { Misuse } from './misuse.ts';
 import type { Choice, Command, Operand, Pipeline, Statement, Template } from './tree.ts';
 import {
+  FormattedValue,
   isList,
   isTable,
   isTrue,
   NIL_TABLE,
   plain,
-  Shown,
   shownText,
   sortedEntries,
   TemplateObject,
@@ -19,17 +19,21 @@ import {
 /** The maximum depth of template calls. */
 const MAX_CALLS = 100;
 
-interface Filling extends State {
-  readonly refusesNothing: boolean;
+interface RenderState extends EvaluationState {
+  readonly failsOnNil: boolean;
   readonly template: Template;
   readonly output: string[];
   readonly calls: number;
 }
 
-/** How a list of statements ended: `break` and `continue` apply to the enclosing loop. */
-type Ended = 'done' | 'break' | 'continue';
+/** How a list of statements ended. `break` and `continue` apply to the enclosing loop. */
+type Outcome = 'done' | 'break' | 'continue';
 
-function set({ variables, assigns }: Pipeline, values: readonly unknown[], state: Filling): void {
+function setVariables(
+  { variables, assigns }: Pipeline,
+  values: readonly unknown[],
+  state: RenderState,
+): void {
   for (const [index, name] of variables.entries()) {
     const known = assigns ? state.variables.findLast((variable) => variable.name === name) : undefined;
     if (known === undefined) state.variables.push({ name, value: values[index] });
@@ -51,40 +55,40 @@ function* numbersBelow(count: number): Iterable<readonly [number, number]> {
   for (let number = 0; number < count; number++) yield [number, number];
 }
 
-function runLoop({ pipeline, body, otherwise }: Choice, dot: unknown, state: Filling): Ended {
+function runLoop({ pipeline, body, otherwise }: Choice, dot: unknown, state: RenderState): Outcome {
   const value = evaluate(pipeline, dot, state);
   let isEmpty = true;
   for (const [place, item] of itemsOf(value, pipeline.at)) {
     isEmpty = false;
-    const known = state.variables.length;
-    set(pipeline, pipeline.variables.length === 2 ? [place, item] : [item], state);
-    const ended = runAll(body, item, state);
-    state.variables.length = known;
-    if (ended === 'break') break;
+    const outerCount = state.variables.length;
+    setVariables(pipeline, pipeline.variables.length === 2 ? [place, item] : [item], state);
+    const outcome = runAll(body, item, state);
+    state.variables.length = outerCount;
+    if (outcome === 'break') break;
   }
   return isEmpty ? runAll(otherwise, dot, state) : 'done';
 }
 
-function runChoice(choice: Choice, dot: unknown, state: Filling): Ended {
+function runChoice(choice: Choice, dot: unknown, state: RenderState): Outcome {
   const known = state.variables.length;
-  let ended: Ended;
+  let outcome: Outcome;
   if (choice.kind === 'range') {
-    ended = runLoop(choice, dot, state);
+    outcome = runLoop(choice, dot, state);
   } else {
     const value = evaluate(choice.pipeline, dot, state);
-    set(choice.pipeline, [value], state);
+    setVariables(choice.pipeline, [value], state);
     const isChosen = isTrue(value);
     const inner = isChosen && choice.kind === 'with' ? value : dot;
-    ended = runAll(isChosen ? choice.body : choice.otherwise, inner, state);
+    outcome = runAll(isChosen ? choice.body : choice.otherwise, inner, state);
   }
   state.variables.length = known;
-  return ended;
+  return outcome;
 }
 
 function callTemplate(
   { name, data, at }: Extract<Statement, { kind: 'template' }>,
   dot: unknown,
-  state: Filling,
+  state: RenderState,
 ): void {
   const body = state.template.defined.get(name);
   if (body === undefined)
@@ -95,12 +99,12 @@ function callTemplate(
   runAll(body, value, { ...state, variables: [{ name: '$', value }], calls: state.calls + 1 });
 }
 
-function write(text: string, at: number, state: Filling): void {
+function write(text: string, at: number, state: RenderState): void {
   spend(state, text.length, at);
   state.output.push(text);
 }
 
-function runOne(statement: Statement, dot: unknown, state: Filling): Ended {
+function runOne(statement: Statement, dot: unknown, state: RenderState): Outcome {
   switch (statement.kind) {
     case 'text':
       write(statement.text, 0, state);
@@ -108,9 +112,9 @@ function runOne(statement: Statement, dot: unknown, state: Filling): Ended {
     case 'show': {
       const { pipeline } = statement;
       const value = evaluate(pipeline, dot, state);
-      set(pipeline, [value], state);
+      setVariables(pipeline, [value], state);
       if (pipeline.variables.length > 0) return 'done';
-      if (state.refusesNothing && (value === undefined || value === null))
+      if (state.failsOnNil && (value === undefined || value === null))
         throw new TemplateFault('the value is nil', pipeline.at, 'check it first: {{with .A}}{{.}}{{end}}');
       write(shownText(value), pipeline.at, state);
       return 'done';
@@ -127,34 +131,34 @@ function runOne(statement: Statement, dot: unknown, state: Filling): Ended {
   }
 }
 
-function runAll(statements: readonly Statement[], dot: unknown, state: Filling): Ended {
+function runAll(statements: readonly Statement[], dot: unknown, state: RenderState): Outcome {
   for (const statement of statements) {
     spend(state, STEP_EFFORT, 0);
-    const ended = runOne(statement, dot, state);
-    if (ended !== 'done') return ended;
+    const outcome = runOne(statement, dot, state);
+    if (outcome !== 'done') return outcome;
   }
   return 'done';
 }
 
-export interface FillOptions {
+export interface RenderOptions {
   /** The available functions; absent = those of the command line. */
   readonly functions?: Functions | undefined;
   /** The maximum number of steps and characters. */
   readonly maxEffort?: number;
   /** True when a missing value is an error; otherwise it prints as `<no value>`. */
-  readonly refusesNothing?: boolean;
+  readonly failsOnNil?: boolean;
 }
 
-/** Renders a template with the data of one object. Throws TemplateFault. */
-export function fillTemplate(
+/** Throws TemplateFault. */
+export function renderTemplate(
   template: Template,
   data: unknown,
-  { functions = FUNCTIONS, maxEffort = MAX_EFFORT, refusesNothing = false }: FillOptions = {},
+  { functions = FUNCTIONS, maxEffort = MAX_EFFORT, failsOnNil = false }: RenderOptions = {},
 ): string {
   const output: string[] = [];
   const variables = [{ name: '$', value: data }];
   const state = { functions, variables, effort: { left: maxEffort } };
-  runAll(template.body, data, { ...state, template, output, calls: 0, refusesNothing });
+  runAll(template.body, data, { ...state, template, output, calls: 0, failsOnNil });
   return output.join('');
 }
 
@@ -163,22 +167,21 @@ const MAX_EFFORT = 50_000_000;
 /** The cost of a step in characters. */
 const STEP_EFFORT = 25;
 
-/** A variable; the latest with a name wins. */
+/** A variable hides earlier ones with the same name. */
 interface Variable {
   readonly name: string;
   value: unknown;
 }
 
-/** The state of a template while it is rendered. */
-interface State {
+interface EvaluationState {
   readonly functions: Functions;
   readonly variables: Variable[];
-  /** The remaining effort. */
+  /** The remaining steps and characters, in characters. */
   readonly effort: { left: number };
 }
 
 /** Throws when a template runs too long or writes too much. */
-function spend({ effort }: State, cost: number, at: number): void {
+function spend({ effort }: EvaluationState, cost: number, at: number): void {
   effort.left -= cost;
   if (effort.left < 0)
     throw new TemplateFault('the output of the template is too large', at, 'use shorter loops and strings');
@@ -194,12 +197,11 @@ function unknownField(name: string, owner: TemplateObject, at: number): Template
   return new TemplateFault(`unknown field .${name}`, at, help);
 }
 
-/** Returns the value of a field; a function is called with the arguments after it. */
 function fieldOf(owner: unknown, name: string, at: number): unknown {
   // Fields of a missing value are missing too.
-  if (owner === undefined || (owner instanceof Shown && owner.value === undefined)) return owner;
+  if (owner === undefined || (owner instanceof FormattedValue && owner.value === undefined)) return owner;
   if (owner === NIL_TABLE) return undefined;
-  if (owner === null || (owner instanceof Shown && owner.value === null)) {
+  if (owner === null || (owner instanceof FormattedValue && owner.value === null)) {
     throw new TemplateFault(`cannot read .${name} of nil`, at, 'check it first: {{with .A}}{{.B}}{{end}}');
   }
   if (owner instanceof TemplateObject) {
@@ -217,7 +219,7 @@ function fieldOf(owner: unknown, name: string, at: number): unknown {
   return Object.hasOwn(owner, name) ? owner[name] : undefined;
 }
 
-function call(state: State, at: number, name: string, work: () => unknown): unknown {
+function call(state: EvaluationState, at: number, name: string, work: () => unknown): unknown {
   try {
     const value = work();
     if (typeof value === 'string') spend(state, value.length, at);
@@ -228,7 +230,7 @@ function call(state: State, at: number, name: string, work: () => unknown): unkn
   }
 }
 
-function startOf(operand: Operand, dot: unknown, state: State): unknown {
+function startOf(operand: Operand, dot: unknown, state: EvaluationState): unknown {
   switch (operand.kind) {
     case 'constant':
       return operand.value;
@@ -243,19 +245,24 @@ function startOf(operand: Operand, dot: unknown, state: State): unknown {
   }
 }
 
-/** Returns the value of an operand; `given` are the arguments after it. */
-function operandValue(operand: Operand, dot: unknown, state: State, given: readonly unknown[] = []): unknown {
+/** If the value is a function, it is called with these arguments. */
+function operandValue(
+  operand: Operand,
+  dot: unknown,
+  state: EvaluationState,
+  callArguments: readonly unknown[] = [],
+): unknown {
   spend(state, STEP_EFFORT, operand.at);
   let value = startOf(operand, dot, state);
   for (const [index, name] of operand.fields.entries()) {
     value = fieldOf(value, name, operand.at);
     if (typeof value !== 'function') continue;
     const method = value;
-    const values = index === operand.fields.length - 1 ? given : [];
+    const values = index === operand.fields.length - 1 ? callArguments : [];
     value = call(state, operand.at, name, () => method(...values));
     if (index === operand.fields.length - 1) return value;
   }
-  if (given.length > 0) {
+  if (callArguments.length > 0) {
     const what = operand.fields.length === 0 ? 'a value' : `.${operand.fields.join('.')}`;
     throw new TemplateFault(
       `${what} is not a function and takes no arguments`,
@@ -266,7 +273,7 @@ function operandValue(operand: Operand, dot: unknown, state: State, given: reado
   return value;
 }
 
-function callFunction(name: string, values: readonly unknown[], at: number, state: State): unknown {
+function callFunction(name: string, values: readonly unknown[], at: number, state: EvaluationState): unknown {
   return call(state, at, name, () =>
     state.functions.get(name)?.(values, (length) => spend(state, length, at)),
   );
@@ -283,13 +290,16 @@ function callLogic(name: string, values: readonly (() => unknown)[], at: number)
   return value;
 }
 
-/**
- * Runs a command. `before` is the result of the previous command, used as the last argument; empty for the first one.
- */
-function run({ first, values }: Command, dot: unknown, state: State, before: readonly unknown[]): unknown {
+/** The last argument of the command is `before`, the result of the previous command, if there is one. */
+function runCommand(
+  { first, values }: Command,
+  dot: unknown,
+  state: EvaluationState,
+  before: readonly unknown[],
+): unknown {
   if (first.kind !== 'function') {
-    const given = values.map((value) => operandValue(value, dot, state));
-    return operandValue(first, dot, state, [...given, ...before]);
+    const argumentValues = values.map((value) => operandValue(value, dot, state));
+    return operandValue(first, dot, state, [...argumentValues, ...before]);
   }
   spend(state, STEP_EFFORT, first.at);
   if (first.name === 'and' || first.name === 'or') {
@@ -299,13 +309,13 @@ function run({ first, values }: Command, dot: unknown, state: State, before: rea
     ];
     return callLogic(first.name, later, first.at);
   }
-  const given = values.map((value) => operandValue(value, dot, state));
-  return callFunction(first.name, [...given, ...before], first.at, state);
+  const argumentValues = values.map((value) => operandValue(value, dot, state));
+  return callFunction(first.name, [...argumentValues, ...before], first.at, state);
 }
 
 /** Returns the result of a pipeline; the caller sets its variables. Throws TemplateFault. */
-function evaluate({ commands }: Pipeline, dot: unknown, state: State): unknown {
+function evaluate({ commands }: Pipeline, dot: unknown, state: EvaluationState): unknown {
   let before: readonly unknown[] = [];
-  for (const command of commands) before = [run(command, dot, state, before)];
+  for (const command of commands) before = [runCommand(command, dot, state, before)];
   return before[0];
 }

@@ -6,7 +6,7 @@ export interface Token {
   /** The content of a string, the name of a field without its dot, or else the source text. */
   readonly text: string;
   readonly at: number;
-  /** True without a space before it: `.A.B` is one value, `.A .B` are two. */
+  /** True if no space precedes it: `.A.B` is one value, `.A .B` are two. */
   readonly glued: boolean;
 }
 
@@ -15,7 +15,7 @@ export type Segment =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'action'; readonly tokens: readonly Token[]; readonly at: number; readonly end: number };
 
-const BLANKS = /[ \t\r\n]*/y;
+const WHITESPACE = /[ \t\r\n]*/y;
 const COMMENT = /\{\{(?:-[ \t\r\n])?\/\*/y;
 const COMMENT_END = /\*\/(?:[ \t\r\n]-)?\}\}/y;
 const ESCAPES: ReadonlyMap<string, string> = new Map(
@@ -53,7 +53,7 @@ function makeTokenPatterns(): readonly TokenPattern[] {
   ];
 }
 
-/** Created for the first template: compiling the Unicode classes takes longer than printing most lists. */
+/** Created for the first template, because this takes longer than the output of most lists. */
 let tokenPatterns: readonly TokenPattern[] | undefined;
 
 function matchAt(pattern: RegExp, text: string, position: number): string | undefined {
@@ -62,7 +62,7 @@ function matchAt(pattern: RegExp, text: string, position: number): string | unde
 }
 
 function unquote(constant: string, at: number): string {
-  const wrong = (sequence: string) =>
+  const unknownEscape = (sequence: string) =>
     new TemplateFault(`unknown escape sequence ${sequence}`, at, 'write \\\\ for a backslash');
   return constant
     .slice(1, -1)
@@ -70,10 +70,10 @@ function unquote(constant: string, at: number): string {
       const hexadecimal = x ?? u ?? U;
       const code =
         hexadecimal === undefined ? Number.parseInt(octal ?? '', 8) : Number.parseInt(hexadecimal, 16);
-      if (code > 0x10ffff) throw wrong(sequence);
+      if (code > 0x10ffff) throw unknownEscape(sequence);
       const text = Number.isNaN(code) ? ESCAPES.get(letter ?? '') : String.fromCodePoint(code);
       if (text === undefined || sequence === (constant.startsWith('"') ? "\\'" : '\\"'))
-        throw wrong(sequence);
+        throw unknownEscape(sequence);
       return text;
     });
 }
@@ -101,10 +101,11 @@ function readToken(
         );
       return { token: { kind: 'number', text: String(character.codePointAt(0)), ...place }, end };
     }
-    const isWhole =
+    // `1a` and `.A$` are invalid.
+    const isComplete =
       !['number', 'field', 'variable', 'word'].includes(kind) ||
       !/[\p{L}\p{Nd}_$"'`]/u.test(text.charAt(end));
-    if (!isWhole) break;
+    if (!isComplete) break;
     return { token: { kind, text: kind === 'field' ? found.slice(1) : found, ...place }, end };
   }
   const rest = text.slice(position).split('}}', 1)[0] ?? '';
@@ -126,12 +127,12 @@ interface Action {
 function readAction(text: string, start: number, position: number): Action {
   const tokens: Token[] = [];
   for (let at = position; ; ) {
-    const blanks = matchAt(BLANKS, text, at) ?? '';
-    at += blanks.length;
+    const whitespace = matchAt(WHITESPACE, text, at) ?? '';
+    at += whitespace.length;
     if (text.startsWith('}}', at)) return { tokens, end: at + 2, trimsAfter: false };
-    if (blanks !== '' && text.startsWith('-}}', at)) return { tokens, end: at + 3, trimsAfter: true };
+    if (whitespace !== '' && text.startsWith('-}}', at)) return { tokens, end: at + 3, trimsAfter: true };
     if (at >= text.length) throw new TemplateFault('unclosed action', start, 'close it with "}}"');
-    const { token, end } = readToken(text, at, blanks === '');
+    const { token, end } = readToken(text, at, whitespace === '');
     tokens.push(token);
     at = end;
   }
@@ -146,19 +147,19 @@ function readComment(text: string, start: number, position: number): Action {
 }
 
 /**
- * Splits a template into segments. `{{- ` and ` -}}` trim the adjacent whitespace; comments are dropped. `written`
- * converts the text outside of actions. Throws TemplateFault.
+ * `{{- ` and ` -}}` trim the adjacent whitespace; comments are dropped. `convertText` changes the text
+ * outside of actions. Throws TemplateFault.
  */
 export function splitTemplate(
   text: string,
-  written: (text: string) => string = (plain) => plain,
+  convertText: (text: string) => string = (plain) => plain,
 ): readonly Segment[] {
   const segments: Segment[] = [];
   let position = 0;
   let isTrimming = false;
   while (position < text.length) {
     const start = text.indexOf('{{', position);
-    const between = written(text.slice(position, start < 0 ? text.length : start));
+    const between = convertText(text.slice(position, start < 0 ? text.length : start));
     const kept = isTrimming ? between.replace(/^[ \t\r\n]+/, '') : between;
     const trimsBefore = start >= 0 && /^-[ \t\r\n]/.test(text.slice(start + 2, start + 4));
     const shown = trimsBefore ? trimEnd(kept) : kept;
@@ -177,7 +178,7 @@ export function splitTemplate(
   return segments;
 }
 
-/** Trims the end; a regular expression would take quadratic time. */
+/** A regular expression would take quadratic time. */
 function trimEnd(text: string): string {
   let end = text.length;
   while (end > 0 && ' \t\r\n'.includes(text.charAt(end - 1))) end--;

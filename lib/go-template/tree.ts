@@ -43,7 +43,6 @@ export interface Choice {
   readonly otherwise: readonly Statement[];
 }
 
-/** A parsed template and the templates that it defines. */
 export interface Template {
   readonly body: readonly Statement[];
   readonly defined: ReadonlyMap<string, readonly Statement[]>;

@@ -16,13 +16,13 @@ export abstract class TemplateObject {
 }
 
 /**
- * A value that does not print as its JSON: a time, a duration, a nil pointer. With the value undefined, every field
- * exists and is undefined.
+ * A value whose text differs from its JSON, such as a time, a duration or a nil pointer. If `value` is undefined, all
+ * its fields are undefined too.
  */
-export class Shown {
+export class FormattedValue {
   readonly value: unknown;
   readonly text: string;
-  /** The bytes for `printf "%s"` of a value whose JSON is base64. */
+  /** The decoded text for `printf "%s"`, if the JSON is base64. */
   readonly content: string | undefined;
 
   constructor(value: unknown, text: string, content?: string) {
@@ -33,45 +33,43 @@ export class Shown {
 }
 
 /** Go's value for an omitted pointer, list or map. */
-export const NIL_POINTER = new Shown(null, '<nil>');
-export const NIL_LIST = new Shown(null, '[]');
-export const NIL_TABLE = new Shown(null, 'map[]');
+export const NIL_POINTER = new FormattedValue(null, '<nil>');
+export const NIL_LIST = new FormattedValue(null, '[]');
+export const NIL_TABLE = new FormattedValue(null, 'map[]');
 
 export type Table = Readonly<Record<string, unknown>>;
 
-/** Reports whether the value is a list; call {@link plain} first for values with their own format. */
+/** Call {@link plain} first if the value may be a {@link FormattedValue}. */
 export function isList(value: unknown): value is readonly unknown[] {
   return Array.isArray(value);
 }
 
-/** Reports whether the value is a plain object. */
 export function isTable(value: unknown): value is Table {
   return (
     typeof value === 'object' &&
     value !== null &&
     !Array.isArray(value) &&
     !(value instanceof TemplateObject) &&
-    !(value instanceof Shown)
+    !(value instanceof FormattedValue)
   );
 }
 
-/** Unwraps a {@link Shown} value. */
+/** Unwraps a {@link FormattedValue}. */
 export function plain(value: unknown): unknown {
-  return value instanceof Shown ? value.value : value;
+  return value instanceof FormattedValue ? value.value : value;
 }
 
-/** Sorts by key, as Go does when it iterates over, prints or encodes maps. */
+/** Returns the entries in the order in which Go prints and encodes maps. */
 export function sortedEntries(table: Table): readonly (readonly [key: string, value: unknown])[] {
   return Object.entries(table)
     .filter(([, value]) => value !== undefined)
     .sort(([left], [right]) => (left < right ? -1 : 1));
 }
 
-/** Returns the type of a value for messages. */
 export function typeName(value: unknown): string {
   const found = plain(value);
   if (found === undefined || found === null) return 'nil';
-  if (typeof found === 'string') return 'a text';
+  if (typeof found === 'string') return 'a string';
   if (typeof found === 'boolean') return 'a boolean';
   if (typeof found === 'number' || typeof found === 'bigint') return 'a number';
   if (typeof found === 'function') return 'a function';
@@ -101,7 +99,7 @@ export function numberText(value: number | bigint): string {
 
 /** Formats a value like Go's `%v`: `[a b]`, `map[a:1]`. */
 export function textOf(value: unknown): string {
-  if (value instanceof Shown) return value.text;
+  if (value instanceof FormattedValue) return value.text;
   if (value === undefined || value === null) return '<nil>';
   if (typeof value === 'number' || typeof value === 'bigint') return numberText(value);
   if (isList(value)) return `[${value.map(textOf).join(' ')}]`;

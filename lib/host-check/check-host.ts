@@ -4,23 +4,22 @@ import { blocksOverlap, parseBlock } from '../network/ip-address.ts';
 import { type ChosenPorts, DEFAULT_PORTS } from '../network/ports.ts';
 import { formatByteSize } from '../text/units.ts';
 import { type Finding, fails, fine, worse } from './finding.ts';
-import { firewallFindings, isOlderThan, neighbourFindings } from './firewall-check.ts';
+import { firewallFindings, isOlderThan, otherProgramFindings } from './firewall-check.ts';
 import type { AppArmorFacts, DiskFacts, HostFacts, SelinuxFacts } from './host-facts.ts';
 import { controlGroupFinding, kernelFindings } from './kernel-check.ts';
 import { type PeerFacts, peerFindings } from './peer-check.ts';
 import { portFindings } from './port-check.ts';
 
-/** What a node that runs Skep knows in addition; other machines are checked with the defaults. */
+/** Facts from a node that runs Skep. Other machines are checked with the defaults. */
 export interface SwarmFacts {
   readonly ports: ChosenPorts;
   readonly isWorker: boolean;
-  /** The address pools of overlay networks. */
   readonly pools: readonly string[];
   readonly networks: readonly NamedSubnet[];
   readonly peers: readonly PeerFacts[];
 }
 
-/** The defaults for a machine that is in no swarm and may become a manager. */
+/** The defaults for a machine that may become a manager of a new swarm. */
 export const NO_SWARM: SwarmFacts = {
   ports: DEFAULT_PORTS,
   isWorker: false,
@@ -41,20 +40,19 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     rootFinding(host.isRoot),
     ...kernelFindings(host.kernel),
     controlGroupFinding(host.controlGroups),
-    clockFinding(host.isClockKept),
+    clockFinding(host.isClockSynchronized),
     diskFinding(host.disk),
     appArmorFinding(host.appArmor),
     selinuxFinding(host.selinux),
     ...portFindings(swarm.ports, host.portHolders, swarm.isWorker),
     ...firewallFindings(host.firewall, swarm.ports, swarm.isWorker),
-    ...neighbourFindings(host.neighbours),
+    ...otherProgramFindings(host.otherPrograms),
     webServerFinding(host.haproxyVersion),
     ...addressFindings(host.routes, swarm.pools, swarm.networks),
     ...swarm.peers.flatMap((peer) => peerFindings(peer, swarm.ports.dataPath)),
   ];
 }
 
-/** Checks whether containers have an AppArmor profile. */
 function appArmorFinding(appArmor: AppArmorFacts | null): Finding {
   const subject = 'AppArmor';
   if (appArmor === null) return fine(subject, 'off');
@@ -63,7 +61,7 @@ function appArmorFinding(appArmor: AppArmorFacts | null): Finding {
   return worse(subject, text, 'apt-get install apparmor && systemctl restart skepd');
 }
 
-/** Debian's policy needs Skep's module; other policies already define containers. */
+/** Debian's policy needs Skep's module. Other policies already have labels for containers. */
 const LOAD_POLICY =
   "/usr/lib/skep/packaging/selinux.sh load && systemctl restart skepd; with a policy other than Debian's: install " +
   'container-selinux, and run skepd as container_runtime_t';
@@ -106,20 +104,19 @@ function webServerFinding(version: string | null): Finding {
   return worse(subject, text, 'install HAProxy 2.6 or newer, for example from Debian 12');
 }
 
-/** Below this, a manager soon cannot write its log, and images cannot be pulled. */
-const LEAST_FREE_BYTES = 100 * 1024 * 1024;
-/** Unused images are removed above 85 %, so other files fill the disk above this. */
-const CROWDED_SHARE = 0.9;
+/** With less free space, managers soon cannot write their log, and nodes cannot pull images. */
+const MIN_FREE_BYTES = 100 * 1024 * 1024;
+/** Skep removes unused images above 85 %. A fuller disk therefore contains other files. */
+const NEARLY_FULL_SHARE = 0.9;
 
-/** File systems that an overlay cannot use as its writable layer. */
+/** File systems that cannot contain the writable layer of an overlay. */
 const UNWRITABLE_BY_OVERLAY = /^(?:nfs4?|cifs|smb3?|vfat|exfat|ntfs3?|fuse.*|9p|overlay|aufs|ecryptfs)$/;
 
 const OTHER_DISK = 'mount a disk with ext4, xfs or btrfs';
 
-/** Checks whether the machine's clock is synchronized. */
-function clockFinding(isClockKept: boolean | null): Finding {
-  if (isClockKept === true) return fine('clock', 'synchronized over the network');
-  if (isClockKept === null) return fine('clock', 'cannot tell whether the clock is synchronized');
+function clockFinding(isSynchronized: boolean | null): Finding {
+  if (isSynchronized === true) return fine('clock', 'synchronized over the network');
+  if (isSynchronized === null) return fine('clock', 'cannot tell whether the clock is synchronized');
   const text = "not synchronized: nodes reject each other's certificates when their clocks are minutes apart";
   return worse('clock', text, 'apt-get install systemd-timesyncd && timedatectl set-ntp true');
 }
@@ -130,13 +127,13 @@ function diskFinding(disk: DiskFacts): Finding {
   const subject = 'disk';
   if (isReadOnly) return fails(subject, `${folder} is read-only`, `mount -o remount,rw ${folder}`);
   if (UNWRITABLE_BY_OVERLAY.test(fileSystem)) {
-    const text = `${folder} is on ${fileSystem}, where containers cannot write`;
+    const text = `${folder} is on ${fileSystem}, which containers cannot write to`;
     return fails(subject, text, `${OTHER_DISK} at ${folder}`);
   }
-  const room = `${formatByteSize(freeBytes)} of ${formatByteSize(sizeBytes)} free`;
-  const clear = 'skep system df, then skep image prune --all';
-  if (freeBytes < LEAST_FREE_BYTES) return fails(subject, `${folder} is full: ${room}`, clear);
-  if (files > 0 && freeFiles === 0) return fails(subject, `${folder} has no free inodes`, clear);
+  const free = `${formatByteSize(freeBytes)} of ${formatByteSize(sizeBytes)} free`;
+  const prune = 'skep system df, then skep image prune --all';
+  if (freeBytes < MIN_FREE_BYTES) return fails(subject, `${folder} is full: ${free}`, prune);
+  if (files > 0 && freeFiles === 0) return fails(subject, `${folder} has no free inodes`, prune);
   if (fileSystem === 'tmpfs') {
     return worse(
       subject,
@@ -144,10 +141,10 @@ function diskFinding(disk: DiskFacts): Finding {
       `${OTHER_DISK} at ${folder}`,
     );
   }
-  if (freeBytes < sizeBytes * (1 - CROWDED_SHARE)) {
-    return worse(subject, `${folder} is nearly full: ${room}; unused images are being removed`, clear);
+  if (freeBytes < sizeBytes * (1 - NEARLY_FULL_SHARE)) {
+    return worse(subject, `${folder} is nearly full: ${free}; unused images are being removed`, prune);
   }
-  return fine(subject, `${folder} on ${fileSystem || 'an unknown file system'}: ${room}`);
+  return fine(subject, `${folder} on ${fileSystem || 'an unknown file system'}: ${free}`);
 }
 
 /** A network of Skep with the subnet of its tasks. */
@@ -156,14 +153,13 @@ interface NamedSubnet {
   readonly subnet: string;
 }
 
-const POOL = 'skep swarm init --default-addr-pool SUBNET';
+const SET_POOL = 'skep swarm init --default-addr-pool SUBNET';
 
 function overlaps(left: string, right: string): boolean {
   const [one, other] = [parseBlock(left), parseBlock(right)];
   return one !== undefined && other !== undefined && blocksOverlap(one, other);
 }
 
-/** Reports whether the route covers the whole pool. */
 function covers(route: string, pool: string): boolean {
   const [one, other] = [parseBlock(route), parseBlock(pool)];
   return (
@@ -174,17 +170,17 @@ function covers(route: string, pool: string): boolean {
   );
 }
 
-/** Checks whether the machine's routes leave room for overlay networks and do not overlap existing ones. */
+/** Checks whether the machine's routes overlap overlay networks, and leave addresses for new ones. */
 function addressFindings(
   routes: readonly string[],
   pools: readonly string[],
   networks: readonly NamedSubnet[],
 ): readonly Finding[] {
   const subject = 'addresses';
-  const taken = networks.flatMap(({ name, subnet }) => {
+  const conflicts = networks.flatMap(({ name, subnet }) => {
     const route = routes.find((candidate) => overlaps(candidate, subnet));
     if (route === undefined) return [];
-    const text = `this machine's route to ${route} overlaps the subnet ${subnet} of the network ${name}: one hides the other`;
+    const text = `this machine's route to ${route} overlaps the subnet ${subnet} of the network ${name}: one of them is unreachable`;
     return [
       worse(subject, text, `skep network create --subnet OTHER, and move the services of ${name} there`),
     ];
@@ -192,13 +188,13 @@ function addressFindings(
   const open = pools.filter((pool) => !routes.some((route) => covers(route, pool)));
   if (open.length === 0 && pools.length > 0) {
     const text = `routes of this machine cover ${pools.join(', ')}, the address pool of overlay networks`;
-    return [...taken, fails(subject, text, POOL)];
+    return [...conflicts, fails(subject, text, SET_POOL)];
   }
-  if (taken.length > 0) return taken;
-  const near = routes.filter((route) => open.some((pool) => overlaps(route, pool)));
+  if (conflicts.length > 0) return conflicts;
+  const avoided = routes.filter((route) => open.some((pool) => overlaps(route, pool)));
   const text =
-    near.length === 0
+    avoided.length === 0
       ? `no route of this machine overlaps ${open.join(', ')}`
-      : `overlay networks avoid ${near.join(', ')}`;
+      : `overlay networks avoid ${avoided.join(', ')}`;
   return [fine(subject, text)];
 }

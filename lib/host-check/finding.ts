@@ -1,9 +1,8 @@
-/** The result of a check: good, usable with a loss, or broken. */
+/** With `worse`, Skep works, but some of its features do not. `fails` means that a main part does not work. */
 export type FindingState = 'fine' | 'worse' | 'fails';
 
-/** The result of checking one thing. */
 export interface Finding {
-  /** The checked thing, in a word or two. */
+  /** The checked part of the machine: `disk`. */
   readonly subject: string;
   readonly state: FindingState;
   /** The state and its consequence. */
@@ -17,7 +16,7 @@ export function fine(subject: string, text: string): Finding {
   return { subject, state: 'fine', text, remedy: '' };
 }
 
-/** Returns a finding for a problem that Skep can live with. */
+/** Returns a finding for a problem with some features. */
 export function worse(subject: string, text: string, remedy = ''): Finding {
   return { subject, state: 'worse', text, remedy };
 }

@@ -1,8 +1,8 @@
 import { type ChosenPorts, nodePorts } from '../network/ports.ts';
 import { type Finding, fails, fine, worse } from './finding.ts';
-import type { FilterChain, FirewallFacts, NeighbourFacts } from './host-facts.ts';
+import type { FilterChain, FirewallFacts, OtherProgramFacts } from './host-facts.ts';
 
-/** The version of Ubuntu 22.04. Earlier ones cannot map a published port to an address and a port at once. */
+/** The version of Ubuntu 22.04. Earlier ones cannot map a published port to an address with another port. */
 const OLDEST_NFT = [1, 0, 2] as const;
 const NEWER_SYSTEM = 'upgrade to Debian 12, Ubuntu 22.04, or another system with nftables 1.0.2 or newer';
 
@@ -16,7 +16,6 @@ export function nftFinding(version: string | null): Finding {
   return fails(subject, text, NEWER_SYSTEM);
 }
 
-/** Skep's tables. */
 const OWN_TABLES = ['skep', 'skep_encryption'];
 /** The iptables table that ufw and Docker write to; Skep adds rules there too. */
 const SHARED_TABLE = 'filter';
@@ -29,24 +28,24 @@ function chainName({ family, table, name }: FilterChain): string {
   return `${family} ${table} ${name}`;
 }
 
-/** Formats ports for ufw and firewalld: `2377,2378,7946/tcp`. */
+/** Formats ports: `2377,2378,7946/tcp`. */
 function portList(chosen: ChosenPorts, protocol: 'tcp' | 'udp'): string {
   const ports = nodePorts(chosen).filter((each) => each.protocol === protocol);
   return `${ports.map(({ port }) => port).join(',')}/${protocol}`;
 }
 
-/** Returns the commands that open a chain of the user's own ruleset, which Skep does not change. */
+/** Returns commands that open a chain of the user. Skep does not change these chains. */
 function openChain(chain: FilterChain, chosen: ChosenPorts): string {
   const add = `nft insert rule ${chainName(chain)}`;
   if (chain.hook === 'forward')
     return `${add} iifname '{ "skt*", "skep*" }' accept; ${add} oifname '{ "skt*", "skep*" }' accept`;
-  const set = (protocol: 'tcp' | 'udp') => `{ ${portList(chosen, protocol).split('/')[0]} }`;
-  return `${add} tcp dport '${set('tcp')}' accept; ${add} udp dport '${set('udp')}' accept; ${add} iifname '"skt*"' udp dport 53 accept`;
+  const portSet = (protocol: 'tcp' | 'udp') => `{ ${portList(chosen, protocol).split('/')[0]} }`;
+  return `${add} tcp dport '${portSet('tcp')}' accept; ${add} udp dport '${portSet('udp')}' accept; ${add} iifname '"skt*"' udp dport 53 accept`;
 }
 
 /** Checks whether packets between nodes, and to and from tasks, pass the firewall. */
 export function firewallFindings(
-  { nftVersion, hasIptables, chains, ufwCloses, firewalldCloses }: FirewallFacts,
+  { nftVersion, hasIptables, chains, ufwBlocks, firewalldBlocks }: FirewallFacts,
   chosen: ChosenPorts,
   isWorker: boolean,
 ): readonly Finding[] {
@@ -58,14 +57,14 @@ export function firewallFindings(
   const shared = dropping.filter(isShared);
   const foreign = dropping.filter((chain) => !isShared(chain));
   const found = [
-    ...(firewalldCloses ? [firewalldFinding(chosen)] : []),
-    ...(ufwCloses && !isWorker ? [ufwFinding(chosen)] : []),
+    ...(firewalldBlocks ? [firewalldFinding(chosen)] : []),
+    ...(ufwBlocks && !isWorker ? [ufwFinding(chosen)] : []),
     ...foreign.map((chain) => {
       const lost =
         chain.hook === 'forward' ? 'tasks have no network access' : 'other nodes cannot reach this one';
       return fails(
         subject,
-        `${chainName(chain)} drops all traffic without a rule: ${lost}`,
+        `${chainName(chain)} drops all traffic that no rule accepts: ${lost}`,
         openChain(chain, chosen),
       );
     }),
@@ -83,7 +82,7 @@ export function firewallFindings(
   const text =
     shared.length === 0
       ? 'no other rule drops the traffic of Skep'
-      : `${shared.map(chainName).join(', ')} drop all traffic without a rule; skepd keeps its rules there`;
+      : `${shared.map(chainName).join(', ')} drop all traffic that no rule accepts; skepd adds its rules there`;
   return [fine(subject, text)];
 }
 
@@ -104,7 +103,7 @@ function firewalldFinding(chosen: ChosenPorts): Finding {
   return worse('firewall', text, commands.join(' && '));
 }
 
-/** Returns the command that writes a drop-in of the package, for other kinds of installation. */
+/** Returns the command that creates a configuration file. The Debian package already contains these files. */
 function dropIn(path: string, text: string, command: string): string {
   const folder = path.slice(0, path.lastIndexOf('/'));
   return `mkdir -p ${folder} && printf '${text}' > ${path} && ${command}`;
@@ -121,27 +120,26 @@ const CONFIGURE_NETWORK_MANAGER = dropIn(
   'systemctl reload NetworkManager',
 );
 
-/** Checks whether other programs interfere with Skep. */
-export function neighbourFindings(neighbours: NeighbourFacts): readonly Finding[] {
-  const { docker, networkdRemovesRules, networkManagerTakesLinks } = neighbours;
+export function otherProgramFindings(programs: OtherProgramFacts): readonly Finding[] {
+  const { docker, networkdRemovesRules, networkManagerTakesInterfaces } = programs;
   const networkd =
     'removes the rules of the routing mesh whenever it starts; skepd restores them within seconds';
-  const manager = 'manages the network interfaces of tasks as if they were its own';
+  const networkManager = 'manages the network interfaces of tasks as if they were its own';
   return [
     docker
       ? fine('docker', 'runs beside Skep, with separate images, containers and networks')
       : fine('docker', 'Docker is not running on this machine'),
     ...(networkdRemovesRules ? [worse('systemd-networkd', networkd, CONFIGURE_NETWORKD)] : []),
-    ...(networkManagerTakesLinks ? [worse('NetworkManager', manager, CONFIGURE_NETWORK_MANAGER)] : []),
+    ...(networkManagerTakesInterfaces
+      ? [worse('NetworkManager', networkManager, CONFIGURE_NETWORK_MANAGER)]
+      : []),
   ];
 }
 
-/**
- * Reports whether a version, such as `6.1.0-28-amd64`, is before `oldest`; false when it does not start with a number.
- */
+/** Reports whether a version such as `6.1.0-28-amd64` is before `oldest`; false if it does not start with a number. */
 export function isOlderThan(version: string, oldest: readonly number[]): boolean {
   const numbers = /^\d+(?:\.\d+)*/.exec(version)?.[0].split('.').map(Number);
   if (numbers === undefined) return false;
-  const place = oldest.findIndex((number, index) => (numbers[index] ?? 0) !== number);
-  return place !== -1 && (numbers[place] ?? 0) < (oldest[place] ?? 0);
+  const different = oldest.findIndex((number, index) => (numbers[index] ?? 0) !== number);
+  return different !== -1 && (numbers[different] ?? 0) < (oldest[different] ?? 0);
 }

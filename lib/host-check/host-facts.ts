@@ -1,23 +1,22 @@
 import type { ContainerContexts } from '../containers/security-modules.ts';
 
-/** Whether the kernel has a feature, built in or as a module; `unknown` when the machine does not tell. */
+/** Whether the kernel has a feature, built in or as a module. */
 export type Presence = 'here' | 'missing' | 'unknown';
 
-/** Kernel features that Skep uses. */
 export type KernelFeature = 'overlay' | 'veth' | 'vxlan' | 'nftables' | 'wireguard';
 
 export interface KernelFacts {
   /** The release from uname(2): `6.1.0-28-amd64`. */
   readonly release: string;
   readonly features: Readonly<Record<KernelFeature, Presence>>;
-  /** False when the modules on the disk belong to another kernel, which the next boot starts. */
+  /** False if the disk only has the modules of another kernel, as after an upgrade without a reboot. */
   readonly hasModules: boolean;
 }
 
 export interface ControlGroupFacts {
-  /** Null when none are mounted. Version 1 also on machines with both. */
+  /** Null if none are mounted; 1 if both versions are. */
   readonly version: 1 | 2 | null;
-  /** The names of the version: `io` is `blkio` in version 1. */
+  /** The names in this version: `io` is `blkio` in version 1. */
   readonly controllers: readonly string[];
 }
 
@@ -60,27 +59,25 @@ export interface FilterChain {
 export interface FirewallFacts {
   /** The version of `nft`; empty when unknown, null when it cannot be run. */
   readonly nftVersion: string | null;
-  /** True when `iptables` can be run. */
   readonly hasIptables: boolean;
   /** Null when they cannot be read: without root, or without nft. */
   readonly chains: readonly FilterChain[] | null;
   /** True when ufw is active and blocks new nodes from the managers' port. */
-  readonly ufwCloses: boolean;
+  readonly ufwBlocks: boolean;
   /** True when firewalld is active and does not trust the interfaces of tasks. */
-  readonly firewalldCloses: boolean;
+  readonly firewalldBlocks: boolean;
 }
 
 /** Programs that manage the same parts of the machine. */
-export interface NeighbourFacts {
+export interface OtherProgramFacts {
   /** True when Docker's daemon runs. */
   readonly docker: boolean;
   /** True when `systemd-networkd` runs and removes policy rules of other programs. */
   readonly networkdRemovesRules: boolean;
   /** True when `NetworkManager` runs and manages interfaces of other programs. */
-  readonly networkManagerTakesLinks: boolean;
+  readonly networkManagerTakesInterfaces: boolean;
 }
 
-/** Facts about a machine with AppArmor enabled. */
 export interface AppArmorFacts {
   /** True when apparmor_parser can be run. */
   readonly hasLoader: boolean;
@@ -100,17 +97,17 @@ export interface HostFacts {
   readonly kernel: KernelFacts;
   readonly controlGroups: ControlGroupFacts;
   /** Null when unknown. */
-  readonly isClockKept: boolean | null;
+  readonly isClockSynchronized: boolean | null;
   readonly disk: DiskFacts;
   readonly portHolders: readonly PortHolder[];
   readonly firewall: FirewallFacts;
-  readonly neighbours: NeighbourFacts;
+  readonly otherPrograms: OtherProgramFacts;
   /** Null when AppArmor is off. */
   readonly appArmor: AppArmorFacts | null;
   /** Null when SELinux is off. */
   readonly selinux: SelinuxFacts | null;
   /** The version of HAProxy; empty when unknown, null when it cannot be run. */
   readonly haproxyVersion: string | null;
-  /** Subnets that the machine reaches without Skep. */
+  /** The subnets of the machine's routes, except those of Skep. */
   readonly routes: readonly string[];
 }

@@ -8,10 +8,9 @@ const OLDEST_KERNEL = [5, 12] as const;
 const MAPPED_OVERLAY_KERNEL = [5, 19] as const;
 
 const NEWER_KERNEL = 'apt-get install linux-image-amd64 && reboot';
-/** The package may contain the kernel that is too old. */
+/** A newer system, because the kernel package of the current one may be as old. */
 const NEWER_SYSTEM = 'upgrade to Debian 12, or boot a kernel 6.1 or newer';
 
-/** Checks whether the kernel is new enough for containers. */
 export function versionFinding(release: string): Finding {
   if (isOlderThan(release, OLDEST_KERNEL)) {
     const text = `${release} is older than ${OLDEST_KERNEL.join('.')} and cannot mount the file systems of containers`;
@@ -24,11 +23,8 @@ export function versionFinding(release: string): Finding {
   return fine('kernel', release);
 }
 
-/**
- * The consequence of a missing feature; without those that are not `optional`, containers or their networks do not
- * work.
- */
-const COSTS: Readonly<
+/** The consequences of a missing feature. Skep needs all features that are not `optional`. */
+const FEATURES: Readonly<
   Record<KernelFeature, { readonly lost: string; readonly module: string; optional?: true }>
 > = {
   overlay: { lost: 'containers have no root file system', module: 'overlay' },
@@ -43,7 +39,7 @@ const COSTS: Readonly<
 };
 
 function featureFinding(feature: KernelFeature, { features, hasModules, release }: KernelFacts): Finding {
-  const { lost, module, optional } = COSTS[feature];
+  const { lost, module, optional } = FEATURES[feature];
   const presence = features[feature];
   if (presence === 'here') return fine(feature, 'available');
   if (presence === 'unknown') return fine(feature, 'cannot tell whether the kernel supports it');
@@ -54,7 +50,6 @@ function featureFinding(feature: KernelFeature, { features, hasModules, release 
   return optional ? worse(feature, text, remedy) : fails(feature, text, remedy);
 }
 
-/** Checks the kernel's version and features. */
 export function kernelFindings(kernel: KernelFacts): readonly Finding[] {
   const features: readonly KernelFeature[] = ['overlay', 'veth', 'nftables', 'vxlan', 'wireguard'];
   return [versionFinding(kernel.release), ...features.map((feature) => featureFinding(feature, kernel))];
@@ -84,7 +79,7 @@ export function controlGroupFinding({ version, controllers }: ControlGroupFacts)
   const names = missing.map(([[name]]) => name).join(', ');
   const text = `version ${version} without ${names}: ${missing.map(([, lost]) => lost).join(', ')} have no effect`;
   const remedy = names.includes('memory') ? ENABLE_MEMORY : '';
-  // Version 1 without them counts as no control groups.
+  // Without these controllers, containers start in version 2, but not in version 1.
   const isNeeded = missing.some(([, , needed]) => needed);
   return isNeeded && version === 1
     ? fails(subject, text, remedy || NEWER_KERNEL)

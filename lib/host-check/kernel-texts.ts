@@ -34,7 +34,6 @@ function presenceOf(feature: KernelFeature, texts: KernelTexts): Presence {
   return chosen === undefined && modules === null ? 'unknown' : 'missing';
 }
 
-/** Returns the features of a kernel from the files that come with it. */
 export function kernelFactsOf(texts: KernelTexts): KernelFacts {
   const features = Object.keys(MODULES) as KernelFeature[];
   const presences = features.map((feature) => [feature, presenceOf(feature, texts)]);

@@ -5,17 +5,17 @@ import { numberOfTable } from './route-table.ts';
 /** Returns the file system of a path from /proc/self/mountinfo (proc_pid_mountinfo(5)). */
 export function mountOf(mountinfo: string, path: string): { fileSystem: string; isReadOnly: boolean } {
   let found = { fileSystem: '', isReadOnly: false };
-  let longest = -1;
+  let longestMountPoint = -1;
   for (const line of mountinfo.split('\n')) {
     const [before = '', after = ''] = line.split(' - ');
     const [, , , , escaped = '', options = ''] = before.split(' ');
-    const point = escaped.replace(/\\([0-7]{3})/g, (_, octal: string) =>
+    const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, octal: string) =>
       String.fromCharCode(Number.parseInt(octal, 8)),
     );
-    const isAbove = point !== '' && `${path}/`.startsWith(point === '/' ? '/' : `${point}/`);
-    // Of two mounts at one path, the later one hides the other.
-    if (!isAbove || point.length < longest) continue;
-    longest = point.length;
+    const isAbove = mountPoint !== '' && `${path}/`.startsWith(mountPoint === '/' ? '/' : `${mountPoint}/`);
+    // A later mount at the same path hides earlier ones.
+    if (!isAbove || mountPoint.length < longestMountPoint) continue;
+    longestMountPoint = mountPoint.length;
     const [fileSystem = '', , ofFileSystem = ''] = after.split(' ');
     const isReadOnly = [options, ofFileSystem].some((words) => words.split(',').includes('ro'));
     found = { fileSystem, isReadOnly };
@@ -23,14 +23,13 @@ export function mountOf(mountinfo: string, path: string): { fileSystem: string; 
   return found;
 }
 
-/** Parses an address of /proc/net; for IPv6, only whether it means all addresses. */
+/** Formats an address of /proc/net; empty for all addresses. IPv6 addresses stay as they are. */
 function addressText(hex: string): string {
   if (/^0+$/.test(hex)) return '';
   return hex.length === 8 ? formatAddress(numberOfTable(hex)) : hex;
 }
 
-/** A listening socket with its inode. */
-export interface WaitingSocket {
+export interface ListeningSocket {
   readonly protocol: PortHolder['protocol'];
   readonly port: number;
   /** Empty for all addresses. */
@@ -39,19 +38,19 @@ export interface WaitingSocket {
 }
 
 /** States in /proc/net: a listening TCP socket, and an unconnected UDP socket. */
-const WAITING: Readonly<Record<PortHolder['protocol'], string>> = { tcp: '0A', udp: '07' };
+const LISTENING_STATE: Readonly<Record<PortHolder['protocol'], string>> = { tcp: '0A', udp: '07' };
 
 /** Returns the sockets that listen on one of the ports, from a table of /proc/net. */
-export function waitingSockets(
+export function listeningSockets(
   table: string,
   protocol: PortHolder['protocol'],
   ports: readonly number[],
-): readonly WaitingSocket[] {
+): readonly ListeningSocket[] {
   return table.split('\n').flatMap((line) => {
     const [, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/);
     const [address = '', hexPort = ''] = local.split(':');
     const port = Number.parseInt(hexPort, 16);
-    if (state !== WAITING[protocol] || !ports.includes(port)) return [];
+    if (state !== LISTENING_STATE[protocol] || !ports.includes(port)) return [];
     return [{ protocol, port, address: addressText(address), inode }];
   });
 }
@@ -64,7 +63,7 @@ interface ListedChain {
   readonly policy?: string;
 }
 
-/** Configuration files of firewall programs; null for a missing file. */
+/** The chains of nftables, and configuration files of firewall programs; null for a missing file. */
 export interface FirewallTexts {
   /** `nft -j list chains` */
   readonly listing: string;
@@ -78,7 +77,7 @@ export interface FirewallTexts {
 export function firewallOf(
   { listing, ufwRules, trustedZone }: FirewallTexts,
   apiPort: number,
-): Pick<FirewallFacts, 'chains' | 'ufwCloses' | 'firewalldCloses'> {
+): Pick<FirewallFacts, 'chains' | 'ufwBlocks' | 'firewalldBlocks'> {
   const { nftables } = JSON.parse(listing) as {
     readonly nftables: readonly { readonly chain?: ListedChain }[];
   };
@@ -91,8 +90,8 @@ export function firewallOf(
   const isAllowed = new RegExp(`^-A .*\\b${apiPort}\\b.* -j ACCEPT`, 'm').test(ufwRules ?? '');
   return {
     chains,
-    ufwCloses: all.some(({ name }) => name === 'ufw-user-input') && !isAllowed,
-    firewalldCloses: all.some(({ table }) => table === 'firewalld') && !trustedZone?.includes('"skt+"'),
+    ufwBlocks: all.some(({ name }) => name === 'ufw-user-input') && !isAllowed,
+    firewalldBlocks: all.some(({ table }) => table === 'firewalld') && !trustedZone?.includes('"skt+"'),
   };
 }
 
@@ -105,6 +104,6 @@ export function networkdKeepsRules(files: readonly string[]): boolean {
 }
 
 /** Reports whether NetworkManager is configured to ignore the interfaces of tasks. */
-export function networkManagerKeepsOff(files: readonly string[]): boolean {
+export function networkManagerIgnoresTasks(files: readonly string[]): boolean {
   return files.some((text) => /^\s*[^#;\s].*interface-name:skt\*/m.test(text));
 }

@@ -2,7 +2,7 @@ import { formatDuration } from '../text/units.ts';
 import { type Finding, fails, fine, worse } from './finding.ts';
 
 /** A TCP port of one node, tested from another. */
-export interface TriedPort {
+export interface TestedPort {
   readonly port: number;
   readonly reached: boolean;
 }
@@ -12,58 +12,58 @@ export interface PeerFacts {
   readonly hostname: string;
   readonly address: string;
   /** Ports of the other node, tested from here. */
-  readonly there: readonly TriedPort[];
+  readonly there: readonly TestedPort[];
   /** Ports of this node, tested from there. */
-  readonly back: readonly TriedPort[];
-  /** False when the other node could not be asked, or does not support the test. */
+  readonly back: readonly TestedPort[];
+  /** False if the other node did not answer, or does not support the test. */
   readonly wasAsked: boolean;
   /** Whether packets passed the overlay in both directions; absent when this could not be tested. */
   readonly smallPacket?: boolean;
-  /** The same with packets of the largest size that tasks send. */
+  /** The same for packets of the largest size that tasks send, `largeBytes`. */
   readonly largePacket?: boolean;
   readonly largeBytes: number;
   /** How far the other clock is ahead; absent when unknown. */
   readonly clockAheadMs?: number;
 }
 
-/** Nodes change the keys of encrypted networks within minutes of each other, and new certificates are valid at once. */
-const MOST_CLOCK_MS = 5 * 60_000;
-const USUAL_CLOCK_MS = 5_000;
+/** With a larger difference, nodes reject new certificates and use different keys for encrypted networks. */
+const MAX_CLOCK_MS = 5 * 60_000;
+const NOTABLE_CLOCK_MS = 5_000;
 
 const SET_CLOCK = 'timedatectl set-ntp true, on the node whose clock is wrong';
 
-function closed(ports: readonly TriedPort[]): readonly number[] {
+function closed(ports: readonly TestedPort[]): readonly number[] {
   return ports.filter(({ reached }) => !reached).map(({ port }) => port);
 }
 
 function clockFinding(subject: string, aheadMs: number): readonly Finding[] {
   const apartMs = Math.abs(aheadMs);
-  if (apartMs < USUAL_CLOCK_MS) return [];
+  if (apartMs < NOTABLE_CLOCK_MS) return [];
   const text = `its clock is ${formatDuration(apartMs)} ${aheadMs > 0 ? 'ahead of' : 'behind'} this one`;
-  return apartMs < MOST_CLOCK_MS
+  return apartMs < MAX_CLOCK_MS
     ? [worse(subject, `${text}: timestamps in logs do not match`, SET_CLOCK)]
     : [fails(subject, `${text}: certificates are refused, and encrypted networks lose packets`, SET_CLOCK)];
 }
 
 /**
- * Returns a finding for each blocked connection, or a single one when none is. `dataPathPort` is the overlay's UDP
- * port.
+ * Returns a finding for each problem with the connections to another node, or a single one without a problem.
+ * `dataPathPort` is the UDP port of the overlay.
  */
 export function peerFindings(peer: PeerFacts, dataPathPort: number): readonly Finding[] {
   const { hostname, address, there, back, wasAsked, smallPacket, largePacket, largeBytes } = peer;
   const subject = `node ${hostname || address}`;
   const open = (port: string) =>
-    `open ${port} in the firewall between the nodes; run skep system check there too`;
+    `open ${port} in the firewall between the nodes; run skep system check on that node too`;
   const found: Finding[] = [];
-  const away = closed(there);
-  if (away.length > 0) {
-    const text = `${address} does not answer on ${away.map((port) => `${port}/tcp`).join(', ')}`;
-    found.push(fails(subject, text, open(`${away.join(', ')}/tcp of ${address}`)));
+  const closedThere = closed(there);
+  if (closedThere.length > 0) {
+    const text = `${address} does not answer on ${closedThere.map((port) => `${port}/tcp`).join(', ')}`;
+    found.push(fails(subject, text, open(`${closedThere.join(', ')}/tcp of ${address}`)));
   }
-  const unheard = closed(back);
-  if (unheard.length > 0) {
-    const text = `cannot reach this node on ${unheard.map((port) => `${port}/tcp`).join(', ')}`;
-    found.push(fails(subject, text, open(`${unheard.join(', ')}/tcp of this node`)));
+  const closedHere = closed(back);
+  if (closedHere.length > 0) {
+    const text = `it cannot reach this node on ${closedHere.map((port) => `${port}/tcp`).join(', ')}`;
+    found.push(fails(subject, text, open(`${closedHere.join(', ')}/tcp of this node`)));
   }
   if (smallPacket === false) {
     const text = `no overlay packet returns from ${address}: tasks on the two nodes cannot reach each other`;
@@ -77,8 +77,7 @@ export function peerFindings(peer: PeerFacts, dataPathPort: number): readonly Fi
   if (found.length > 0) return found;
   const ports = [...new Set([...there, ...back].map(({ port }) => `${port}/tcp`))];
   const overlay = smallPacket === undefined ? [] : [`${dataPathPort}/udp with ${largeBytes} bytes`];
-  const ways = wasAsked ? 'both nodes reach each other on' : 'answers on';
-  const untried =
-    smallPacket === undefined ? '; the overlay was not tested (apt-get install iputils-ping)' : '';
-  return [fine(subject, `${ways} ${[...ports, ...overlay].join(', ')}${untried}`)];
+  const prefix = wasAsked ? 'both nodes reach each other on' : 'answers on';
+  const note = smallPacket === undefined ? '; the overlay was not tested (apt-get install iputils-ping)' : '';
+  return [fine(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${note}`)];
 }

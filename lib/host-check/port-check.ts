@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { failedPrecondition } from '../errors.ts';
 import { type ChosenPorts, type NodePort, nodePorts } from '../network/ports.ts';
 import { type Finding, fails, fine, worse } from './finding.ts';
 import type { PortHolder } from './host-facts.ts';
@@ -13,7 +13,7 @@ function holderName({ program, pid }: PortHolder): string {
   return pid === null ? program : `${program} (pid ${pid})`;
 }
 
-/** Returns the program that blocks a port. Sockets of the kernel do not count, as VXLAN devices share one. */
+/** Returns the program that blocks a port. Sockets of the kernel do not block it, because VXLAN devices share one. */
 function holderOf(
   { protocol, port }: NodePort,
   host: string,
@@ -29,7 +29,7 @@ function holderOf(
 }
 
 function howToFree(wanted: NodePort, { pid }: PortHolder): string {
-  return `${pid === null ? 'stop that program' : `kill ${pid}`}, or ${wanted.otherwise}`;
+  return `${pid === null ? 'stop that program' : `kill ${pid}`}, or ${wanted.changeCommand}`;
 }
 
 /** Checks whether each port is free or used by Skep. `isWorker`: the node is in a swarm and not a manager. */
@@ -67,8 +67,7 @@ export function requireFreePorts(
   for (const wanted of needed) {
     const holder = holderOf(wanted, wanted.protocol === 'tcp' ? host : ALL_ADDRESSES, others);
     if (holder === undefined) continue;
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `${nameOf(wanted)}, needed for ${wanted.use}, is in use by ${holderName(holder)}`,
       { help: howToFree(wanted, holder) },
     );

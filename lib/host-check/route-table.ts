@@ -9,7 +9,7 @@ import {
 } from '../network/ip-address.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../network/link-names.ts';
 
-/** The maximum number of reported routes: enough for any machine that is not a router. */
+/** Only routers have more. */
 export const MAX_HOST_ROUTES = 64;
 
 /** Flags of the kernel's tables (linux/route.h, linux/ipv6_route.h). */
@@ -17,17 +17,17 @@ const UP = 0x1;
 const REJECT = 0x200;
 const LOCAL_OR_ANYCAST = 0x8010_0000;
 
-/** Blocks that networks never use: link-local, loopback, multicast. */
-const APART = ['169.254.0.0/16', '127.0.0.0/8', '224.0.0.0/3'].flatMap((text) => parseBlock(text) ?? []);
-const APART_6 = ['fe80::/10', '::/32', 'ff00::/8'].flatMap((text) => parseBlock6(text) ?? []);
+/** Overlay networks never use these blocks: link-local, loopback, multicast. */
+const EXCLUDED = ['169.254.0.0/16', '127.0.0.0/8', '224.0.0.0/3'].flatMap((text) => parseBlock(text) ?? []);
+const EXCLUDED_6 = ['fe80::/10', '::/32', 'ff00::/8'].flatMap((text) => parseBlock6(text) ?? []);
 
 interface Route {
   readonly text: string;
   readonly prefixLength: number;
 }
 
-/** Reports whether Skep created the interface. */
-function isOurs(link: string): boolean {
+/** Reports whether Skep created the interface, or it is the loopback. */
+function isIgnored(link: string): boolean {
   return link.startsWith(OVERLAY_LINK.slice(0, 4)) || link.startsWith(TASK_LINK_PREFIX) || link === 'lo';
 }
 
@@ -37,30 +37,26 @@ export function numberOfTable(hex: string): number {
   return bytes.reduceRight((sum, byte) => sum * 256 + Number.parseInt(byte, 16), 0);
 }
 
-function bitsOf(mask: number): number {
-  return mask.toString(2).replaceAll('0', '').length;
-}
-
 function route4(line: string): Route | undefined {
   const [link = '', destination = '', , flags = '', , , , mask = ''] = line.split(/\s+/);
-  if (!/^[0-9A-F]{8}$/.test(destination) || !/^[0-9A-F]{8}$/.test(mask) || isOurs(link)) return undefined;
+  if (!/^[0-9A-F]{8}$/.test(destination) || !/^[0-9A-F]{8}$/.test(mask) || isIgnored(link)) return undefined;
   const flagBits = Number.parseInt(flags, 16);
   if ((flagBits & UP) === 0 || (flagBits & REJECT) !== 0) return undefined;
-  const prefixLength = bitsOf(numberOfTable(mask));
+  const prefixLength = numberOfTable(mask).toString(2).replaceAll('0', '').length;
   const block = blockContaining(numberOfTable(destination), prefixLength);
-  if (prefixLength === 0 || APART.some((other) => blocksOverlap(other, block))) return undefined;
+  if (prefixLength === 0 || EXCLUDED.some((other) => blocksOverlap(other, block))) return undefined;
   return { text: formatBlock(block), prefixLength };
 }
 
 function route6(line: string): Route | undefined {
   const [destination = '', length = '', , , , , , , flags = '', link = ''] = line.trim().split(/\s+/);
-  if (!/^[0-9a-f]{32}$/.test(destination) || isOurs(link)) return undefined;
+  if (!/^[0-9a-f]{32}$/.test(destination) || isIgnored(link)) return undefined;
   const flagBits = Number.parseInt(flags, 16);
   // Bitwise operators use signed 32-bit numbers, which is enough for these flags.
   if ((flagBits & UP) === 0 || (flagBits & (REJECT | LOCAL_OR_ANYCAST)) !== 0) return undefined;
   const prefixLength = Number.parseInt(length, 16);
   const block = { first: BigInt(`0x${destination}`), prefixLength };
-  if (prefixLength === 0 || APART_6.some((other) => blocksOverlap6(other, block))) return undefined;
+  if (prefixLength === 0 || EXCLUDED_6.some((other) => blocksOverlap6(other, block))) return undefined;
   return { text: formatBlock6(block), prefixLength };
 }
 
@@ -69,14 +65,15 @@ function route6(line: string): Route | undefined {
  * default routes, most specific first, at most {@link MAX_HOST_ROUTES}.
  */
 export function hostRoutesOf(table4: string, table6: string): readonly string[] {
-  const kept = (routes: readonly (Route | undefined)[]): readonly string[] => {
+  const mostSpecificFirst = (routes: readonly (Route | undefined)[]): readonly string[] => {
     const lengths = new Map(routes.flatMap((route) => (route ? [[route.text, route.prefixLength]] : [])));
     return [...lengths]
       .sort((left, right) => right[1] - left[1] || (left[0] < right[0] ? -1 : 1))
       .map(([text]) => text);
   };
-  const all4 = kept(table4.split('\n').map(route4));
-  const all6 = kept(table6.split('\n').map(route6));
-  const room6 = Math.min(all6.length, Math.max(MAX_HOST_ROUTES / 2, MAX_HOST_ROUTES - all4.length));
-  return [...all4.slice(0, MAX_HOST_ROUTES - room6), ...all6.slice(0, room6)];
+  const all4 = mostSpecificFirst(table4.split('\n').map(route4));
+  const all6 = mostSpecificFirst(table6.split('\n').map(route6));
+  // Half of the list is for IPv6, or more if there are few IPv4 routes.
+  const count6 = Math.min(all6.length, Math.max(MAX_HOST_ROUTES / 2, MAX_HOST_ROUTES - all4.length));
+  return [...all4.slice(0, MAX_HOST_ROUTES - count6), ...all6.slice(0, count6)];
 }

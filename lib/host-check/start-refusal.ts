@@ -1,4 +1,4 @@
-import { SkepError, systemCodeOf } from '../errors.ts';
+import { failedPrecondition, SkepError, systemCodeOf } from '../errors.ts';
 import { nftFinding } from './firewall-check.ts';
 import type { DiskFacts } from './host-facts.ts';
 import { versionFinding } from './kernel-check.ts';
@@ -11,12 +11,12 @@ export interface StartFacts {
 }
 
 /** Throws FAILED_PRECONDITION when containers or networks cannot work on this machine. */
-export function requireAbleMachine({ kernelRelease, nftVersion }: StartFacts): void {
+export function requireSupportedMachine({ kernelRelease, nftVersion }: StartFacts): void {
   const kernel = versionFinding(kernelRelease);
   if (kernel.state === 'fails')
-    throw new SkepError('FAILED_PRECONDITION', `the kernel ${kernel.text}`, { help: kernel.remedy });
+    throw failedPrecondition(`the kernel ${kernel.text}`, { help: kernel.remedy });
   const nft = nftFinding(nftVersion);
-  if (nft.state === 'fails') throw new SkepError('FAILED_PRECONDITION', nft.text, { help: nft.remedy });
+  if (nft.state === 'fails') throw failedPrecondition(nft.text, { help: nft.remedy });
 }
 
 function codesOf(thrown: unknown): readonly string[] {
@@ -31,7 +31,7 @@ export function explainStartFailure(thrown: unknown, disks: readonly DiskFacts[]
   // Creating directories on a read-only disk fails with various codes, such as ENOENT.
   const readOnly = disks.find(({ isReadOnly }) => isReadOnly);
   if (readOnly !== undefined) {
-    return new SkepError('FAILED_PRECONDITION', `the disk of ${readOnly.folder} is read-only`, {
+    return failedPrecondition(`the disk of ${readOnly.folder} is read-only`, {
       help: `dmesg may show the reason; mount -o remount,rw makes the disk writable again`,
     });
   }

@@ -1,7 +1,7 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import { parseAddress6 } from '../network/ip-address.ts';
 
-/** A parsed image reference. `domain` is `docker.io` when the text has none. */
+/** `domain` is `docker.io` when the text has none. */
 export interface ImageReference {
   readonly domain: string;
   /** `library/web` for a bare `web` of the default registry. */
@@ -34,7 +34,7 @@ const PORT = /^[0-9]{1,5}$/;
 
 function refuse(text: string, reason: string): never {
   const shown = text.length > 80 ? `${text.slice(0, 80)}…` : text;
-  throw new SkepError('INVALID_ARGUMENT', `invalid image reference ${JSON.stringify(shown)}: ${reason}`, {
+  throw invalidArgument(`invalid image reference ${JSON.stringify(shown)}: ${reason}`, {
     help: 'use [registry/]name[:tag][@sha256:digest], with a lowercase name',
   });
 }
@@ -53,7 +53,7 @@ function checkDomain(text: string, domain: string): void {
   if (port !== undefined && !PORT.test(port)) refuse(text, 'invalid registry port');
   if (domain.length > MAX_DOMAIN_LENGTH) refuse(text, 'the registry is too long for a host name');
   if (host.startsWith('[')) {
-    // Zones and dotted ends are not allowed.
+    // Zones and embedded IPv4 addresses are not allowed.
     if (host.includes('.') || parseAddress6(host.slice(1, -1)) === undefined)
       refuse(text, 'the registry is not an IPv6 address');
   } else if (!host.split('.').every((part) => DOMAIN_PART.test(part))) {

@@ -1,5 +1,5 @@
 import type { Platform } from '../domain/image.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 /** Platform names and compatibility follow containerd's `platforms` package, as Docker and BuildKit do. */
 
@@ -63,7 +63,7 @@ export function formatPlatform({ os, architecture, variant }: Platform): string 
 
 function refuse(text: string, reason: string): never {
   const shown = JSON.stringify(text.slice(0, 80));
-  throw new SkepError('INVALID_ARGUMENT', `invalid platform ${shown}: ${reason}`, {
+  throw invalidArgument(`invalid platform ${shown}: ${reason}`, {
     help: 'use for example linux/amd64, linux/arm/v7 or arm64',
   });
 }
@@ -77,8 +77,8 @@ export function parsePlatform(text: string, host: Platform): Platform {
   if (!parts.every((part) => WORD.test(part))) refuse(text, 'a part is empty or contains invalid characters');
   const [first = '', second, variant = ''] = parts;
   if (second !== undefined) return normalPlatform({ os: first, architecture: second, variant });
-  const alone = normalPlatform({ os: host.os, architecture: first, variant: '' });
-  if (ARCHITECTURES.has(alone.architecture)) return alone;
+  const platform = normalPlatform({ os: host.os, architecture: first, variant: '' });
+  if (ARCHITECTURES.has(platform.architecture)) return platform;
   const { os } = normalPlatform({ ...host, os: first });
   if (SYSTEMS.has(os)) return normalPlatform({ ...host, os });
   return refuse(text, 'unknown operating system or architecture');
@@ -88,7 +88,7 @@ function armVariants(variant: string): readonly string[] {
   const newest = Number(/^v([0-9])$/.exec(variant)?.[1] ?? 0);
   const older = Array.from(
     { length: Math.max(0, newest - OLDEST_ARM) },
-    (_, place) => `v${newest - 1 - place}`,
+    (_, index) => `v${newest - 1 - index}`,
   );
   return [variant, ...older];
 }
@@ -96,13 +96,14 @@ function armVariants(variant: string): readonly string[] {
 function arm64Variants(variant: string): readonly string[] {
   const [, major, minor = '0'] = /^v([89])(?:\.([0-9]))?$/.exec(variant || 'v8') ?? [];
   if (major === undefined) return [variant];
-  const down = (generation: number, from: number) =>
+  /** Returns a version and all earlier ones of its generation: `v8.2`, `v8.1`, `v8`. */
+  const versionsFrom = (generation: number, from: number) =>
     Array.from(
       { length: from + 1 },
-      (_, place) => `v${generation}${place === from ? '' : `.${from - place}`}`,
+      (_, index) => `v${generation}${index === from ? '' : `.${from - index}`}`,
     );
-  if (major === '8') return down(8, Number(minor));
-  return [...down(9, Number(minor)), ...down(8, Number(minor) + MINORS_BETWEEN_ARM_8_AND_9)];
+  if (major === '8') return versionsFrom(8, Number(minor));
+  return [...versionsFrom(9, Number(minor)), ...versionsFrom(8, Number(minor) + MINORS_BETWEEN_ARM_8_AND_9)];
 }
 
 /**
@@ -112,15 +113,15 @@ function arm64Variants(variant: string): readonly string[] {
 function runnable(machine: Platform): readonly Platform[] {
   const own = normalPlatform(machine);
   const { architecture, variant } = own;
-  const as = (name: string, variants: readonly string[]) =>
+  const platformsFor = (name: string, variants: readonly string[]) =>
     variants.map((each) => normalPlatform({ ...own, architecture: name, variant: each }));
-  if (architecture === 'arm') return as('arm', armVariants(variant));
+  if (architecture === 'arm') return platformsFor('arm', armVariants(variant));
   if (architecture === 'arm64')
-    return [...as('arm64', arm64Variants(variant)), ...as('arm', armVariants('v8'))];
+    return [...platformsFor('arm64', arm64Variants(variant)), ...platformsFor('arm', armVariants('v8'))];
   if (architecture !== 'amd64') return [own];
   const level = Number(/^v([2-9])$/.exec(variant)?.[1] ?? 1);
-  const older = Array.from({ length: level - 1 }, (_, place) => `v${level - 1 - place}`);
-  return [...as('amd64', [variant, ...older]), ...as('386', [''])];
+  const older = Array.from({ length: level - 1 }, (_, index) => `v${level - 1 - index}`);
+  return [...platformsFor('amd64', [variant, ...older]), ...platformsFor('386', [''])];
 }
 
 /** Ranks how well an image for `offered` runs on `wanted`: 0 is best, undefined is not at all. */
@@ -139,12 +140,10 @@ export interface Machine {
   readonly memoryBytes: number;
 }
 
-/** The operating system of a node. */
 export interface OperatingSystem {
   /** `Debian GNU/Linux 12 (bookworm)` */
   readonly name: string;
   /** Empty when the system has no versions. */
   readonly version: string;
-  /** The version of the control groups of containers. */
   readonly cgroupVersion: '1' | '2';
 }

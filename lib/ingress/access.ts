@@ -12,9 +12,15 @@ const HASHES = [
   /^\$2[aby]\$\d\d\$[./\w]{53}$/,
   /^\$(?:y|gy|7)\$[./\w$]{40,200}$/,
 ];
+/** The methods that only htpasswd has. */
+const APACHE_HASHES = [/^\$apr1\$[./\w]{0,8}\$[./\w]{22}$/, /^\{SHA\}[+/\w]{27}=$/];
 
 export function isPasswordHash(text: string): boolean {
-  return HASHES.some((hash) => hash.test(text));
+  return isApacheHash(text) || HASHES.some((hash) => hash.test(text));
+}
+
+export function isApacheHash(text: string): boolean {
+  return APACHE_HASHES.some((hash) => hash.test(text));
 }
 
 /** Reports whether the user meant a hash and not a password. */
@@ -42,10 +48,7 @@ export function requirePasswordHash(name: string, hash: string): void {
   if (isPasswordHash(hash)) return;
   const subject = `domain user ${quote(name)}`;
   const help = 'create it with htpasswd -nB, or give the password itself to --domain-auth';
-  if (/^\$apr1\$/.test(hash))
-    throw invalid(subject, 'HAProxy cannot check the hashes of Apache ($apr1$)', help);
-  if (/^\{SHA\}/i.test(hash)) throw invalid(subject, 'HAProxy cannot check {SHA} hashes', help);
-  throw invalid(subject, 'the password has no hash of crypt(5)', help);
+  throw invalid(subject, 'the password is not a hash of htpasswd or crypt(5)', help);
 }
 
 /** Parses a block of client addresses, or a single one. Throws INVALID_ARGUMENT. */

@@ -24,9 +24,9 @@ export function parseHost(text: string): string {
     throw refuse(text, '"*" can only be the first part of a name', 'for example *.example.com');
   const help = 'use letters, digits, "-" and dots, for example shop.example.com';
   // Word processors replace hyphens and quotation marks.
-  const [, odd] = /([\p{Pd}\p{Pi}\p{Pf}])/u.exec(name.replaceAll('-', '')) ?? [];
-  if (odd !== undefined)
-    throw refuse(text, `the name contains ${odd}, which only looks like "-" or a quotation mark`, help);
+  const [, lookalike] = /([\p{Pd}\p{Pi}\p{Pf}])/u.exec(name.replaceAll('-', '')) ?? [];
+  if (lookalike !== undefined)
+    throw refuse(text, `the name contains ${lookalike}, which only looks like "-" or a quotation mark`, help);
   // These characters would end the host name in a URL, or be dropped.
   if (/[\s/?#@:%\\[\]]/.test(name)) throw refuse(text, `${quote(name)} is not a host name`, help);
   const url = `http://${name}`;
@@ -44,7 +44,11 @@ export function parsePath(text: string): string {
   if (typed === '' || typed === '/') return '';
   if (/[?#]/.test(typed)) throw refuse(text, 'a path ends before "?" and "#"');
   if (/[*,:\s\\]/.test(typed))
-    throw refuse(text, 'a path has no spaces, "*", ",", ":" or "\\"', '/api matches everything below it too');
+    throw refuse(
+      text,
+      'a path cannot contain spaces, "*", ",", ":" or "\\"',
+      '/api matches everything below it too',
+    );
   const path = new URL(`http://host${typed.startsWith('/') ? '' : '/'}${typed}`).pathname.replace(/\/+$/, '');
   if (path.length > MAX_PATH_LENGTH)
     throw refuse(text, `the path is longer than ${MAX_PATH_LENGTH} characters`);
@@ -77,7 +81,7 @@ function shortParts(text: string, short: string): Parts {
   return { host, path, ...(chosen === undefined ? {} : { port: chosen }) };
 }
 
-/** Parses `path=/api`, `port=8080` and the like. */
+/** Parses a field such as `path=/api` or `port=8080`. */
 function longPart(text: string, part: string): Parts {
   const [, name = '', value] = /^\s*([^=]*?)\s*(?:=(.*))?$/s.exec(part) ?? [];
   const word = name.toLowerCase();
@@ -118,7 +122,7 @@ export function addressOf({ host, path }: Pick<IngressRoute, 'host' | 'path'>): 
   return `${host}${path}`;
 }
 
-/** Returns what only one service can have: host and path, also when nothing below the path is included. */
+/** Returns the address that only one service can have. A route for a single path does not claim the paths below it. */
 export function claimOf(route: IngressRoute): string {
   return route.exactPath === true ? `${addressOf(route)} (only this path)` : addressOf(route);
 }

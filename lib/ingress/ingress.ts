@@ -3,21 +3,21 @@ import { isSameData } from '../same-data.ts';
 import { addressOf, claimOf } from './domain.ts';
 import { type LabelledRoutes, readLabels } from './traefik-labels.ts';
 
-const NONE: LabelledRoutes = { ingress: undefined, unfollowed: [] };
+const NO_ROUTES: LabelledRoutes = { ingress: undefined, ignored: [] };
 
-/** Labels never change, and every pass of the managers asks for the routes of all services. */
-const known = new WeakMap<Labels, LabelledRoutes>();
+/** A cache, because the managers need the routes of all services in every pass. Labels are never changed in place. */
+const routesByLabels = new WeakMap<Labels, LabelledRoutes>();
 
 function labelledRoutes(labels: Labels): LabelledRoutes {
-  const found = known.get(labels);
+  const found = routesByLabels.get(labels);
   if (found !== undefined) return found;
   const isRouted = Object.keys(labels).some((label) => /^traefik\./i.test(label));
-  const read = isRouted ? readLabels(labels) : NONE;
-  known.set(labels, read);
+  const read = isRouted ? readLabels(labels) : NO_ROUTES;
+  routesByLabels.set(labels, read);
   return read;
 }
 
-/** Reports whether the service has domains of its own, which win over the labels of a Traefik router. */
+/** Reports whether the service has domains without Traefik labels. These labels are then ignored. */
 export function hasOwnDomains({ ingress }: Pick<ServiceSpec, 'ingress'>): boolean {
   return ingress !== undefined && ingress.routes.length > 0;
 }
@@ -32,15 +32,13 @@ export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingres
   return { ...labelled, ...settings, ...(redirects.length === 0 ? {} : { redirects }) };
 }
 
-/** Without any domain or setting. Messages always have the lists. */
+/** An ingress without domains and settings. Decoded messages always contain these lists. */
 export const BLANK_INGRESS: Ingress = { routes: [], redirects: [], users: [], allowed: [], headers: [] };
 
-/** Reports whether there is no domain and no setting. */
 export function isBlankIngress(ingress: Ingress): boolean {
   return isSameData({ ...BLANK_INGRESS, ...ingress }, BLANK_INGRESS);
 }
 
-/** Returns the specification with the maintenance page on or off as in another one of the same service. */
 export function withMaintenanceOf(current: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const { ingress = BLANK_INGRESS, ...others } = spec;
   const { maintenance, ...settings } = ingress;
@@ -55,7 +53,6 @@ export function urlOf({ plainHttp }: Pick<Ingress, 'plainHttp'>, route: IngressR
   return `${plainHttp === true ? 'http' : 'https'}://${addressOf(route)}`;
 }
 
-/** Returns the addresses of a service for browsers. */
 export function urlsOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
   const ingress = ingressOf(spec);
   return ingress === undefined ? [] : ingress.routes.map((route) => urlOf(ingress, route));
@@ -70,7 +67,7 @@ export function claimedAddresses(spec: Pick<ServiceSpec, 'ingress' | 'labels'>):
 /** Returns the Traefik labels without effect, as sentences for warnings. */
 export function labelWarnings(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
   if (hasOwnDomains(spec)) return [];
-  return labelledRoutes(spec.labels).unfollowed.map(({ labels, reason }) => {
+  return labelledRoutes(spec.labels).ignored.map(({ labels, reason }) => {
     const more = labels.length > MAX_SHOWN ? ` and ${labels.length - MAX_SHOWN} more` : '';
     const shown = `${labels.slice(0, MAX_SHOWN).join(', ')}${more}`;
     return `no effect of ${labels.length === 1 ? 'the label' : 'the labels'} ${shown}: ${reason}`;

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 
-/** The default of crypt(5). HAProxy remembers correct passwords for a while. */
+/** The default of crypt(5). It does not slow down requests, because HAProxy caches correct passwords. */
 const ROUNDS = 5_000;
 const ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
-/** The order of the digest's bytes in the text, in groups of three. */
+/** The order in which the bytes of the digest are encoded, in groups of three. */
 const ORDER = [
   ...[0, 10, 20, 21, 1, 11, 12, 22, 2, 3, 13, 23, 24, 4, 14],
   ...[15, 25, 5, 6, 16, 26, 27, 7, 17, 18, 28, 8, 9, 19, 29],
@@ -15,38 +15,44 @@ function sha256(...parts: readonly Uint8Array[]): Buffer {
   return hash.digest();
 }
 
-/** Repeats the bytes up to a length. */
 function repeated(bytes: Buffer, length: number): Buffer {
   return Buffer.alloc(length, bytes);
 }
 
-/** Writes the lowest `count` groups of six bits. */
+/** Encodes the lowest `count` groups of six bits. */
 function digits(value: number, count: number): string {
-  return Array.from({ length: count }, (_, place) => ALPHABET[(value >>> (6 * place)) & 63]).join('');
+  return Array.from({ length: count }, (_, index) => ALPHABET[(value >>> (6 * index)) & 63]).join('');
 }
 
 /** The method `$5$` of crypt(5), specified in https://www.akkadia.org/drepper/SHA-crypt.txt. */
 function sha256Crypt(password: string, salt: string, rounds: number): string {
-  const [key, grain] = [Buffer.from(password), Buffer.from(salt)];
-  const inner = sha256(key, grain, key);
-  const parts: Uint8Array[] = [key, grain, repeated(inner, key.length)];
-  for (let rest = key.length; rest > 0; rest >>>= 1) parts.push((rest & 1) === 1 ? inner : key);
+  const [passwordBytes, saltBytes] = [Buffer.from(password), Buffer.from(salt)];
+  const inner = sha256(passwordBytes, saltBytes, passwordBytes);
+  const parts: Uint8Array[] = [passwordBytes, saltBytes, repeated(inner, passwordBytes.length)];
+  for (let bits = passwordBytes.length; bits > 0; bits >>>= 1)
+    parts.push((bits & 1) === 1 ? inner : passwordBytes);
   let digest = sha256(...parts);
-  const keys = repeated(sha256(...Array<Buffer>(key.length).fill(key)), key.length);
-  const grains = repeated(sha256(...Array<Buffer>(16 + (digest[0] ?? 0)).fill(grain)), grain.length);
+  const passwordSequence = repeated(
+    sha256(...Array<Buffer>(passwordBytes.length).fill(passwordBytes)),
+    passwordBytes.length,
+  );
+  const saltSequence = repeated(
+    sha256(...Array<Buffer>(16 + (digest[0] ?? 0)).fill(saltBytes)),
+    saltBytes.length,
+  );
   for (let round = 0; round < rounds; round++) {
     const isOdd = round % 2 === 1;
     digest = sha256(
-      isOdd ? keys : digest,
-      ...(round % 3 === 0 ? [] : [grains]),
-      ...(round % 7 === 0 ? [] : [keys]),
-      isOdd ? digest : keys,
+      isOdd ? passwordSequence : digest,
+      ...(round % 3 === 0 ? [] : [saltSequence]),
+      ...(round % 7 === 0 ? [] : [passwordSequence]),
+      isOdd ? digest : passwordSequence,
     );
   }
-  const byte = (place: number): number => digest[place] ?? 0;
+  const byte = (index: number): number => digest[index] ?? 0;
   let text = '';
-  for (let place = 0; place < ORDER.length; place += 3) {
-    const [high = 0, middle = 0, low = 0] = ORDER.slice(place, place + 3);
+  for (let index = 0; index < ORDER.length; index += 3) {
+    const [high = 0, middle = 0, low = 0] = ORDER.slice(index, index + 3);
     text += digits((byte(high) << 16) | (byte(middle) << 8) | byte(low), 4);
   }
   return `$5$rounds=${rounds}$${salt}$${text}${digits((byte(31) << 8) | byte(30), 3)}`;

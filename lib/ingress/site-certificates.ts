@@ -1,8 +1,9 @@
-import type { AcmeSpec, SiteCertificate } from '../domain/objects.ts';
+import type { AcmeSpec, ServiceSpec, SiteCertificate } from '../domain/objects.ts';
+import { parseAddress, parseAddress6 } from '../network/ip-address.ts';
 import { DAY_MS } from '../text/units.ts';
-import { isLocalName } from './site-names.ts';
+import { ingressOf } from './ingress.ts';
 
-/** Certificates with a shorter life are renewed at half of it, others when a third is left. */
+/** Shorter certificates are renewed after half of their lifetime, others when a third of it is left. */
 const SHORT_LIFE_MS = 10 * DAY_MS;
 
 /** The directories of well-known authorities, by the names that users know. */
@@ -14,7 +15,7 @@ export const AUTHORITIES: ReadonlyMap<string, string> = new Map([
 
 export type ManagedSource = Exclude<SiteCertificate['source'], 'own'>;
 
-/** Returns what prevents that an authority signs a certificate for the host name; undefined when it does. */
+/** Returns what prevents an authority from signing a certificate for the host name; undefined when nothing does. */
 export function obstacleFor(
   host: string,
   acme: AcmeSpec | undefined,
@@ -52,4 +53,34 @@ export function renewalMs({
 /** Reports whether an authority signed the certificate, and it is still valid. */
 export function isFromAuthority({ server, notAfterMs }: SiteCertificate, nowMs: number): boolean {
   return server !== undefined && nowMs < notAfterMs;
+}
+
+/** Names below these have no owner that an authority could check (RFC 6761, RFC 6762, RFC 8375). */
+const LOCAL_ENDINGS = ['localhost', 'internal', 'local', 'test', 'home.arpa'];
+
+/** Reports whether no public authority signs certificates for a host name. */
+export function isLocalName(name: string): boolean {
+  const host = name.replace(/^\*\./, '');
+  if (!host.includes('.') || parseAddress(host) !== undefined || parseAddress6(host) !== undefined)
+    return true;
+  return LOCAL_ENDINGS.some((ending) => host.endsWith(`.${ending}`));
+}
+
+/** Reports whether a certificate for `name` is valid for a host; a wildcard stands for one label. */
+export function isNameFor(name: string, host: string): boolean {
+  if (name === host) return true;
+  return name.startsWith('*.') && !host.startsWith('*.') && host.slice(host.indexOf('.')) === name.slice(1);
+}
+
+/** A cache, because controllers often need the hosts. Specifications are never changed in place. */
+const hostsBySpec = new WeakMap<ServiceSpec, readonly string[]>();
+
+/** Returns the host names of a service's web requests, which all need a certificate. */
+export function hostsOf(spec: ServiceSpec): readonly string[] {
+  const known = hostsBySpec.get(spec);
+  if (known !== undefined) return known;
+  const { routes = [], redirects = [] } = ingressOf(spec) ?? {};
+  const hosts = new Set([...routes.map(({ host }) => host), ...redirects].map((host) => host.toLowerCase()));
+  hostsBySpec.set(spec, [...hosts]);
+  return [...hosts];
 }

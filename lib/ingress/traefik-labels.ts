@@ -1,5 +1,5 @@
 import type { Ingress, IngressRoute, Labels } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
 import { isSameData } from '../same-data.ts';
 import { parseTruth } from '../text/units.ts';
 import { claimOf } from './domain.ts';
@@ -10,7 +10,7 @@ import { isBelow, isHostOf, type Match, parseRule } from './traefik-rule.ts';
 export const DEFAULT_COOKIE = 'skep';
 
 /** Labels without effect, and why. */
-export interface Unfollowed {
+export interface IgnoredLabels {
   readonly labels: readonly string[];
   readonly reason: string;
 }
@@ -18,23 +18,28 @@ export interface Unfollowed {
 export interface LabelledRoutes {
   /** Undefined when the labels make no route. */
   readonly ingress: Ingress | undefined;
-  readonly unfollowed: readonly Unfollowed[];
+  readonly ignored: readonly IgnoredLabels[];
 }
 
-/** Settings of Traefik about how it reaches the tasks, or gets certificates. */
-const NEEDLESS = /^traefik\.(?:enable|constraint-label|(?:docker|swarm)\.(?:network|lbswarm))$/i;
+/** Settings that only matter to Traefik itself. */
+const IRRELEVANT = /^traefik\.(?:enable|constraint-label|(?:docker|swarm)\.(?:network|lbswarm))$/i;
 const HTTP = /^traefik\.http\.(routers|services|middlewares)\.([^.]+)\.(.+)$/i;
 const ROUTER = /^(?:rule|rulesyntax|entrypoints|middlewares|service|tls|tls\.certresolver|tls\.domains\b.*)$/;
 const SERVICE =
   /^loadbalancer\.(?:server\.(?:port|scheme)|passhostheader|sticky|sticky\.cookie(?:\.(?:name|secure|httponly))?)$/;
 
-/** Names of entry points, which are only defined in the configuration of Traefik. */
-const ENTRY_POINTS: Readonly<Record<string, Side>> = {
-  ...{ web: 'plain', http: 'plain', insecure: 'plain' },
-  ...{ websecure: 'secure', https: 'secure', 'web-secure': 'secure', secure: 'secure' },
+/** The usual names of entry points for HTTP (`plain`) and HTTPS (`secure`). The labels do not define them. */
+const ENTRY_POINTS: Readonly<Record<string, EntryPoint>> = {
+  web: 'plain',
+  http: 'plain',
+  insecure: 'plain',
+  websecure: 'secure',
+  https: 'secure',
+  'web-secure': 'secure',
+  secure: 'secure',
 };
 
-type Side = 'plain' | 'secure';
+type EntryPoint = 'plain' | 'secure';
 type Part = 'routers' | 'services' | 'middlewares';
 type Groups = ReadonlyMap<string, Options>;
 
@@ -49,7 +54,7 @@ class LabelReader {
 
   constructor(labels: Labels) {
     for (const [label, value] of Object.entries(labels)) {
-      if (!/^traefik\./i.test(label) || NEEDLESS.test(label)) continue;
+      if (!/^traefik\./i.test(label) || IRRELEVANT.test(label)) continue;
       const [, part = '', name = '', option = ''] = HTTP.exec(label)?.map((word) => word.toLowerCase()) ?? [];
       if (part === '') this.ignore(label, 'Skep has no such setting');
       else this.#add(part as Part, name, option, { label, value: value.trim() });
@@ -59,8 +64,8 @@ class LabelReader {
   #add(part: Part, name: string, option: string, item: { label: string; value: string }): void {
     const known = part === 'routers' ? ROUTER : part === 'services' ? SERVICE : /./;
     // Tasks always see the host of the request.
-    const isOther = option === 'loadbalancer.passhostheader' && parseTruth(item.value) === false;
-    if (isOther || !known.test(option)) this.ignore(item.label, 'Skep has no such setting');
+    const changesHost = option === 'loadbalancer.passhostheader' && parseTruth(item.value) === false;
+    if (changesHost || !known.test(option)) this.ignore(item.label, 'Skep has no such setting');
     const group = this.#parts[part].get(name) ?? new Map();
     this.#parts[part].set(name, group.set(option, item));
   }
@@ -81,13 +86,13 @@ class LabelReader {
     this.#reasons.set(reason, (this.#reasons.get(reason) ?? new Set()).add(label));
   }
 
-  get unfollowed(): readonly Unfollowed[] {
+  get ignored(): readonly IgnoredLabels[] {
     return [...this.#reasons].map(([reason, labels]) => ({ labels: [...labels], reason }));
   }
 }
 
 function refuse(why: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', why);
+  return invalidArgument(why);
 }
 
 /** Removes the provider from `name@swarm`. */
@@ -111,30 +116,30 @@ const MAX_CHAIN = 5;
 function effectsOf(
   reader: LabelReader,
   text: string | undefined,
-  sides: readonly Side[],
+  entryPoints: readonly EntryPoint[],
   depth = 0,
 ): readonly Effects[] {
   if (depth > MAX_CHAIN) throw refuse('the middlewares contain each other');
   return namesOf(text).flatMap((reference) => {
     // Many stacks define the redirect to HTTPS only once, in the labels of Traefik itself.
-    const isRedirect = !sides.includes('secure') && /redirect|https/i.test(reference);
+    const isRedirect = !entryPoints.includes('secure') && /redirect|https/i.test(reference);
     const options = reader.middlewares.get(isRedirect ? nameBefore(reference) : ownName(reference));
     if (options === undefined && isRedirect) return [{ redirectsToHttps: true }];
     if (options === undefined) throw refuse(`the middleware ${reference.trim()} is not in the same labels`);
     const chain = options.get('chain.middlewares');
-    if (chain !== undefined) return effectsOf(reader, chain.value, sides, depth + 1);
+    if (chain !== undefined) return effectsOf(reader, chain.value, entryPoints, depth + 1);
     return [readMiddleware(options, (label) => reader.ignore(label, 'Skep has no such setting'))];
   });
 }
 
-/** Returns the port of the tasks. Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT. */
 function portOf(reader: LabelReader, router: Options): number {
   const named = router.get('service')?.value;
   const names = named === undefined ? [...reader.services.keys()] : [ownName(named)];
-  if (names.length > 1) throw refuse('the router does not say which of the services it belongs to');
+  if (names.length > 1) throw refuse('the router does not name one of the services');
   const service = reader.services.get(names[0] ?? '');
   const scheme = service?.get('loadbalancer.server.scheme')?.value.toLowerCase() ?? 'http';
-  if (scheme !== 'http') throw refuse(`tasks must speak http, not ${scheme}`);
+  if (scheme !== 'http') throw refuse(`tasks must use http, not ${scheme}`);
   const port = service?.get('loadbalancer.server.port')?.value ?? '';
   const number = /^\d{1,5}$/.test(port) ? Number(port) : 0;
   if (number >= 1 && number <= 65_535) return number;
@@ -142,42 +147,41 @@ function portOf(reader: LabelReader, router: Options): number {
 }
 
 /** Without entry points, a router serves plain HTTP, or HTTPS when it has a setting for TLS. */
-function sidesOf(router: Options): readonly Side[] {
+function entryPointsOf(router: Options): readonly EntryPoint[] {
   const isSecure = [...router].some(
     ([option, { value }]) => option.startsWith('tls') && parseTruth(value) !== false,
   );
   const names = namesOf(router.get('entrypoints')?.value);
   if (names.length === 0) return [isSecure ? 'secure' : 'plain'];
-  const sides = names.map((name) => {
-    const side = Object.hasOwn(ENTRY_POINTS, name.trim().toLowerCase())
+  const entryPoints = names.map((name) => {
+    const entryPoint = Object.hasOwn(ENTRY_POINTS, name.trim().toLowerCase())
       ? ENTRY_POINTS[name.trim().toLowerCase()]
       : undefined;
-    if (side === undefined)
+    if (entryPoint === undefined)
       throw refuse(`the entry point ${name.trim()} is neither web (port 80) nor websecure (port 443)`);
-    return isSecure ? 'secure' : side;
+    return isSecure ? 'secure' : entryPoint;
   });
-  return [...new Set(sides)];
+  return [...new Set(entryPoints)];
 }
 
-/** A router that is followed. */
-interface Followed {
+interface SupportedRouter {
   readonly routes: readonly IngressRoute[];
-  readonly sides: readonly Side[];
+  readonly entryPoints: readonly EntryPoint[];
   readonly settings: Pick<Ingress, 'users' | 'allowed' | 'rateLimit' | 'headers'>;
   /** Hosts that are redirected, and where to. */
   readonly redirects: ReadonlyMap<string, string>;
 }
 
-/** Returns the routes for a match, without the prefixes that the tasks do not see. */
+/** The given paths are stripped from the requests. */
 function routesFor(
   { path, isExact }: Match,
   host: string,
   port: number,
-  strips: readonly string[],
+  strippedPaths: readonly string[],
 ): IngressRoute[] {
   const first: IngressRoute = { host, path, port, ...(isExact ? { exactPath: true } : {}) };
   const routes = [first];
-  for (const strip of strips) {
+  for (const strip of strippedPaths) {
     if (strip === '') continue;
     if (strip === path) routes[0] = { ...first, stripPath: true };
     else if (isBelow(strip, path) && !isExact) routes.push({ host, path: strip, port, stripPath: true });
@@ -186,8 +190,8 @@ function routesFor(
   return routes;
 }
 
-/** Combines the effects. Throws INVALID_ARGUMENT when two of them would apply one after the other. */
-function settingsOf(effects: readonly Effects[]): Followed['settings'] {
+/** Combines the effects of the middlewares. Throws INVALID_ARGUMENT if there are two of the same kind. */
+function settingsOf(effects: readonly Effects[]): SupportedRouter['settings'] {
   for (const key of ['users', 'allowed'] as const) {
     if (effects.filter((effect) => effect[key] !== undefined).length > 1)
       throw refuse('a router cannot have two middlewares of the same kind');
@@ -203,20 +207,22 @@ function settingsOf(effects: readonly Effects[]): Followed['settings'] {
 }
 
 /** Reads a router; undefined when it only redirects to HTTPS, which Skep does anyway. Throws INVALID_ARGUMENT. */
-function followRouter(
+function readRouter(
   reader: LabelReader,
   router: Options,
   matches: readonly Match[],
-  sides: readonly Side[],
-): Followed | undefined {
-  // The dashboard of Traefik is such a service.
+  entryPoints: readonly EntryPoint[],
+): SupportedRouter | undefined {
+  // Throws for services that the labels do not define, such as the dashboard of Traefik.
   ownName(router.get('service')?.value ?? '');
-  const effects = effectsOf(reader, router.get('middlewares')?.value, sides);
+  const effects = effectsOf(reader, router.get('middlewares')?.value, entryPoints);
   const isOnlyRedirect = effects.some(({ redirectsToHttps }) => redirectsToHttps === true);
-  const kept = isOnlyRedirect ? sides.filter((side) => side === 'secure') : sides;
-  if (kept.length === 0) return undefined;
+  const usedEntryPoints = isOnlyRedirect
+    ? entryPoints.filter((entryPoint) => entryPoint === 'secure')
+    : entryPoints;
+  if (usedEntryPoints.length === 0) return undefined;
   const port = portOf(reader, router);
-  const strips = effects.flatMap(({ strip }) => strip ?? []);
+  const strippedPaths = effects.flatMap(({ strip }) => strip ?? []);
   const redirects = new Map<string, string>();
   const routes = matches.flatMap((match) => {
     const { host } = match;
@@ -225,67 +231,70 @@ function followRouter(
       ? undefined
       : effects.flatMap(({ redirect }) => redirect?.(host) ?? [])[0];
     if (target !== undefined) redirects.set(host, target);
-    return target === undefined ? routesFor(match, host, port, strips) : [];
+    return target === undefined ? routesFor(match, host, port, strippedPaths) : [];
   });
-  return { routes, sides: kept, settings: settingsOf(effects), redirects };
+  return { routes, entryPoints: usedEntryPoints, settings: settingsOf(effects), redirects };
 }
 
-/** Requests that a router would get which is not followed. */
-type Blocked = readonly { readonly match: Match; readonly sides: readonly Side[] }[];
+/** The requests of unsupported routers. No other route may get them. */
+type UnsupportedRequests = readonly { readonly match: Match; readonly entryPoints: readonly EntryPoint[] }[];
 
-/** Reports whether some requests of the route belong to a router that is not followed. */
-function isBlocked(blocked: Blocked, side: Side, { host, path }: IngressRoute): boolean {
-  return blocked.some(
-    ({ match, sides }) =>
-      sides.includes(side) &&
+function isUnsupported(
+  unsupported: UnsupportedRequests,
+  entryPoint: EntryPoint,
+  { host, path }: IngressRoute,
+): boolean {
+  return unsupported.some(
+    ({ match, entryPoints }) =>
+      entryPoints.includes(entryPoint) &&
       (match.host === undefined || isHostOf(match.host, host) || isHostOf(host, match.host)) &&
       isBelow(match.path, path),
   );
 }
 
 /** A route with the entry points that lead to it. */
-interface SidedRoute {
+interface RouteOfRouter {
   readonly route: IngressRoute;
-  readonly sides: readonly Side[];
+  readonly entryPoints: readonly EntryPoint[];
   /** The label with its rule. */
   readonly label: string;
 }
 
-interface LabelledRouter extends Followed {
+interface LabelledRouter extends SupportedRouter {
   readonly label: string;
   readonly matches: readonly Match[];
 }
 
-/** Reads all routers. Those that are not followed are noted, with the requests that they would get. */
-function followRouters(reader: LabelReader): {
-  readonly followed: readonly LabelledRouter[];
-  readonly blocked: Blocked;
+/** Reads all routers, and notes the labels and requests of the unsupported ones. */
+function readRouters(reader: LabelReader): {
+  readonly supported: readonly LabelledRouter[];
+  readonly unsupported: UnsupportedRequests;
 } {
-  const followed: LabelledRouter[] = [];
-  const blocked: { match: Match; sides: readonly Side[] }[] = [];
+  const supported: LabelledRouter[] = [];
+  const unsupported: { match: Match; entryPoints: readonly EntryPoint[] }[] = [];
   for (const [, router] of reader.routers) {
     const rule = router.get('rule');
     const label = rule?.label ?? [...router.values()][0]?.label ?? '';
     const { matches, problem } = parseRule(rule?.value ?? '');
-    // An unknown entry point is another port.
-    let sides: readonly Side[] = [];
+    // This list stays empty for an unknown entry point, which is another port.
+    let entryPoints: readonly EntryPoint[] = [];
     try {
       if (rule === undefined) throw refuse('the router has no rule');
-      sides = sidesOf(router);
-      if (problem !== undefined) throw refuse(`the rule cannot be followed: ${problem}`);
-      const found = followRouter(reader, router, matches, sides);
-      if (found !== undefined) followed.push({ ...found, label, matches });
+      entryPoints = entryPointsOf(router);
+      if (problem !== undefined) throw refuse(`the rule is not supported: ${problem}`);
+      const found = readRouter(reader, router, matches, entryPoints);
+      if (found !== undefined) supported.push({ ...found, label, matches });
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
       reader.ignore(label, thrown.message);
-      blocked.push(...matches.map((match) => ({ match, sides })));
+      unsupported.push(...matches.map((match) => ({ match, entryPoints })));
     }
   }
-  return { followed, blocked };
+  return { supported, unsupported };
 }
 
-/** A service has the same settings for all routes: returns those of most routes. */
-function commonSettings(routers: readonly LabelledRouter[]): Followed['settings'] {
+/** Returns the settings of most routes, because Skep has only one set of settings for a service. */
+function commonSettings(routers: readonly LabelledRouter[]): SupportedRouter['settings'] {
   const count = ({ settings }: LabelledRouter): number =>
     routers.reduce((sum, one) => sum + (isSameData(one.settings, settings) ? one.routes.length : 0), 0);
   let best: LabelledRouter | undefined;
@@ -293,26 +302,32 @@ function commonSettings(routers: readonly LabelledRouter[]): Followed['settings'
   return best?.settings ?? {};
 }
 
-function sidedRoutes(
+function supportedRoutes(
   reader: LabelReader,
   routers: readonly LabelledRouter[],
-  blocked: Blocked,
-): readonly SidedRoute[] {
-  const byAddress = new Map<string, SidedRoute>();
-  for (const { routes, sides, label } of routers) {
+  unsupported: UnsupportedRequests,
+): readonly RouteOfRouter[] {
+  const byAddress = new Map<string, RouteOfRouter>();
+  for (const { routes, entryPoints, label } of routers) {
     for (const route of routes) {
       const key = claimOf(route);
       const known = byAddress.get(key);
       if (known !== undefined && !isSameData(known.route, route))
         reader.ignore(label, 'another router of the service has the same rule');
-      else byAddress.set(key, { route, sides: [...new Set([...(known?.sides ?? []), ...sides])], label });
+      else
+        byAddress.set(key, {
+          route,
+          entryPoints: [...new Set([...(known?.entryPoints ?? []), ...entryPoints])],
+          label,
+        });
     }
   }
-  return [...byAddress.values()].filter(({ route, sides, label }) => {
-    // HTTPS is served for every route.
+  return [...byAddress.values()].filter(({ route, entryPoints, label }) => {
+    // Every route also gets requests over HTTPS.
     const isFree =
-      !isBlocked(blocked, 'secure', route) && sides.some((side) => !isBlocked(blocked, side, route));
-    if (!isFree) reader.ignore(label, 'some of its requests belong to a router that cannot be followed');
+      !isUnsupported(unsupported, 'secure', route) &&
+      entryPoints.some((entryPoint) => !isUnsupported(unsupported, entryPoint, route));
+    if (!isFree) reader.ignore(label, 'some of its requests belong to a router that is not supported');
     return isFree;
   });
 }
@@ -321,7 +336,7 @@ function sidedRoutes(
 function redirectsOf(
   reader: LabelReader,
   routers: readonly LabelledRouter[],
-  routes: readonly SidedRoute[],
+  routes: readonly RouteOfRouter[],
 ): { readonly hosts: readonly string[]; readonly target: string | undefined } {
   const hosts: string[] = [];
   let target: string | undefined;
@@ -347,30 +362,31 @@ function cookieOf({ services }: LabelReader): string | undefined {
   return undefined;
 }
 
-/** Returns the routes that Traefik would take from the labels of a service, as far as Skep can follow them. */
+/** Returns the routes that the Traefik labels of a service define, as far as Skep supports them. */
 export function readLabels(labels: Labels): LabelledRoutes {
   const enabled = Object.entries(labels).find(([label]) => label.toLowerCase() === 'traefik.enable')?.[1];
   if (enabled !== undefined && parseTruth(enabled.trim()) === false)
-    return { ingress: undefined, unfollowed: [] };
+    return { ingress: undefined, ignored: [] };
   const reader = new LabelReader(labels);
-  const { followed, blocked } = followRouters(reader);
-  const settings = commonSettings(followed.filter(({ routes }) => routes.length > 0));
-  const same = followed.filter((router) => {
+  const { supported, unsupported } = readRouters(reader);
+  const settings = commonSettings(supported.filter(({ routes }) => routes.length > 0));
+  const usedRouters = supported.filter((router) => {
     const isSame = router.routes.length === 0 || isSameData(router.settings, settings);
     if (!isSame) reader.ignore(router.label, 'all routers of a service must have the same middlewares');
     return isSame;
   });
-  const others = followed.filter((router) => !same.includes(router));
+  const otherRouters = supported.filter((router) => !usedRouters.includes(router));
   const all = [
-    ...blocked,
-    ...others.flatMap(({ matches, sides }) => matches.map((match) => ({ match, sides }))),
+    ...unsupported,
+    ...otherRouters.flatMap(({ matches, entryPoints }) => matches.map((match) => ({ match, entryPoints }))),
   ];
-  const routes = sidedRoutes(reader, same, all);
-  const { hosts, target } = redirectsOf(reader, same, routes);
+  const routes = supportedRoutes(reader, usedRouters, all);
+  const { hosts, target } = redirectsOf(reader, usedRouters, routes);
   const cookie = cookieOf(reader);
   const isPlain = routes.every(
-    ({ route, sides }) => sides.includes('plain') && !isBlocked(all, 'plain', route),
+    ({ route, entryPoints }) => entryPoints.includes('plain') && !isUnsupported(all, 'plain', route),
   );
+  // Redirects lead to the host of the first route.
   const first = routes.filter(({ route }) => route.host === target);
   const ingress: Ingress = {
     routes: [...new Set([...first, ...routes])].map(({ route }) => route),
@@ -379,5 +395,5 @@ export function readLabels(labels: Labels): LabelledRoutes {
     ...settings,
     ...(cookie === undefined ? {} : { stickyCookie: cookie }),
   };
-  return { ingress: routes.length === 0 ? undefined : ingress, unfollowed: reader.unfollowed };
+  return { ingress: routes.length === 0 ? undefined : ingress, ignored: reader.ignored };
 }

@@ -1,6 +1,6 @@
 import { RE2JS, RE2JSException } from 're2js';
 import type { IngressHeader, IngressUser } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 import { parseDurationMs, parseTruth } from '../text/units.ts';
 import { parseClients, parseUser } from './access.ts';
 import { parseHost, parsePath } from './domain.ts';
@@ -14,7 +14,7 @@ export interface Effects {
   readonly allowed?: readonly string[];
   readonly rateLimit?: number;
   readonly headers?: readonly IngressHeader[];
-  /** Paths that the tasks do not see. */
+  /** Paths that are stripped from the requests. */
   readonly strip?: readonly string[];
   readonly redirectsToHttps?: boolean;
   /** Returns the host that requests for another one are redirected to; undefined for the same host. */
@@ -22,13 +22,12 @@ export interface Effects {
 }
 
 interface Middleware {
-  /** The options that it understands. */
   readonly options: readonly string[];
   readonly read: (value: (option: string) => string | undefined) => Effects;
 }
 
 function refuse(why: string, help = ''): SkepError {
-  return new SkepError('INVALID_ARGUMENT', why, { help });
+  return invalidArgument(why, { help });
 }
 
 function listOf(text: string | undefined): readonly string[] {
@@ -76,9 +75,9 @@ const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: 
 
 function securityHeaders(value: (option: string) => string | undefined): readonly IngressHeader[] {
   const headers = Object.entries(SECURITY_HEADERS).flatMap(([option, [name, fixed]]) => {
-    const given = value(option);
-    if (given === undefined || (fixed !== undefined && parseTruth(given) !== true)) return [];
-    return [{ name, value: fixed ?? given }];
+    const text = value(option);
+    if (text === undefined || (fixed !== undefined && parseTruth(text) !== true)) return [];
+    return [{ name, value: fixed ?? text }];
   });
   const seconds = value('stsseconds');
   if (seconds === undefined || seconds === '0') return headers;
@@ -133,15 +132,15 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
   },
 };
 
-/** Without these, the right tasks still get the right requests. */
-const DISPENSABLE: readonly string[] = [
-  ...['buffering', 'circuitbreaker', 'compress', 'contenttype', 'errors', 'grpcweb', 'inflightreq'],
-  ...['passtlsclientcert', 'retry'],
-];
+/** Middlewares that can be ignored: without them, each request still reaches the right tasks. */
+const IGNORED: readonly string[] =
+  'buffering circuitbreaker compress contenttype errors grpcweb inflightreq passtlsclientcert retry'.split(
+    ' ',
+  );
 
 const RESPONSE_HEADER = /^headers\.customresponseheaders\.(.+)$/i;
-/** HAProxy sets it for every request. */
-const SET_ANYWAY = /^headers\.customrequestheaders\.x-forwarded-proto$/;
+/** HAProxy sets this header for every request. */
+const AUTOMATIC_HEADER = /^headers\.customrequestheaders\.x-forwarded-proto$/;
 
 /** Returns the headers that are set by name, in their original spelling. */
 function customHeaders(options: Options): readonly IngressHeader[] {
@@ -160,12 +159,13 @@ export function readMiddleware(options: Options, ignore: (label: string) => void
   const effects: Effects[] = [];
   for (const kind of kinds) {
     const middleware = Object.hasOwn(MIDDLEWARES, kind) ? MIDDLEWARES[kind] : undefined;
-    if (middleware === undefined && !DISPENSABLE.includes(kind)) throw refuse(`${kind} is not supported`);
+    if (middleware === undefined && !IGNORED.includes(kind)) throw refuse(`${kind} is not supported`);
     for (const [key, { label, value }] of options) {
       if (key !== kind && !key.startsWith(`${kind}.`)) continue;
       const option = key.slice(kind.length + 1);
       const isHeader = RESPONSE_HEADER.test(key) && value !== '';
-      if (!isHeader && !SET_ANYWAY.test(key) && middleware?.options.includes(option) !== true) ignore(label);
+      if (!isHeader && !AUTOMATIC_HEADER.test(key) && middleware?.options.includes(option) !== true)
+        ignore(label);
     }
     if (middleware !== undefined)
       effects.push(middleware.read((option) => options.get(`${kind}.${option}`)?.value));

@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
 import { parseHost, parsePath } from './domain.ts';
 
 /** The requests for a host, undefined for all hosts, whose path begins with the segments of `path`. */
@@ -13,7 +13,7 @@ export interface Match {
 export interface Rule {
   /** With a problem, these include requests that the rule excludes. */
   readonly matches: readonly Match[];
-  /** Why the rule cannot be followed; absent = it can. */
+  /** Why the rule is not supported; absent = it is. */
   readonly problem?: string;
 }
 
@@ -39,7 +39,6 @@ function narrowerHost(left: string | undefined, right: string | undefined): stri
   return isHostOf(right, left) ? right : null;
 }
 
-/** Returns the requests of both; undefined when there are none. */
 function intersection(left: Match, right: Match): Match | undefined {
   const host = narrowerHost(left.host, right.host);
   const [outer, inner] = left.path.length <= right.path.length ? [left, right] : [right, left];
@@ -48,22 +47,20 @@ function intersection(left: Match, right: Match): Match | undefined {
   return { host, path: inner.path, isExact: outer.isExact || inner.isExact };
 }
 
-/** The ways to write any name of one level in HostRegexp, of Traefik 2 and 3. */
-const ANY_LABEL = /^(?:\{\w+:|\^?)(?:\[\^\.\]|\[(?:a-zA-Z|a-z)0-9\\?-\])\+\}?\\?\.([a-z0-9\\.-]+?)\$?$/i;
+/** The usual patterns for all names one level below a domain, in HostRegexp of Traefik 2 and 3. */
+const WILDCARD_PATTERN =
+  /^(?:\{\w+:|\^?)(?:\[\^\.\]|\[(?:a-zA-Z|a-z)0-9\\?-\])\+\}?\\?\.([a-z0-9\\.-]+?)\$?$/i;
 
 /** Returns the wildcard that has the meaning of a pattern. Throws INVALID_ARGUMENT for other patterns. */
 function wildcardOf(pattern: string): string {
-  const [, domain = ''] = ANY_LABEL.exec(pattern) ?? [];
+  const [, domain = ''] = WILDCARD_PATTERN.exec(pattern) ?? [];
   if (domain === '' || /\\[^.]/.test(domain))
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      'only patterns for all names one level below a domain are supported',
-    );
+    throw invalidArgument('only patterns for all names one level below a domain are supported');
   return parseHost(`*.${domain.replaceAll('\\', '')}`);
 }
 
 function plainPath(text: string): string {
-  if (text.includes('{')) throw new SkepError('INVALID_ARGUMENT', 'patterns in paths are not supported');
+  if (text.includes('{')) throw invalidArgument('patterns in paths are not supported');
   return parsePath(text);
 }
 
@@ -91,73 +88,74 @@ function tokensOf(rule: string): readonly string[] | undefined {
 class RuleReader {
   problem: string | undefined;
   readonly #tokens: readonly string[];
-  #place = 0;
+  #next = 0;
 
   constructor(tokens: readonly string[]) {
     this.#tokens = tokens;
   }
 
   read(): readonly Match[] {
-    const matches = this.#either(0);
-    return this.#place < this.#tokens.length ? this.#unknown('the syntax is not valid') : matches;
+    const matches = this.#anyOf(0);
+    return this.#next < this.#tokens.length ? this.#unsupported('the syntax is not valid') : matches;
   }
 
   #take(token: string): boolean {
-    const isThere = this.#tokens[this.#place] === token;
-    if (isThere) this.#place++;
-    return isThere;
+    const isNext = this.#tokens[this.#next] === token;
+    if (isNext) this.#next++;
+    return isNext;
   }
 
   /** Notes a problem, and returns all requests. */
-  #unknown(problem: string): readonly Match[] {
+  #unsupported(problem: string): readonly Match[] {
     this.problem ??= problem;
     return [ANYTHING];
   }
 
-  #either(depth: number): readonly Match[] {
-    if (depth > MAX_DEPTH) return this.#unknown('it has too many parentheses');
-    const matches = [...this.#both(depth)];
-    while (this.#take('||')) matches.push(...this.#both(depth));
-    return matches.length > MAX_MATCHES ? this.#unknown('it has too many combinations') : matches;
+  #anyOf(depth: number): readonly Match[] {
+    if (depth > MAX_DEPTH) return this.#unsupported('it has too many parentheses');
+    const matches = [...this.#allOf(depth)];
+    while (this.#take('||')) matches.push(...this.#allOf(depth));
+    return matches.length > MAX_MATCHES ? this.#unsupported('it has too many combinations') : matches;
   }
 
-  #both(depth: number): readonly Match[] {
-    let matches = this.#one(depth);
+  #allOf(depth: number): readonly Match[] {
+    let matches = this.#operand(depth);
     while (this.#take('&&')) {
-      const others = this.#one(depth);
-      if (matches.length * others.length > MAX_MATCHES) return this.#unknown('it has too many combinations');
+      const others = this.#operand(depth);
+      if (matches.length * others.length > MAX_MATCHES)
+        return this.#unsupported('it has too many combinations');
       matches = matches.flatMap((left) => others.flatMap((right) => intersection(left, right) ?? []));
     }
     return matches;
   }
 
-  #one(depth: number): readonly Match[] {
+  #operand(depth: number): readonly Match[] {
     if (this.#take('!')) {
-      this.#one(depth);
-      return this.#unknown('"!" is not supported');
+      this.#operand(depth);
+      return this.#unsupported('"!" is not supported');
     }
     if (this.#take('(')) {
-      const matches = this.#either(depth + 1);
-      return this.#take(')') ? matches : this.#unknown('the syntax is not valid');
+      const matches = this.#anyOf(depth + 1);
+      return this.#take(')') ? matches : this.#unsupported('the syntax is not valid');
     }
-    const name = this.#tokens[this.#place++] ?? '';
-    if (!/^[a-z]+$/i.test(name) || !this.#take('(')) return this.#unknown('the syntax is not valid');
+    const name = this.#tokens[this.#next++] ?? '';
+    if (!/^[a-z]+$/i.test(name) || !this.#take('(')) return this.#unsupported('the syntax is not valid');
     const values: string[] = [];
-    do values.push(this.#tokens[this.#place++] ?? '');
+    do values.push(this.#tokens[this.#next++] ?? '');
     while (this.#take(','));
     if (!this.#take(')') || values.some((value) => !/^[`"]/.test(value)))
-      return this.#unknown('the syntax is not valid');
+      return this.#unsupported('the syntax is not valid');
     return values.flatMap((value) => this.#match(name, value.slice(1, -1)));
   }
 
   #match(name: string, argument: string): readonly Match[] {
     const matcher = Object.hasOwn(MATCHERS, name.toLowerCase()) ? MATCHERS[name.toLowerCase()] : undefined;
-    if (matcher === undefined) return this.#unknown(`${name} is not supported`);
+    if (matcher === undefined) return this.#unsupported(`${name} is not supported`);
     try {
       return [matcher(argument)];
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
-      return this.#unknown(thrown.message);
+      return this.#unsupported(thrown.message);
     }
   }
 }

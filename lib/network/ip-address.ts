@@ -1,5 +1,5 @@
 import type { Network } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 /** A block of IPv4 addresses. Addresses are unsigned 32-bit numbers in host order. */
 export interface AddressBlock {
@@ -25,7 +25,7 @@ export function parseAddress(text: string): number | undefined {
 /** Parses an address that was already validated. Throws INVALID_ARGUMENT. */
 export function requireAddress(text: string): number {
   const address = parseAddress(text);
-  if (address === undefined) throw new SkepError('INVALID_ARGUMENT', `"${text}" is not an IPv4 address`);
+  if (address === undefined) throw invalidArgument(`"${text}" is not an IPv4 address`);
   return address;
 }
 
@@ -48,7 +48,6 @@ export function blockLast(block: AddressBlock): number {
   return block.first + blockSize(block) - 1;
 }
 
-/** Returns the block of `prefixLength` bits that contains the address. */
 export function blockContaining(address: number, prefixLength: number): AddressBlock {
   const size = 2 ** (32 - prefixLength);
   return { first: Math.floor(address / size) * size, prefixLength };
@@ -95,8 +94,8 @@ function groupsOf(text: string): readonly bigint[] | undefined {
   if (text === '') return [];
   const groups: bigint[] = [];
   const parts = text.split(':');
-  for (const [place, part] of parts.entries()) {
-    const dotted = place === parts.length - 1 && part.includes('.') ? parseAddress(part) : undefined;
+  for (const [index, part] of parts.entries()) {
+    const dotted = index === parts.length - 1 && part.includes('.') ? parseAddress(part) : undefined;
     if (dotted !== undefined) {
       groups.push(BigInt(dotted >>> 16), BigInt(dotted & 0xffff));
     } else if (/^[0-9a-fA-F]{1,4}$/.test(part)) {
@@ -125,8 +124,8 @@ export function parseAddress6(text: string): bigint | undefined {
 
 /** Returns the canonical text of an address (RFC 5952): lowercase, the longest run of zeros as `::`. */
 export function formatAddress6(address: bigint): string {
-  const groups = Array.from({ length: GROUPS }, (_, place) =>
-    Number((address >> (GROUP_BITS * BigInt(GROUPS - 1 - place))) & GROUP_MASK),
+  const groups = Array.from({ length: GROUPS }, (_, index) =>
+    Number((address >> (GROUP_BITS * BigInt(GROUPS - 1 - index))) & GROUP_MASK),
   );
   let best = { start: 0, length: 0 };
   for (let start = 0; start < GROUPS; start++) {
@@ -139,7 +138,6 @@ export function formatAddress6(address: bigint): string {
   return `${text(groups.slice(0, best.start))}::${text(groups.slice(best.start + best.length))}`;
 }
 
-/** Returns the block of `prefixLength` bits that contains the address. */
 export function blockContaining6(address: bigint, prefixLength: number): AddressBlock6 {
   const hostBits = BigInt(BITS - prefixLength);
   return { first: (address >> hostBits) << hostBits, prefixLength };
@@ -163,6 +161,20 @@ export function blockContains6(block: AddressBlock6, address: bigint): boolean {
 
 export function blocksOverlap6(left: AddressBlock6, right: AddressBlock6): boolean {
   return blockContains6(left, right.first) || blockContains6(right, left.first);
+}
+
+export type Subnet = { readonly v4: AddressBlock } | { readonly v6: AddressBlock6 };
+
+export function parseSubnet(text: string): Subnet | undefined {
+  const v4 = parseBlock(text);
+  if (v4 !== undefined) return { v4 };
+  const v6 = parseBlock6(text);
+  return v6 === undefined ? undefined : { v6 };
+}
+
+export function subnetsOverlap(left: Subnet, right: Subnet): boolean {
+  if ('v4' in left) return 'v4' in right && blocksOverlap(left.v4, right.v4);
+  return 'v6' in right && blocksOverlap6(left.v6, right.v6);
 }
 
 /**
@@ -202,7 +214,6 @@ export function address6WithPrefix(
   return `${address}/${subnet6.split('/')[1] ?? '128'}`;
 }
 
-/** The assignable addresses of one subnet of a network. */
 export interface UsableAddresses {
   readonly block: AddressBlock;
   /** The first assignable address; the range includes both ends. */
@@ -210,7 +221,6 @@ export interface UsableAddresses {
   readonly last: number;
   /** Gateway and auxiliary addresses. */
   readonly reserved: ReadonlySet<number>;
-  /** The number of assignable addresses. */
   readonly count: number;
 }
 
@@ -253,7 +263,7 @@ export function usableOfNetwork(
  * Reports whether the address can be assigned: it is in the block, neither the first nor the last address, and not
  * reserved.
  */
-export function isHoldable({ block, reserved }: UsableAddresses, address: number): boolean {
+export function isAssignable({ block, reserved }: UsableAddresses, address: number): boolean {
   return address > block.first && address < blockLast(block) && !reserved.has(address);
 }
 

@@ -69,7 +69,6 @@ export function formatPublished(ports: readonly PortConfig[]): string {
   return publishedRanges(ports).join(', ');
 }
 
-/** Returns the ports that every node serves for the service. */
 export function portsOfMesh({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
   return (endpoint?.ports ?? spec.endpoint.ports).filter(({ publishMode }) => publishMode === 'ingress');
 }
@@ -78,8 +77,8 @@ export function portsOfMesh({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint
 export const DEFAULT_TRANSFER_PORT = 7946;
 
 /** Returns the UDP port of one of the two devices for encrypted networks: the two ports after the overlay's. */
-export function encryptedPort(dataPathPort: number, slot: 0 | 1): number {
-  return dataPathPort + 1 + slot;
+export function encryptedPort(dataPathPort: number, device: 0 | 1): number {
+  return dataPathPort + 1 + device;
 }
 
 /** A port that nodes use to reach each other. */
@@ -90,11 +89,9 @@ export interface NodePort {
   readonly use: string;
   /** True when only managers serve it. */
   readonly ofManagers: boolean;
-  /** The command that changes the port. */
-  readonly otherwise: string;
+  readonly changeCommand: string;
 }
 
-/** The configured ports of a node. */
 export interface ChosenPorts {
   readonly api: number;
   readonly dataPath: number;
@@ -108,7 +105,6 @@ export const DEFAULT_PORTS: ChosenPorts = {
   transfer: DEFAULT_TRANSFER_PORT,
 };
 
-/** Returns all ports that other nodes may connect to. */
 export function nodePorts({ api, dataPath, transfer }: ChosenPorts): readonly NodePort[] {
   const listen = 'skep swarm init --listen-addr 0.0.0.0:PORT';
   const path = 'skep swarm init --data-path-port PORT';
@@ -117,28 +113,28 @@ export function nodePorts({ api, dataPath, transfer }: ChosenPorts): readonly No
     port: transfer,
     use: 'images for other nodes',
     ofManagers: false,
-    otherwise: 'skepd --transfer-port PORT',
+    changeCommand: 'skepd --transfer-port PORT',
   };
   const encrypted = ([0, 1] as const).map(
-    (slot): NodePort => ({
+    (device): NodePort => ({
       protocol: 'udp',
-      port: encryptedPort(dataPath, slot),
+      port: encryptedPort(dataPath, device),
       use: 'encrypted networks',
       ofManagers: false,
-      otherwise: path,
+      changeCommand: path,
     }),
   );
   return [
-    { protocol: 'tcp', port: api, use: 'the managers', ofManagers: true, otherwise: listen },
+    { protocol: 'tcp', port: api, use: 'the managers', ofManagers: true, changeCommand: listen },
     {
       protocol: 'tcp',
       port: api + RAFT_PORT_OFFSET,
       use: 'communication between managers',
       ofManagers: true,
-      otherwise: listen,
+      changeCommand: listen,
     },
     ...(transfer === 0 ? [] : [images]),
-    { protocol: 'udp', port: dataPath, use: 'overlay networks', ofManagers: false, otherwise: path },
+    { protocol: 'udp', port: dataPath, use: 'overlay networks', ofManagers: false, changeCommand: path },
     ...encrypted,
   ];
 }

@@ -29,7 +29,7 @@ const LABEL_KEYS: readonly ConstraintKey[] = ['node.labels', 'engine.labels'];
 
 const LABEL_PATTERN = /^[a-zA-Z0-9_][a-zA-Z0-9._/-]*$/;
 
-/** Returns the error for a reason; the caller adds the whole text. */
+/** Throws an error with the reason and the whole text. */
 export type Refuse = (why: string) => never;
 
 /** Parses `node.role` or `node.labels.NAME`; only the label name is case-sensitive. */
@@ -49,7 +49,6 @@ export function parseNodeProperty(key: string, refuse: Refuse): NodeProperty {
   return refuse(`unknown key "${key}"; use one of ${known}`);
 }
 
-/** Returns the node's value of a property; undefined without one. */
 export function nodeValue({ key, label }: NodeProperty, node: Node): string | undefined {
   switch (key) {
     case 'node.id':

@@ -1,9 +1,10 @@
 import { RE2JS, RE2JSException } from 're2js';
 import type { Node, Placement, ServiceSpec, TaskSpec } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import { normalArchitecture } from '../images/platform.ts';
 import { type AddressBlock, blockContains, parseAddress, parseBlock } from '../network/ip-address.ts';
 import { isSameName } from '../text/same-name.ts';
+import { quote } from '../validation/rule.ts';
 import {
   type ConstraintKey,
   type NodeProperty,
@@ -22,17 +23,15 @@ interface Rule extends NodeProperty {
 export type Constraint = readonly Rule[];
 
 const EXAMPLE = 'for example: node.role==worker, node.labels.disk!=ssd or node.labels.zone in (a, b)';
-/** A longer constraint is a mistake, and is truncated in messages. */
 const MAX_CONSTRAINT_LENGTH = 512;
 const SYMBOL_RULE = /^(.*?)([=!][=~]|[<>]=?)(.*)$/su;
 const LIST_RULE = /^\s*([^\s=!<>~]+)\s+(not\s+)?in\s*\((.*)\)\s*$/isu;
 const PRESENCE_RULE = /^\s*([^\s=!<>~]+)\s+(not\s+)?exists\s*$/iu;
-/** Matches only before a rule, as values may contain `||` too. */
+/** The separator of rules. It must precede a rule, because values may contain `||` too. */
 const OR = /\|\|(?=\s*[a-z][\w./-]*(?:\s*(?:[=!][=~]|[<>])|\s+(?:not\s+)?(?:in\s*\(|exists\s*(?:\|\||$))))/iu;
 
 function refuse(text: string, why: string): never {
-  const shown = text.length > 80 ? `${text.slice(0, 80)}…` : text;
-  throw new SkepError('INVALID_ARGUMENT', `invalid constraint "${shown}": ${why}`, { help: EXAMPLE });
+  throw invalidArgument(`invalid constraint ${quote(text)}: ${why}`, { help: EXAMPLE });
 }
 
 function parseRule(text: string, refuseRule: Refuse): Rule {
@@ -83,32 +82,30 @@ export function parseConstraint(text: string): Constraint {
   return text.split(OR).map((rule) => parseRule(rule, refuseText));
 }
 
-/** Parses constraints; throws like {@link parseConstraint} for the first invalid one. */
 export function parseConstraints(list: readonly string[]): readonly Constraint[] {
   return list.map(parseConstraint);
 }
 
-/** Reports whether the node satisfies all constraints. A missing label or description equals no value. */
+/** A missing label or description equals no value. */
 export function nodeMatches(constraints: readonly Constraint[], node: Node): boolean {
   return constraints.every((rules) => rules.some((rule) => rule.test(nodeValue(rule, node))));
 }
 
-/** Returns the specification without the constraints and preferences of its tasks. */
+/** Returns the task without its constraints and placement preferences. */
 export function withoutConstraints(spec: TaskSpec): TaskSpec {
-  const { preferences: _best, ...placement } = spec.placement;
+  const { preferences: _removed, ...placement } = spec.placement;
   return { ...spec, placement: { ...placement, constraints: [] } };
 }
 
 /** Parses the property of a spread preference: `node.labels.zone`. Throws INVALID_ARGUMENT. */
 export function parseSpread(text: string): NodeProperty {
   return parseNodeProperty(text.trim(), (why) => {
-    throw new SkepError('INVALID_ARGUMENT', `invalid placement preference "spread=${text}": ${why}`, {
+    throw invalidArgument(`invalid placement preference "spread=${text}": ${why}`, {
       help: 'for example: spread=node.labels.zone',
     });
   });
 }
 
-/** Formats placement preferences for users. */
 export function formatPreferences({ preferences }: Placement): readonly string[] {
   const bounds = preferences?.bounds?.items ?? [];
   return [
@@ -130,11 +127,10 @@ export interface Affinity {
   readonly text: string;
   /** The part that selects the services: `service=db`. */
   readonly services: string;
-  /** Reports whether a service is selected. */
-  readonly isOf: (spec: ServiceSpec) => boolean;
-  /** Nodes with the same value of this property count as near; undefined = only the same node. */
+  readonly matches: (spec: ServiceSpec) => boolean;
+  /** Nodes with the same value of this property count as one place; undefined = each node is a place. */
   readonly per: NodeProperty | undefined;
-  /** True when the rule may be violated rather than keep a task waiting. */
+  /** True if a task may violate the rule when no node satisfies it. */
   readonly isSoft: boolean;
 }
 
@@ -145,8 +141,7 @@ const LABEL_KEY = 'service.labels.';
 /** Parses `service=db,per=node.labels.zone,soft`. Throws INVALID_ARGUMENT with the text and an example. */
 export function parseAffinity(text: string): Affinity {
   const refuse: Refuse = (why) => {
-    const shown = text.length > 80 ? `${text.slice(0, 80)}…` : text;
-    throw new SkepError('INVALID_ARGUMENT', `invalid affinity "${shown}": ${why}`, {
+    throw invalidArgument(`invalid affinity ${quote(text)}: ${why}`, {
       help: AFFINITY_EXAMPLE,
     });
   };
@@ -159,14 +154,15 @@ export function parseAffinity(text: string): Affinity {
   if (places.length > 1) return refuse('per is given twice');
   const place = places[0]?.replace(/^per\s*=\s*/, '') ?? 'node';
   return {
-    ...{ text, services },
-    isOf: servicesOf(services, refuse),
+    text,
+    services,
+    matches: servicesOf(services, refuse),
     per: place === 'node' ? undefined : parseNodeProperty(place, refuse),
     isSoft: parts.includes('soft'),
   };
 }
 
-function servicesOf(text: string, refuse: Refuse): Affinity['isOf'] {
+function servicesOf(text: string, refuse: Refuse): Affinity['matches'] {
   const [, key = '', value = ''] = /^([^=]*?)\s*=\s*(.*)$/su.exec(text) ?? [];
   if (value === '') return refuse(`expected service=NAME or service.labels.LABEL=VALUE, not "${text}"`);
   if (key === 'service') return ({ name }) => isSameName(name, value);
@@ -245,7 +241,7 @@ const fitsPattern: Comparison = (key, value, refuse) => {
   }
 };
 
-const inOrder =
+const ordered =
   (fits: (difference: number) => boolean): Comparison =>
   (key, value, refuse) => {
     if (key !== 'node.labels' && key !== 'engine.labels')
@@ -264,13 +260,13 @@ const SYMBOLS: ReadonlyMap<string, Comparison> = new Map([
   ['!=', not(equals)],
   ['=~', fitsPattern],
   ['!~', not(fitsPattern)],
-  ['<=', inOrder((difference) => difference <= 0)],
-  ['>=', inOrder((difference) => difference >= 0)],
-  ['<', inOrder((difference) => difference < 0)],
-  ['>', inOrder((difference) => difference > 0)],
+  ['<=', ordered((difference) => difference <= 0)],
+  ['>=', ordered((difference) => difference >= 0)],
+  ['<', ordered((difference) => difference < 0)],
+  ['>', ordered((difference) => difference > 0)],
 ]);
 
-const PATTERN = /^v?(\d{1,15}(?:\.\d{1,15})*)(?:-([0-9a-z.-]+))?$/i;
+const VERSION = /^v?(\d{1,15}(?:\.\d{1,15})*)(?:-([0-9a-z.-]+))?$/i;
 
 /** A number or a version: `16`, `6.10`, `v1.2.0-rc1`. */
 interface Version {
@@ -279,9 +275,8 @@ interface Version {
   readonly preview: string | undefined;
 }
 
-/** Parses a number or a version; undefined when the text is neither. */
 function parseVersion(text: string): Version | undefined {
-  const [, numbers, preview] = PATTERN.exec(text.trim()) ?? [];
+  const [, numbers, preview] = VERSION.exec(text.trim()) ?? [];
   return numbers === undefined ? undefined : { numbers: numbers.split('.').map(Number), preview };
 }
 

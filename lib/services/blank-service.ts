@@ -32,7 +32,6 @@ function blankContainerSpec(image: string): ContainerSpec {
   };
 }
 
-/** Returns a task specification with only an image. */
 export function blankTaskSpec(image: string): TaskSpec {
   return {
     container: blankContainerSpec(image),
@@ -59,7 +58,6 @@ export function blankServiceSpec(name: string, mode: ServiceMode, image: string)
   };
 }
 
-/** Returns a specification of a local container with only an image. */
 export function blankLocalContainer(name: string, image: string): LocalContainerSpec {
   return {
     name,

@@ -9,12 +9,11 @@ import {
 import { findOneNamed, isSameName } from '../text/same-name.ts';
 import { isJob } from './service-mode.ts';
 
-/** Finds services by name, ignoring case. */
+/** Finds services by name, without regard to case. */
 export interface ServicesByName {
   named(name: string): readonly Service[];
 }
 
-/** The known services and their tasks. */
 export interface ServicesAndTasks {
   readonly servicesBy: ServicesByName;
   readonly nodes: ReadonlyMap<string, Node>;
@@ -58,7 +57,7 @@ function countTasks(view: ServicesAndTasks, service: Service, condition: 'starte
   const { mode } = service.spec;
   const tasks = view.tasksOfService(service.id);
   const isUp = condition === 'started' ? hasStarted : isHealthy;
-  const done = tasks.filter((task) => isDone(service, task) || (isUp(task) && isSeen(view, task))).length;
+  const done = tasks.filter((task) => isDone(service, task) || (isUp(task) && isReported(view, task))).length;
   const wanted = tasks.filter(isWanted).length;
   return { done, wanted: Math.max('replicas' in mode ? mode.replicas : wanted, done) };
 }
@@ -67,7 +66,7 @@ function countTasks(view: ServicesAndTasks, service: Service, condition: 'starte
  * Reports whether the node has reported the state of the task: after a power failure, the store still has the old
  * state.
  */
-function isSeen({ nodes }: ServicesAndTasks, { nodeId }: Task): boolean {
+function isReported({ nodes }: ServicesAndTasks, { nodeId }: Task): boolean {
   return nodes.get(nodeId)?.status.state === 'ready';
 }
 
@@ -113,15 +112,15 @@ export function dependencyCycle(
 ): readonly string[] | undefined {
   if (spec.dependsOn === undefined) return undefined;
   const seen = new Set<string>();
-  const open: (readonly string[])[] = [[spec.name]];
-  for (let way = open.pop(); way !== undefined; way = open.pop()) {
-    const last = way.at(-1) ?? '';
-    const { dependsOn } = way.length === 1 ? spec : (servicesBy.named(last).at(-1)?.spec ?? {});
+  const paths: (readonly string[])[] = [[spec.name]];
+  for (let path = paths.pop(); path !== undefined; path = paths.pop()) {
+    const last = path.at(-1) ?? '';
+    const { dependsOn } = path.length === 1 ? spec : (servicesBy.named(last).at(-1)?.spec ?? {});
     for (const { service } of dependsOn?.items ?? []) {
-      if (isSameName(service, spec.name)) return [...way, spec.name];
+      if (isSameName(service, spec.name)) return [...path, spec.name];
       if (seen.has(service.toLowerCase())) continue;
       seen.add(service.toLowerCase());
-      open.push([...way, service]);
+      paths.push([...path, service]);
     }
   }
   return undefined;

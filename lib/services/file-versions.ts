@@ -12,16 +12,16 @@ import { isSameData } from '../same-data.ts';
 import { plainPath } from '../text/plain-path.ts';
 
 /** A character that other IDs never contain. */
-const MARK = '.';
+const DELIMITER = '.';
 
 /** Returns the ID of a version of a secret or config; users see only the ID of the first version. */
 export function versionId(fileId: string, number: number): string {
-  return number === 1 ? fileId : `${fileId}${MARK}${number}`;
+  return number === 1 ? fileId : `${fileId}${DELIMITER}${number}`;
 }
 
 /** Returns the ID of the secret or config from the ID of any version. */
 export function fileIdOf(id: string): string {
-  const end = id.indexOf(MARK);
+  const end = id.indexOf(DELIMITER);
   return end === -1 ? id : id.slice(0, end);
 }
 
@@ -31,7 +31,6 @@ export function versionOf({ number = 1 }: Pick<Secret | Config, 'number'>): numb
 
 const NONE: readonly never[] = [];
 
-/** Returns the secrets or configs in a container specification. */
 export function filesOfSpec({ secrets, configs }: ContainerSpec, kind: FileKind): readonly FileReference[] {
   return (kind === 'secret' ? secrets : configs)?.items ?? NONE;
 }
@@ -79,7 +78,7 @@ export function isSameTaskSpec(current: TaskSpec, wanted: TaskSpec, isJob = fals
       ];
       return (
         files.length === wantedFiles.length &&
-        files.every((file, at) => canStay(file, wantedFiles[at], isJob))
+        files.every((file, index) => canStay(file, wantedFiles[index], isJob))
       );
     }) && isSameData({ ...current, container }, { ...wanted, container: wantedContainer })
   );
@@ -135,7 +134,6 @@ export const MAX_CONFIG_BYTES = 1_000 * 1024;
 /** The directories of relative targets. */
 const FOLDERS: Readonly<Record<FileKind, string>> = { secret: '/run/secrets', config: '/' };
 
-/** Returns the path of a secret or config in the container. */
 export function pathInContainer(kind: FileKind, { target }: Pick<FileReference, 'target'>): string {
   return plainPath(target.startsWith('/') ? target : `${FOLDERS[kind]}/${target}`);
 }

@@ -1,14 +1,14 @@
 import type { GenericResource } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 
 /** The characters allowed in environment variables, tables and messages. */
 const WORD_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 /** The maximum number of kinds and named resources of a node, or of kinds in a reservation. */
 export const MAX_GENERIC_RESOURCES = 256;
-const MOST = 1_000_000_000;
+const MAX_COUNT = 1_000_000_000;
 
-function bad(text: string, why: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `invalid generic resource "${text}": ${why}`, {
+function invalidResource(text: string, why: string): SkepError {
+  return invalidArgument(`invalid generic resource "${text}": ${why}`, {
     help: 'for example GPU=2, or GPU=UUID1 for a named resource',
   });
 }
@@ -21,13 +21,15 @@ export function isGenericWord(text: string): boolean {
 /** Parses `GPU=2` (a count) or `GPU=UUID1` (a named resource). Throws INVALID_ARGUMENT. */
 export function parseGenericResource(text: string): GenericResource {
   const [kind = '', value = '', ...rest] = text.split('=');
-  if (!isGenericWord(kind) || rest.length > 0) throw bad(text, 'expected KIND=COUNT or KIND=NAME');
+  if (!isGenericWord(kind) || rest.length > 0)
+    throw invalidResource(text, 'expected KIND=COUNT or KIND=NAME');
   if (/^-?\d+$/.test(value)) {
     const count = Number(value);
-    if (count < 1 || count > MOST) throw bad(text, `the count must be between 1 and ${MOST}`);
+    if (count < 1 || count > MAX_COUNT)
+      throw invalidResource(text, `the count must be between 1 and ${MAX_COUNT}`);
     return { kind, count };
   }
-  if (!isGenericWord(value)) throw bad(text, `"${value}" is neither a count nor a name`);
+  if (!isGenericWord(value)) throw invalidResource(text, `"${value}" is neither a count nor a name`);
   return { kind, name: value, count: 1 };
 }
 
@@ -42,14 +44,17 @@ export function parseNodeResources(texts: readonly string[]): readonly GenericRe
     const shown = formatGenericResource(resource);
     const first = [...seen.values()].find(({ kind }) => kind === resource.kind);
     if (first !== undefined && (first.name === undefined) !== (resource.name === undefined)) {
-      throw bad(shown, `${resource.kind} is given both by count and by name`);
+      throw invalidResource(shown, `${resource.kind} is given both by count and by name`);
     }
     const key = resource.name === undefined ? resource.kind : shown;
-    if (seen.has(key)) throw bad(shown, 'it is given twice');
+    if (seen.has(key)) throw invalidResource(shown, 'it is given twice');
     seen.set(key, resource);
   }
   if (found.length > MAX_GENERIC_RESOURCES) {
-    throw bad(texts[0] ?? '', `a node can have at most ${MAX_GENERIC_RESOURCES} generic resources`);
+    throw invalidResource(
+      texts[0] ?? '',
+      `a node can have at most ${MAX_GENERIC_RESOURCES} generic resources`,
+    );
   }
   return found;
 }

@@ -6,7 +6,6 @@ import {
 } from '../defaults.ts';
 import type { HealthCheck } from '../domain/container-spec.ts';
 
-/** No health check, with default times. */
 export const NO_HEALTH_CHECK: HealthCheck = {
   test: ['NONE'],
   intervalMs: DEFAULT_HEALTH_INTERVAL_MS,

@@ -9,8 +9,8 @@ export const MAX_REMEMBERED_RESTARTS = 1_000;
 const ENDED_BY_ITSELF: readonly TaskState[] = ['COMPLETE', 'FAILED', 'REJECTED'];
 
 /** Reports whether the program exited or failed to start, rather than being stopped or lost with its node. */
-export function endedByItself(task: Task): boolean {
-  return ENDED_BY_ITSELF.includes(task.status.state);
+export function endedByItself({ status }: Task): boolean {
+  return ENDED_BY_ITSELF.includes(status.state) && status.lostWithNode !== true;
 }
 
 /**

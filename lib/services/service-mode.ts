@@ -1,10 +1,15 @@
 import type { ServiceMode } from '../domain/objects.ts';
 
-type Job = Extract<ServiceMode, { readonly kind: 'replicated-job' | 'global-job' }>;
+export type Job = Extract<ServiceMode, { readonly kind: 'replicated-job' | 'global-job' }>;
 
 /** Reports whether the tasks of the service run only once, to completion. */
 export function isJob(mode: ServiceMode): mode is Job {
   return mode.kind === 'replicated-job' || mode.kind === 'global-job';
+}
+
+/** Returns the number of replicas of a replicated service; 0 for all other modes. */
+export function replicasOf(mode: ServiceMode): number {
+  return mode.kind === 'replicated' ? mode.replicas : 0;
 }
 
 /** Reports whether the service runs one task per node, with the nodes as slots. */

@@ -5,6 +5,7 @@ export function taskReason(task: Task): string {
   const { error, message, state, waitsFor } = task.status;
   if (error !== undefined && error !== '') return error;
   if (task.madeRoomFor !== undefined) return `preempted by ${task.madeRoomFor}, which has a higher priority`;
+  if (task.withdrawnBecause !== undefined) return task.withdrawnBecause;
   return state === 'NEW' || state === 'PENDING' || waitsFor !== undefined ? message : '';
 }
 

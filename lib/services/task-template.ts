@@ -1,13 +1,14 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { Labels, Task } from '../domain/objects.ts';
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 import { TemplateFault } from '../go-template/fault.ts';
 import { FUNCTIONS, type Functions } from '../go-template/functions.ts';
 import { Misuse, type TemplateFunction } from '../go-template/misuse.ts';
 import { parseTemplate } from '../go-template/parse.ts';
-import { fillTemplate } from '../go-template/render.ts';
+import { renderTemplate } from '../go-template/render.ts';
 import { TemplateObject } from '../go-template/values.ts';
 import { taskName } from '../identifiers.ts';
+import { quote } from '../validation/rule.ts';
 
 /** The data for a `{{…}}` in an environment variable, a host name or a mount. */
 export interface TemplateContext {
@@ -38,20 +39,21 @@ const join: TemplateFunction = ([separator, ...values]) => {
 };
 
 /** Go's text for a value that does not match its verb, which would end up in the program's environment. */
-const MISFIT = /%!\S?\(.*/s;
+const VERB_ERROR = /%!\S?\(.*/s;
 
 const printf: TemplateFunction = (values, spend) => {
   const text = String(FUNCTIONS.get('printf')?.(values, spend));
-  const misfit = MISFIT.exec(text)?.[0];
-  if (misfit === undefined || values.slice(1).some((value) => String(value).includes('%!'))) return text;
-  throw new Misuse(`the format does not match its arguments: ${misfit.slice(0, 40)}`);
+  const verbError = VERB_ERROR.exec(text)?.[0];
+  // An argument may itself contain `%!`, which is no error of the format.
+  if (verbError === undefined || values.slice(1).some((value) => String(value).includes('%!'))) return text;
+  throw new Misuse(`the format does not match its arguments: ${verbError.slice(0, 40)}`);
 };
 
 const SERVICE_FUNCTIONS: Functions = new Map([...FUNCTIONS, ['join', join], ['printf', printf]]);
 const FUNCTION_NAMES = ['and', 'or', ...SERVICE_FUNCTIONS.keys()].sort();
 /** Managers expand templates too, and a loop must not block them. */
 const MAX_EFFORT = 5_000_000;
-const FILLING = { functions: SERVICE_FUNCTIONS, maxEffort: MAX_EFFORT, refusesNothing: true };
+const RENDER_OPTIONS = { functions: SERVICE_FUNCTIONS, maxEffort: MAX_EFFORT, failsOnNil: true };
 
 const HELP =
   `available are ${[...FIELDS.keys(), LABELS].join(', ')} and the functions ${FUNCTION_NAMES.join(', ')}; ` +
@@ -98,7 +100,6 @@ export interface TemplatedText {
   readonly flag: string;
 }
 
-/** Returns every text of a service's container in which templates are expanded. */
 export function templatedTexts({ env, hostname, mounts }: ContainerSpec): readonly TemplatedText[] {
   const variables = env.map((text) => {
     const name = text.split('=', 1)[0] ?? '';
@@ -127,33 +128,29 @@ function actionAt(text: string, at: number): string {
 }
 
 function unknownTemplate(text: string, { message, at }: TemplateFault): SkepError {
-  const [shown, whole] = [actionAt(text, at), text].map((long) =>
-    long.length > 80 ? `${long.slice(0, 80)}…` : long,
-  );
-  return new SkepError('INVALID_ARGUMENT', `invalid template ${shown} in "${whole}": ${message}`, {
-    help: HELP,
-  });
+  const action = quote(actionAt(text, at)).slice(1, -1);
+  return invalidArgument(`invalid template ${action} in ${quote(text)}: ${message}`, { help: HELP });
 }
 
 function fill(text: string, context: TemplateContext): string | TemplateFault {
   try {
     const template = parseTemplate(text, FUNCTION_NAMES);
-    return fillTemplate(template, dataOf(context), FILLING);
+    return renderTemplate(template, dataOf(context), RENDER_OPTIONS);
   } catch (thrown) {
     if (thrown instanceof TemplateFault) return thrown;
     throw thrown;
   }
 }
 
-const FIRST_PLACEHOLDER = /\{\{\s*(.*?)\s*\}\}/g;
+const FIRST_RELEASE_PLACEHOLDER = /\{\{\s*(.*?)\s*\}\}/g;
 
 /**
  * Expands as earlier versions did: they knew only field names, and left unclosed actions and those with line breaks
  * unchanged. Returns undefined when they rejected the text.
  */
-function fillAsFirst(text: string, context: TemplateContext): string | undefined {
+function expandAsFirstRelease(text: string, context: TemplateContext): string | undefined {
   let isKnown = true;
-  const filled = text.replace(FIRST_PLACEHOLDER, (whole, name: string) => {
+  const filled = text.replace(FIRST_RELEASE_PLACEHOLDER, (whole, name: string) => {
     const fieldOf = FIELDS.get(name);
     isKnown &&= fieldOf !== undefined;
     return fieldOf?.(context) ?? whole;
@@ -166,12 +163,11 @@ export function expandTemplate(text: string, context: TemplateContext): string {
   if (!text.includes('{{')) return text;
   const filled = fill(text, context);
   if (typeof filled === 'string') return filled;
-  const asFirst = fillAsFirst(text, context);
-  if (asFirst === undefined) throw unknownTemplate(text, filled);
-  return asFirst;
+  const expanded = expandAsFirstRelease(text, context);
+  if (expanded === undefined) throw unknownTemplate(text, filled);
+  return expanded;
 }
 
-/** Returns the error in the templates of a text, given the service labels; undefined without one. */
 export function templateFault(text: string, serviceLabels: Labels): SkepError | undefined {
   if (!text.includes('{{')) return undefined;
   const task = { id: '', serviceId: '', serviceName: '', slot: 1, nodeId: '' };

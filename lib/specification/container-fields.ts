@@ -38,8 +38,8 @@ import {
   readLabel,
   readText,
   readWord,
-  unlessIdle,
   valueField,
+  withoutEmpty,
   wordsField,
 } from './field.ts';
 import { fileReferencesField } from './file-reference.ts';
@@ -94,7 +94,7 @@ export function normalizeCapability(text: string): string {
   return upper === 'ALL' || upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
 }
 
-/** Isolation modes exist only on Windows; the default is accepted for scripts. */
+/** Other isolation modes exist only on Windows. The default is accepted, because scripts may use it. */
 const isolation: Field<ContainerSpec, string> = {
   read: (text, refuse) => {
     if (text === '' || text === 'default') return text;
@@ -166,7 +166,6 @@ function readMode({ words, joins, unset }: Modes): ReadValue<string> {
 
 /** The namespace options of a container; `joins` allows those of another container on the same node. */
 export function namespaceFields(joins: boolean) {
-  const place = placesOf<ContainerSpec>();
   const field = (
     key: 'pidMode' | 'ipcMode' | 'utsMode' | 'usernsMode',
     modes: Modes,
@@ -206,10 +205,10 @@ export const processFields = {
 
 const driver = placesOf<ContainerSpec>()('logDriver');
 
-/** The driver that options belong to when none is named. */
-const USUAL_DRIVER: LogDriver = { name: 'json-file', options: {} };
+/** The driver for options without a driver. */
+const DEFAULT_DRIVER: LogDriver = { name: 'json-file', options: {} };
 
-/** The log driver. A new driver starts without options; an empty name restores the node's default. */
+/** A new driver starts without options; an empty name restores the node's default. */
 export const logDriver: Field<ContainerSpec, string> = {
   read: readText,
   set: (spec, name) =>
@@ -224,9 +223,8 @@ function readOption(text: string): readonly [name: string, value: string] {
   return [text.slice(0, equals), text.slice(equals + 1)];
 }
 
-/** Options of the current driver. */
 export const logOptions = labelsField(
-  inside(driver, placesOf<LogDriver>()('options'), USUAL_DRIVER),
+  inside(driver, placesOf<LogDriver>()('options'), DEFAULT_DRIVER),
   readOption,
 );
 
@@ -237,10 +235,9 @@ type SecurityOption =
 
 /** Docker's name for the default profile. */
 const BUILTIN = 'builtin';
-const HELP =
+const SECURITY_HELP =
   'use no-new-privileges, seccomp=FILE, seccomp=unconfined, seccomp=builtin, apparmor=PROFILE, apparmor=unconfined, label=disable or label=type:TYPE';
-/** Names of the default profiles. */
-const USUAL_PROFILES: readonly string[] = [OWN_PROFILE, DOCKER_PROFILE];
+const DEFAULT_PROFILES: readonly string[] = [OWN_PROFILE, DOCKER_PROFILE];
 
 /** The parts of an SELinux label by Docker's names. */
 const LABEL_PARTS: Readonly<Record<string, Exclude<keyof SelinuxLabel, 'disabled'>>> = {
@@ -276,7 +273,7 @@ function parseSecurityOption(text: string): SecurityOption {
   if ((key === 'seccomp' || key === 'apparmor') && value !== undefined && value !== '')
     return { kind: key, value };
   if (key === 'label' && value !== undefined) return parseLabel(value);
-  throw new UsageError(`security option "${text}" is not supported`, HELP);
+  throw new UsageError(`security option "${text}" is not supported`, SECURITY_HELP);
 }
 
 /** Reports whether the value of `seccomp=` is a file name. */
@@ -291,7 +288,7 @@ export function securityFiles(options: readonly string[]): readonly string[] {
     .flatMap((option) => (option.kind === 'seccomp' && isProfileFile(option.value) ? [option.value] : []));
 }
 
-/** Removes the whitespace from JSON, as every manager stores it; invalid JSON is left for the manager to reject. */
+/** Removes whitespace from JSON to save space on managers, which reject invalid JSON later. */
 function compact(text: string): string {
   try {
     return JSON.stringify(JSON.parse(text));
@@ -307,7 +304,7 @@ function changeOf(option: SecurityOption, files: Inputs['files']): Change {
   if (option.kind === 'label') return (spec) => place('selinux').put(spec, option.change(spec.selinux ?? {}));
   const { value } = option;
   if (option.kind === 'apparmor') {
-    const profile = USUAL_PROFILES.includes(value) ? undefined : value;
+    const profile = DEFAULT_PROFILES.includes(value) ? undefined : value;
     return (spec) => place('apparmorProfile').put(spec, profile);
   }
   const text = isProfileFile(value) ? compact(files[value] ?? '') : value;
@@ -320,16 +317,14 @@ export const securityOptions: GrowingField<ContainerSpec, Change> = {
   add: (spec, changes) => changes.reduce((changed, change) => change(changed), spec),
 };
 
-const container = placesOf<ContainerSpec>();
-
-const devices = unlessIdle(
-  container('devices'),
+const devices = withoutEmpty(
+  place('devices'),
   ({ mappings, rules }: DeviceAccess) => mappings.length + rules.length === 0,
 );
 const ofDevices = placesOf<DeviceAccess>();
 const NO_DEVICES: DeviceAccess = { mappings: [], rules: [] };
 
-const controlGroup = unlessIdle(container('controlGroup'), (settings: ControlGroupSettings) =>
+const controlGroup = withoutEmpty(place('controlGroup'), (settings: ControlGroupSettings) =>
   Object.values(settings).every((value) => Array.isArray(value) && value.length === 0),
 );
 const ofControlGroup = placesOf<ControlGroupSettings>();
@@ -375,7 +370,7 @@ function rates(
 }
 
 const deviceWeights = inside(
-  unlessIdle(setting(ofControlGroup('deviceWeights')), ({ items }: DeviceWeights) => items.length === 0),
+  withoutEmpty(setting(ofControlGroup('deviceWeights')), ({ items }: DeviceWeights) => items.length === 0),
   placesOf<DeviceWeights>()('items'),
   { items: [] },
 );
@@ -384,9 +379,7 @@ const deviceWeights = inside(
 const deviceMappings = listField(
   inside(devices, ofDevices('mappings'), NO_DEVICES),
   (text) => [readDevice(text)],
-  {
-    keyOf: ({ pathInContainer }) => pathInContainer,
-  },
+  { keyOf: ({ pathInContainer }) => pathInContainer },
 );
 
 const gpus: GrowingField<ContainerSpec, DeviceMapping> = {
@@ -400,7 +393,7 @@ const gpus: GrowingField<ContainerSpec, DeviceMapping> = {
 
 /** Devices, and control group settings other than CPU, memory and process limits. */
 export const controlGroupFields = {
-  privileged: valueField(container('privileged'), readBoolean, false),
+  privileged: valueField(place('privileged'), readBoolean, false),
   devices: deviceMappings,
   gpus,
   deviceRules: wordsField(inside(devices, ofDevices('rules'), NO_DEVICES)),

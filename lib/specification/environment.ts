@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
 import { UsageError } from '../errors.ts';
-import { fewOf } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { ownEntry } from '../same-data.ts';
 import { linesOf } from '../text/user-text.ts';
 import { type GrowingField, type ListField, listField, placesOf } from './field.ts';
@@ -21,7 +21,7 @@ export function valueLines(content: string): readonly FileLine[] {
     .filter(({ text }) => text !== '' && !text.startsWith('#'));
 }
 
-/** Returns the error for a line whose key is missing or contains a space. It omits values, which may be passwords. */
+/** Returns the error for an invalid line, without the value, which may be a password. */
 function refusal(name: string, { number, text }: FileLine): UsageError {
   const place = `line ${number} of ${name}`;
   const word = SHELL_WORD.exec(text)?.[1];
@@ -59,7 +59,9 @@ export function environmentWarnings(name: string, content: string): readonly str
   const blank = lines.filter(({ value }) => value !== value.trim()).map(({ shown }) => shown);
   const open = lines.find(({ value }) => /^(?:"[^"]*|'[^']*)$/.test(value));
   return [
-    ...(blank.length > 0 ? [`in ${name}, the spaces around a value are part of it: ${fewOf(blank)}`] : []),
+    ...(blank.length > 0
+      ? [`in ${name}, the spaces around a value are part of it: ${shortList(blank)}`]
+      : []),
     ...(open === undefined
       ? []
       : [`in ${name}, ${open.shown} has an unclosed quote: a value cannot span lines`]),
@@ -100,7 +102,7 @@ export const environment: ListField<ContainerSpec, string> = listField(
   { keyOf },
 );
 
-/** Environment files. Variables set by `--env` win, whatever the order. */
+/** Variables set by `--env` win, even if the file follows them. */
 export const environmentFiles: GrowingField<ContainerSpec, string> = {
   read: (name, _refuse, inputs) => readVariableFile(name, inputs),
   add: (spec, lines) => place.put(spec, merge([...lines, ...spec.env])),

@@ -1,6 +1,7 @@
 import type { Labels } from '../domain/objects.ts';
 import { type SkepError, UsageError } from '../errors.ts';
 import { parseByteCount, parseDurationMs, parseNanoCpus, parseTruth } from '../text/units.ts';
+import { listOr } from '../validation/rule.ts';
 import type { Inputs } from './inputs.ts';
 
 /** A value of a specification: how to parse it and how to set it. */
@@ -20,7 +21,7 @@ export interface ListField<Spec, Item> extends GrowingField<Spec, Item> {
   readonly remove: (spec: Spec, names: readonly string[], inputs: Inputs) => Spec;
 }
 
-/** Returns the field for a place; the value `none` removes it. */
+/** A value equal to `none`, such as 0, removes the stored value. */
 export function valueField<Spec, Value, None = never>(
   place: Place<Spec, Value>,
   read: ReadValue<Value | None>,
@@ -61,7 +62,7 @@ export function listField<Spec, Item>(
     add: (spec, items) => place.put(spec, merge(itemsOf(spec), items)),
     remove: (spec, names) => {
       const tests = names.map(named);
-      const kept = itemsOf(spec).filter((item) => !tests.some((isMeant) => isMeant(item)));
+      const kept = itemsOf(spec).filter((item) => !tests.some((isRemoved) => isRemoved(item)));
       return place.put(spec, kept);
     },
   };
@@ -85,25 +86,24 @@ export function labelsField<Spec>(
   });
 }
 
-/** Returns the field with zero meaning "unchanged". */
-export function keptByZero<Spec>({ read, set }: Field<Spec, number>): Field<Spec, number> {
+/** Changes a field so that zero leaves the stored value unchanged. */
+export function unchangedByZero<Spec>({ read, set }: Field<Spec, number>): Field<Spec, number> {
   return { read, set: (spec, value) => (value === 0 ? spec : set(spec, value)) };
 }
 
-/** Access to a value in a specification. */
+/** Reads and replaces one value of a specification: `place('image').put(spec, 'nginx')`. */
 export interface Place<Spec, Value> {
-  /** Returns undefined when it is not set. */
   readonly get: (spec: Spec) => Value | undefined;
   /** Undefined removes an optional value. */
   readonly put: (spec: Spec, value: Value | undefined) => Spec;
 }
 
-type Said<Value> = Exclude<Value, undefined>;
+type Defined<Value> = Exclude<Value, undefined>;
 
 /** Returns the places of an object's fields by name. */
 export function placesOf<Spec extends object>() {
-  return <Key extends keyof Spec>(key: Key): Place<Spec, Said<Spec[Key]>> => ({
-    get: (spec) => spec[key] as Said<Spec[Key]> | undefined,
+  return <Key extends keyof Spec>(key: Key): Place<Spec, Defined<Spec[Key]>> => ({
+    get: (spec) => spec[key] as Defined<Spec[Key]> | undefined,
     put: (spec, value) => {
       if (value !== undefined) return { ...spec, [key]: value };
       const { [key]: _, ...others } = spec;
@@ -130,14 +130,14 @@ export function inside<Whole, Part, Value>(
   };
 }
 
-/** Returns the place with values that mean nothing removed instead of stored. */
-export function unlessIdle<Spec, Value>(
+/** Returns the place for a value that is removed instead of stored when it is empty. */
+export function withoutEmpty<Spec, Value>(
   place: Place<Spec, Value>,
-  isIdle: (value: Value) => boolean,
+  isEmpty: (value: Value) => boolean,
 ): Place<Spec, Value> {
   return {
     get: place.get,
-    put: (spec, value) => place.put(spec, value === undefined || isIdle(value) ? undefined : value),
+    put: (spec, value) => place.put(spec, value === undefined || isEmpty(value) ? undefined : value),
   };
 }
 
@@ -161,7 +161,7 @@ export function parseFields(
   return splitFields(text).map((part) => {
     const equals = part.indexOf('=');
     const name = (equals < 0 ? part : part.slice(0, equals)).trim().toLowerCase();
-    if (name === '') throw refuse(flag, text, 'an empty part between commas');
+    if (name === '') throw refuse(flag, text, 'a part between commas is empty');
     return equals < 0 ? { name } : { name, value: part.slice(equals + 1) };
   });
 }
@@ -176,7 +176,7 @@ export function readBooleanField(flag: string, name: string, value: string | und
 /** Returns the error for an invalid value; the caller adds where it comes from. */
 export type Refuse = (why: string, help?: string) => SkepError;
 
-/** Parses a value of a specification. Throws the error of `refuse`. */
+/** Throws the error of `refuse`. */
 export type ReadValue<Value> = (text: string, refuse: Refuse, inputs: Inputs) => Value;
 
 /** Parses a value that does not depend on inputs. */
@@ -192,12 +192,10 @@ function reader<Value>(expected: string, parse: (text: string) => Value | undefi
 
 export const readText: ReadPlain<string> = (text) => text;
 
-/** Parses a duration as milliseconds. */
 export const readDuration = reader('expected a duration such as 1m30s or 500ms', parseDurationMs);
 
-export const readBytes = reader('expected bytes such as 64m or 1g', parseByteCount);
+export const readBytes = reader('expected a size such as 64m or 1g', parseByteCount);
 
-/** Parses a number of CPUs as billionths. */
 export const readCpus = reader('expected a number of CPUs such as 0.5', parseNanoCpus);
 
 /** Parses a non-negative integer; undefined when it is invalid. */
@@ -205,14 +203,12 @@ export function parseCount(text: string): number | undefined {
   return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
-export const readCount = reader('expected an integer', parseCount);
+export const readCount = reader('expected an integer of at least 0', parseCount);
 
-/** Parses an integer, which may be negative. */
 export const readInteger = reader('expected an integer', (text) =>
   /^[-+]?\d{1,15}$/.test(text) ? Number(text) : undefined,
 );
 
-/** Parses a number from 0 to 1. */
 export const readRatio = reader('expected a number from 0 to 1', (text) => {
   const value = Number(text);
   return /^\d*\.?\d+$/.test(text) && value <= 1 ? value : undefined;
@@ -220,9 +216,8 @@ export const readRatio = reader('expected a number from 0 to 1', (text) => {
 
 export const readBoolean = reader('expected true or false', parseTruth);
 
-/** Returns a parser for one of the words. */
 export function readWord<const Word extends string>(words: readonly Word[]): ReadPlain<Word> {
-  return reader(`expected ${words.join(' or ')}`, (text) => words.find((word) => word === text));
+  return reader(`expected ${listOr(words)}`, (text) => words.find((word) => word === text));
 }
 
 /** Splits a command like a POSIX shell, without expanding anything. */

@@ -3,7 +3,7 @@ import type { FileKind, FileReference, FileReferences } from '../domain/objects.
 import { UsageError } from '../errors.ts';
 import { pathInContainer } from '../services/file-versions.ts';
 import { isSameName } from '../text/same-name.ts';
-import { inside, type ListField, listField, parseFields, placesOf, unlessIdle } from './field.ts';
+import { inside, type ListField, listField, parseFields, placesOf, withoutEmpty } from './field.ts';
 
 const READABLE_BY_ALL = 0o444;
 const SIGNAL = 'signal=';
@@ -15,10 +15,7 @@ function refuse(kind: FileKind, text: string, why: string): UsageError {
   );
 }
 
-/**
- * Parses what a service does when the content changes: `restart`, `none` or `signal=HUP`. Returns undefined for other
- * words.
- */
+/** Parses the reaction to new content: `restart`, `none` or `signal=HUP`; undefined when it is invalid. */
 export function parseOnChange(text: string): Pick<FileReference, 'onChange' | 'signal'> | undefined {
   if (text === '' || text === 'restart') return {};
   if (text === 'none') return { onChange: 'none' };
@@ -35,24 +32,28 @@ export function parseFileReference(kind: FileKind, text: string): FileReference 
     if (text === '') throw refuse(kind, text, 'the name is missing');
     return { name: text, target: text, uid: '0', gid: '0', mode: READABLE_BY_ALL };
   }
-  const given = { source: '', target: '', uid: '0', gid: '0', mode: '', version: '', 'on-change': '' };
+  const settings = { source: '', target: '', uid: '0', gid: '0', mode: '', version: '', 'on-change': '' };
   for (const { name, value } of parseFields(kind, text)) {
     const field = name === 'src' ? 'source' : name;
-    if (!Object.hasOwn(given, field)) throw refuse(kind, text, `unknown field "${name}"`);
+    if (!Object.hasOwn(settings, field)) throw refuse(kind, text, `unknown field "${name}"`);
     if (value === undefined || value === '') throw refuse(kind, text, `the field "${name}" needs a value`);
-    given[field as keyof typeof given] = value;
+    settings[field as keyof typeof settings] = value;
   }
-  const { source, target, uid, gid, mode, version } = given;
+  const { source, target, uid, gid, mode, version } = settings;
   if (source === '') throw refuse(kind, text, 'the field "source" is missing');
   if (mode !== '' && !/^(?:0o?)?[0-7]{1,4}$/.test(mode)) {
     throw refuse(kind, text, `the mode must be octal, such as 0400, not "${mode}"`);
   }
   if (version !== '' && !/^[1-9]\d{0,8}$/.test(version)) {
-    throw refuse(kind, text, `the version must be a number from 1, not "${version}"`);
+    throw refuse(kind, text, `the version must be a positive integer, not "${version}"`);
   }
-  const following = parseOnChange(given['on-change']);
+  const following = parseOnChange(settings['on-change']);
   if (following === undefined) {
-    throw refuse(kind, text, `on-change is restart, none or signal=NAME, not "${given['on-change']}"`);
+    throw refuse(
+      kind,
+      text,
+      `on-change must be restart, none or signal=NAME, not "${settings['on-change']}"`,
+    );
   }
   return {
     name: source,
@@ -65,7 +66,6 @@ export function parseFileReference(kind: FileKind, text: string): FileReference 
   };
 }
 
-/** Formats a reference for {@link parseFileReference}. */
 export function formatFileReference(reference: FileReference): string {
   const { name, target, uid, gid, mode, version, fixed, onChange, signal } = reference;
   const words = [
@@ -82,8 +82,8 @@ export function formatFileReference(reference: FileReference): string {
 /** Returns the field for secrets or configs; a new one replaces the one with the same target. */
 export function fileReferencesField(kind: FileKind): ListField<ContainerSpec, FileReference> {
   const place = placesOf<ContainerSpec>()(`${kind}s`);
-  const isIdle = ({ items }: FileReferences) => items.length === 0;
-  const items = inside(unlessIdle(place, isIdle), placesOf<FileReferences>()('items'), { items: [] });
+  const isEmpty = ({ items }: FileReferences) => items.length === 0;
+  const items = inside(withoutEmpty(place, isEmpty), placesOf<FileReferences>()('items'), { items: [] });
   return listField(items, (text): readonly FileReference[] => [parseFileReference(kind, text)], {
     keyOf: (reference) => pathInContainer(kind, reference),
     named: (name) => (reference) => reference.id === name || isSameName(reference.name, name),

@@ -6,7 +6,6 @@ import { DEFAULT_COOKIE } from '../ingress/traefik-labels.ts';
 import { parseTruth } from '../text/units.ts';
 import { invalid, quote } from '../validation/rule.ts';
 import {
-  type Field,
   inside,
   type ListField,
   listField,
@@ -15,12 +14,12 @@ import {
   type ReadValue,
   readBoolean,
   readDuration,
-  unlessIdle,
   valueField,
+  withoutEmpty,
 } from './field.ts';
 
 const ofIngress = placesOf<Ingress>();
-const ingress = unlessIdle(placesOf<ServiceSpec>()('ingress'), isBlankIngress);
+const ingress = withoutEmpty(placesOf<ServiceSpec>()('ingress'), isBlankIngress);
 
 function setting<Value>(inner: Place<Ingress, Value>): Place<ServiceSpec, Value> {
   return inside(ingress, inner, { routes: [], redirects: [] });
@@ -28,7 +27,7 @@ function setting<Value>(inner: Place<Ingress, Value>): Place<ServiceSpec, Value>
 
 /** Returns the place of a list that is absent when it is empty. */
 function optionalList<Item>(inner: Place<Ingress, readonly Item[]>): Place<ServiceSpec, readonly Item[]> {
-  return setting(unlessIdle(inner, (items: readonly Item[]) => items.length === 0));
+  return setting(withoutEmpty(inner, (items: readonly Item[]) => items.length === 0));
 }
 
 const MAX_PASSWORD_LENGTH = 200;
@@ -48,7 +47,7 @@ const readHeader: ReadValue<readonly IngressHeader[]> = (text, refuse) => {
 const RATE_UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, min: 60_000, h: 3_600_000 };
 
 /** Parses `100/s`, `30/m` or `100` as requests per second; undefined for 0, which means no limit. */
-const readRate: ReadValue<number | undefined> = (text, refuse) => {
+export const readRate: ReadValue<number | undefined> = (text, refuse) => {
   const [, count, unit = 's'] = /^\s*(\d{1,9}(?:\.\d+)?)\s*(?:\/\s*(s|m|min|h))?\s*$/i.exec(text) ?? [];
   if (count === undefined) throw refuse('expected a number of requests such as 100/s or 30/m');
   const rate = (Number(count) * 1_000) / (RATE_UNITS_MS[unit.toLowerCase()] ?? 1_000);
@@ -61,16 +60,12 @@ export function formatRate(rate: number): string {
   return Number.isInteger(perMinute) ? `${perMinute}/m` : `${Math.round(rate * 3_600 * 1e6) / 1e6}/h`;
 }
 
-/** True stands for the default name, false for no cookie. */
+/** Parses the name of a cookie; `true` is the default name, and `false` means no cookie. */
 const readCookie: ReadValue<string | undefined> = (text) => {
   const isWanted = parseTruth(text);
   if (isWanted === undefined) return text.trim() === '' ? undefined : text.trim();
   return isWanted ? DEFAULT_COOKIE : undefined;
 };
-
-function onlyTrue(place: Place<Ingress, boolean>): Field<ServiceSpec, boolean> {
-  return valueField(setting(place), readBoolean, false);
-}
 
 const domains = listField(setting(ofIngress('routes')), (text) => [parseDomain(text)], {
   keyOf: addressOf,
@@ -88,7 +83,7 @@ const hashedUsers = listField(optionalList(ofIngress('users')), (text) => [parse
   },
 });
 
-/** Hashing takes milliseconds, and a stack applies its values several times to find an error. */
+/** A cache, because hashing takes milliseconds, and a stack applies its values several times to find an error. */
 const hashes = new WeakMap<TypedUser, IngressUser>();
 
 /** Hashes passwords before they are part of a specification. Errors do not contain them. */
@@ -116,7 +111,6 @@ const users: ListField<ServiceSpec, TypedUser> = {
   remove: hashedUsers.remove,
 };
 
-/** The web requests that a service gets. */
 export const ingressFields = {
   domains,
   redirects: listField(setting(ofIngress('redirects')), (text) => [parseHost(text)], {
@@ -126,7 +120,7 @@ export const ingressFields = {
       return (host) => host === wanted;
     },
   }),
-  plainHttp: onlyTrue(ofIngress('plainHttp')),
+  plainHttp: valueField(setting(ofIngress('plainHttp')), readBoolean, false),
   users,
   allowed: listField(optionalList(ofIngress('allowed')), (text) => [parseClients(text)], {
     keyOf: (block) => block,

@@ -1,17 +1,20 @@
-import { faultOfTmpfsOption, isIdleTmpfsOption, plainTmpfsOptions } from '../containers/tmpfs-options.ts';
 import type { BindRecursion, Mount, MountPropagation } from '../domain/container-spec.ts';
 import { UsageError } from '../errors.ts';
 import { formatByteCount, parseByteCount } from '../text/units.ts';
-import { PROPAGATIONS, RECURSIONS } from '../validation/mount.ts';
+import {
+  faultOfTmpfsOption,
+  isTmpfsOptionWithoutEffect,
+  PROPAGATIONS,
+  plainTmpfsOptions,
+  RECURSIONS,
+} from '../validation/mount.ts';
 import { LOCAL_DRIVER, volumeDriver } from '../validation/volume-driver.ts';
 import { parseFields, readBooleanField } from './field.ts';
 
-/** Options for virtual machines that share files with a desktop; they have no effect here. */
+/** Docker's options for shared folders of virtual machines. They have no effect on Linux. */
 const CONSISTENCIES = ['default', 'consistent', 'cached', 'delegated'];
 
-/**
- * Reports whether the source is `.`, `..`, or a path that starts with one of them, relative to the current directory.
- */
+/** Reports whether the source is `.`, `..`, or a path such as `./data` or `../data`. */
 function isRelativePath(source: string): boolean {
   return /^\.{1,2}(?:\/|$)/.test(source);
 }
@@ -36,13 +39,13 @@ interface MountFields {
   subpath?: string;
   /** Absent = `local`. */
   driverName?: string;
-  /** Of a volume's driver. */
   readonly driverOptions: Record<string, string>;
 }
 
 function parsePropagation(text: string, value: string): MountPropagation {
   const propagation = PROPAGATIONS.find((known) => known === value);
-  if (propagation === undefined) throw refuseMount(text, `unknown bind-propagation "${value}"`);
+  if (propagation === undefined)
+    throw refuseMount(text, `bind-propagation must be one of ${PROPAGATIONS.join(', ')}, not "${value}"`);
   return propagation;
 }
 
@@ -53,8 +56,8 @@ function parseRecursion(text: string, value: string): BindRecursion {
   return recursion;
 }
 
-/** Parses boolean fields, which are true without a value. */
-function readTruth(fields: MountFields, name: string, value: string | undefined): boolean {
+/** Stores a boolean field, which is true without a value. Returns false for other fields. */
+function storeBooleanField(fields: MountFields, name: string, value: string | undefined): boolean {
   if (name === 'readonly' || name === 'ro') fields.readOnly = readBooleanField('mount', name, value);
   else if (name === 'volume-nocopy') fields.noCopy = readBooleanField('mount', name, value);
   else if (name === 'bind-nonrecursive') {
@@ -75,8 +78,8 @@ function tmpfsOption(text: string, name: string, value: string): string | undefi
   return name === 'tmpfs-mode' ? `mode=${value}` : undefined;
 }
 
-/** Parses the fields for type, source and target. */
-function readPlace(fields: MountFields, name: string, value: string): boolean {
+/** Stores a field with any text as its value. Returns false for other fields. */
+function storeTextField(fields: MountFields, name: string, value: string): boolean {
   if (name === 'type') fields.kind = value.toLowerCase();
   else if (name === 'source' || name === 'src') fields.source = value;
   else if (name === 'target' || name === 'dst' || name === 'destination') fields.target = value;
@@ -91,15 +94,16 @@ function readPlace(fields: MountFields, name: string, value: string): boolean {
 function readFields(text: string): MountFields {
   const fields: MountFields = { readOnly: false, options: [], driverOptions: {} };
   for (const { name, value } of parseFields('mount', text)) {
-    if (readTruth(fields, name, value)) continue;
+    if (storeBooleanField(fields, name, value)) continue;
     if (value === undefined) throw refuseMount(text, `the field "${name}" needs a value`);
-    if (readPlace(fields, name, value)) continue;
+    if (storeTextField(fields, name, value)) continue;
     const option = tmpfsOption(text, name, value);
     if (option !== undefined) fields.options.push(option);
     else if (name === 'bind-propagation') fields.propagation = parsePropagation(text, value);
     else if (name === 'bind-recursive') fields.recursive = parseRecursion(text, value);
     else if (name === 'consistency' && CONSISTENCIES.includes(value)) continue;
     else if (name === 'volume-driver') {
+      // With this field set, other types of mounts reject the driver.
       fields.noCopy ??= false;
       if (value !== LOCAL_DRIVER) fields.driverName = value;
     } else throw refuseMount(text, `unknown field "${name}"`);
@@ -166,7 +170,7 @@ export function parseMount(text: string, resolvePath: (path: string) => string =
     throw refuseMount(text, `a ${kind} mount does not support volume fields`);
   if (kind === 'bind') return bindMount(text, target, fields, resolvePath);
   if (kind === 'tmpfs') return tmpfsMount(text, target, fields);
-  throw refuseMount(text, `unsupported mount type "${kind}"`);
+  throw refuseMount(text, `the type must be volume, bind or tmpfs, not "${kind}"`);
 }
 
 function tmpfsWords({ sizeBytes, mode, options }: Extract<Mount, { kind: 'tmpfs' }>): readonly string[] {
@@ -177,7 +181,6 @@ function tmpfsWords({ sizeBytes, mode, options }: Extract<Mount, { kind: 'tmpfs'
   ];
 }
 
-/** Formats a mount for {@link parseMount}. */
 export function formatMount(mount: Mount): string {
   const { kind, target, readOnly } = mount;
   const words = [`type=${kind}`];
@@ -201,32 +204,38 @@ export function formatMount(mount: Mount): string {
   return words.join(',');
 }
 
-/** Settings from the options of a tmpfs; the last one wins. */
+/** Settings from the options of a tmpfs. Each setting has the value of its last option. */
 type TmpfsSettings = Pick<Extract<Mount, { kind: 'tmpfs' }>, 'readOnly' | 'sizeBytes' | 'mode' | 'options'>;
 
-/** Parses options as in mount(8): `exec,size=64m,mode=1777,uid=1000`; `bad` returns the error. */
-export function readTmpfsOptions(words: readonly string[], bad: (why: string) => UsageError): TmpfsSettings {
-  const others: string[] = [];
+/** Parses options as in mount(8): `exec,size=64m,mode=1777,uid=1000`. Throws the error of `refuse`. */
+export function readTmpfsOptions(
+  words: readonly string[],
+  refuse: (why: string) => UsageError,
+): TmpfsSettings {
+  let others: string[] = [];
   let readOnly = false;
   let sizeBytes: number | undefined;
   let mode: number | undefined;
   for (const word of words) {
     const [name = '', value = ''] = word.split('=', 2);
     const bytes = name === 'size' ? parseByteCount(value) : undefined;
-    if (word === 'ro' || word === 'rw') readOnly = word === 'ro';
-    else if (name === 'mode') {
-      if (!/^[0-7]{1,5}$/.test(value)) throw bad(`the mode "${value}" is not octal`);
+    if (word === 'ro' || word === 'rw') {
+      readOnly = word === 'ro';
+    } else if (name === 'mode') {
+      if (!/^[0-7]{1,5}$/.test(value)) throw refuse(`the mode "${value}" is not octal, such as 1777`);
       mode = Number.parseInt(value, 8);
-    } else if (!isIdleTmpfsOption(word) && bytes === undefined) {
+    } else if (bytes !== undefined) {
+      sizeBytes = bytes;
+      others = others.filter((other) => !other.startsWith('size='));
+    } else if (!isTmpfsOptionWithoutEffect(word)) {
       const fault = faultOfTmpfsOption(word);
-      if (fault !== undefined) throw bad(fault);
+      if (fault !== undefined) throw refuse(fault);
+      // A percentage, which stays an option, replaces an earlier number of bytes.
+      if (name === 'size') sizeBytes = undefined;
       others.push(word);
     }
-    if (name === 'size') sizeBytes = bytes;
   }
-  const options = plainTmpfsOptions(
-    others.filter((word) => sizeBytes === undefined || !word.startsWith('size=')),
-  );
+  const options = plainTmpfsOptions(others);
   return {
     readOnly,
     ...(sizeBytes === undefined ? {} : { sizeBytes }),
@@ -237,19 +246,12 @@ export function readTmpfsOptions(words: readonly string[], bad: (why: string) =>
 
 /** Parses a value of `--tmpfs`: `TARGET[:OPTIONS]`. Throws UsageError. */
 export function parseTmpfs(text: string): Mount {
-  const colon = text.indexOf(':');
-  const target = colon < 0 ? text : text.slice(0, colon);
-  const bad = (why: string) =>
+  const [target = ''] = text.split(':', 1);
+  const refuse = (why: string) =>
     new UsageError(`invalid tmpfs "${text}": ${why}`, 'use TARGET[:size=64m,mode=1777,uid=1000,exec,ro]');
-  if (!target.startsWith('/')) throw bad(`"${target}" is not an absolute path in the container`);
-  const words =
-    colon < 0
-      ? []
-      : text
-          .slice(colon + 1)
-          .split(',')
-          .filter((word) => word !== '');
-  return { kind: 'tmpfs', target, ...readTmpfsOptions(words, bad) };
+  if (!target.startsWith('/')) throw refuse(`"${target}" is not an absolute path in the container`);
+  const words = text.slice(target.length + 1).split(',');
+  return { kind: 'tmpfs', target, ...readTmpfsOptions(words.filter(Boolean), refuse) };
 }
 
 /** Docker's options for SELinux labels. Volumes are always labelled for all containers. */
@@ -257,8 +259,6 @@ export const RELABELS: ReadonlyMap<string, 'private' | 'shared'> = new Map([
   ['z', 'shared'],
   ['Z', 'private'],
 ]);
-/** Options for caches of virtual machines on other systems. */
-const WITHOUT_EFFECT = ['cached', 'delegated', 'consistent', 'default'];
 
 function refuseVolume(text: string, why: string): UsageError {
   return new UsageError(
@@ -285,15 +285,12 @@ function parseOptions(text: string, words: string): VolumeOptions {
     else if (word === 'bind-nonrecursive') options.recursive = 'disabled';
     else if (propagation !== undefined) options.propagation = propagation;
     else if (relabel !== undefined) options.relabel = relabel;
-    else if (!WITHOUT_EFFECT.includes(word)) throw refuseVolume(text, `unknown option "${word}"`);
+    else if (!CONSISTENCIES.includes(word)) throw refuseVolume(text, `unknown option "${word}"`);
   }
   return options;
 }
 
-/**
- * Reports whether the source is a path: absolute, `.`, `..`, or starting with one of those. Anything else is a volume
- * name.
- */
+/** Reports whether the source is a path, and not the name of a volume. */
 function isPath(source: string): boolean {
   return source.startsWith('/') || isRelativePath(source);
 }

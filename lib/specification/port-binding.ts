@@ -37,20 +37,21 @@ function splitParts(text: string, ports: string): PortParts {
  * missing or 0 port, the node chooses one. Throws UsageError.
  */
 export function parsePortBinding(text: string): readonly PortBinding[] {
-  const bad = (why: string) => refuseBinding(text, why);
-  const { ports, protocol } = splitProtocol(text, bad);
+  const refuse = (why: string) => refuseBinding(text, why);
+  const { ports, protocol } = splitProtocol(text, refuse);
   const { address, host, container } = splitParts(text, ports);
-  const inside = parsePortRange(container, bad);
-  const outside = host === undefined || host === '' ? undefined : parsePortRange(host, bad, 0);
-  const count = countPorts(inside);
-  if (outside !== undefined && countPorts(outside) !== count) {
-    throw bad('the port ranges of the host and the container differ in length');
+  const containerPorts = parsePortRange(container, refuse);
+  const hostPorts = host === undefined || host === '' ? undefined : parsePortRange(host, refuse, 0);
+  const count = countPorts(containerPorts);
+  if (hostPorts !== undefined && countPorts(hostPorts) !== count) {
+    const hostCount = countPorts(hostPorts);
+    throw refuse(`the range of the host has ${hostCount} ports, but that of the container has ${count}`);
   }
   return Array.from({ length: count }, (_, offset) => ({
     protocol,
     hostAddress: address === '0.0.0.0' ? '' : address,
-    hostPort: outside === undefined ? 0 : outside.first + offset,
-    containerPort: inside.first + offset,
+    hostPort: hostPorts === undefined ? 0 : hostPorts.first + offset,
+    containerPort: containerPorts.first + offset,
   }));
 }
 

@@ -31,21 +31,18 @@ const ofResources = placesOf<Resources>();
 export const CONTAINER_OF_RUN = place('container');
 
 const readRestart: ReadValue<RestartRule> = (text, refuse) => {
-  const [name = '', times, ...rest] = (text || 'no').split(':');
-  const maxRetries = times === undefined ? 0 : Number(times);
-  const isCount = times === undefined || /^\d{1,9}$/.test(times);
-  if (rest.length === 0 && isCount && (times === undefined || name === 'on-failure')) {
-    if (name === 'no' || name === 'always' || name === 'unless-stopped' || name === 'on-failure') {
-      return { name, maxRetries };
-    }
-  }
-  throw refuse('', 'use no, always, unless-stopped, on-failure or on-failure:MAX_RETRIES');
+  if (text === '') return { name: 'no', maxRetries: 0 };
+  if (text === 'no' || text === 'always' || text === 'unless-stopped') return { name: text, maxRetries: 0 };
+  const onFailure = /^on-failure(?::(\d{1,9}))?$/.exec(text);
+  if (onFailure === null)
+    throw refuse('', 'use no, always, unless-stopped, on-failure or on-failure:MAX_RETRIES');
+  return { name: 'on-failure', maxRetries: Number(onFailure[1] ?? 0) };
 };
 
 /** Parses a number of processes; 0 and -1 mean unlimited. */
 const readProcessLimit: ReadValue<number> = (text, refuse) => {
   const count = readInteger(text, refuse);
-  if (count < -1) throw refuse('');
+  if (count < -1) throw refuse('expected a number of processes, or -1 for no limit');
   return Math.max(count, 0);
 };
 
@@ -65,7 +62,7 @@ function mounts(read: (text: string, resolvePath: (path: string) => string) => M
   return field;
 }
 
-/** Label files. Labels set by `--label` win. */
+/** Labels set by `--label` win. */
 const labelFiles: GrowingField<ContainerSpec, readonly [name: string, value: string]> = {
   read: (name, refuse, { files }) =>
     valueLines(files[name] ?? '').map(({ text }) =>
@@ -74,7 +71,7 @@ const labelFiles: GrowingField<ContainerSpec, readonly [name: string, value: str
   add: (spec, labels) => ofContainer('labels').put(spec, { ...Object.fromEntries(labels), ...spec.labels }),
 };
 
-/** Accepts the default for scripts; a mount has the driver of its own volume. */
+/** Accepts only the default, for scripts. Each mount chooses its driver with `volume-driver`. */
 const volumeDriver: Field<ContainerSpec, string> = {
   read: (text, refuse) => {
     if (text === '' || text === 'local') return text;
@@ -99,7 +96,6 @@ const readLink: ReadValue<readonly string[]> = (text, refuse) => {
   return [`${target}:${alias?.replace(/^.*\//, '') ?? target}`];
 };
 
-/** Parses an octal umask. */
 const readUmask: ReadValue<number> = (text, refuse) => {
   if (!/^[0-7]{1,4}$/.test(text)) throw refuse('expected octal digits such as 0027');
   return Number.parseInt(text, 8);

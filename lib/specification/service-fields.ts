@@ -2,6 +2,8 @@ import type { ContainerSpec } from '../domain/container-spec.ts';
 import type {
   Dependencies,
   Dependency,
+  DeployCommand,
+  DeployCommands,
   EndpointSpec,
   GenericResource,
   GenericResources,
@@ -12,6 +14,7 @@ import type {
   PortConfig,
   Resources,
   RestartPolicy,
+  Schedule,
   ServiceAffinities,
   ServiceSpec,
   SpreadBound,
@@ -20,13 +23,15 @@ import type {
 } from '../domain/objects.ts';
 import { UsageError } from '../errors.ts';
 import { ownEntry } from '../same-data.ts';
+import { DEFAULT_RUN_HISTORY } from '../schedules/schedule.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { parseGenericResource } from '../services/generic-resource.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
+import { listOr } from '../validation/rule.ts';
+import { autoscaleFields } from './autoscale-fields.ts';
 import {
   type Field,
   inside,
-  keptByZero,
   type ListField,
   labelsField,
   listField,
@@ -37,19 +42,23 @@ import {
   type Refuse,
   readBoolean,
   readBytes,
+  readCommand,
   readCount,
   readCpus,
   readDuration,
   readInteger,
   readLabel,
   readRatio,
+  readText,
   readWord,
-  unlessIdle,
+  unchangedByZero,
   valueField,
+  withoutEmpty,
   wordsField,
 } from './field.ts';
 import { ingressFields } from './ingress-fields.ts';
 import type { NetworkIds } from './inputs.ts';
+import { releaseFields } from './release-fields.ts';
 import { parsePublish, parsePublishRemoval } from './service-port.ts';
 
 /** Fields of `--network` with a single value, and their names in the specification. */
@@ -59,6 +68,13 @@ const FIXED_ADDRESSES: Readonly<Record<string, 'address' | 'address6' | 'vip' | 
   vip: 'vip',
   vip6: 'vip6',
 };
+
+function refuseNetwork(text: string, why: string): UsageError {
+  return new UsageError(
+    `invalid network "${text}": ${why}`,
+    'use NAME, or name=NAME with alias=ALIAS, ip=ADDRESS, ip6=ADDRESS, vip=ADDRESS or vip6=ADDRESS',
+  );
+}
 
 /** Parses `NAME`, or `name=NAME,alias=A,alias=B,ip=…,ip6=…,vip=…,vip6=…`. */
 export function parseNetwork(text: string): NetworkAttachmentSpec {
@@ -71,16 +87,13 @@ export function parseNetwork(text: string): NetworkAttachmentSpec {
     else if (name === 'alias') aliases.push(value);
     else {
       const field = ownEntry(FIXED_ADDRESSES, name);
-      if (field === undefined) {
-        throw new UsageError(`invalid network "${text}": unknown field "${name}"`);
-      }
-      if (value === '' || fixed[field] !== undefined) {
-        throw new UsageError(`invalid network "${text}": the field "${name}" takes one address`);
-      }
+      if (field === undefined) throw refuseNetwork(text, `unknown field "${name}"`);
+      if (value === '' || fixed[field] !== undefined)
+        throw refuseNetwork(text, `the field "${name}" takes one address`);
       fixed[field] = value;
     }
   }
-  if (target === '') throw new UsageError(`invalid network "${text}": the field "name" is missing`);
+  if (target === '') throw refuseNetwork(text, 'the field "name" is missing');
   return { target, aliases, ...fixed };
 }
 
@@ -93,8 +106,10 @@ export function formatNetwork(network: NetworkAttachmentSpec, name = network.tar
   return words.length === 0 ? name : [`name=${name}`, ...words].join(',');
 }
 
-function idOf(name: string, ids: NetworkIds = {}): string {
-  return findOneNamed(Object.entries(ids), ([own]) => own, name)?.[1] ?? name;
+/** Returns the ID of a network; the text itself when it is already an ID. */
+function networkIdOf(text: string, ids: NetworkIds = {}): string {
+  const [, id = text] = findOneNamed(Object.entries(ids), ([name]) => name, text) ?? [];
+  return id;
 }
 
 /** Returns the field for the networks of a service, without duplicates by name or ID. */
@@ -102,8 +117,8 @@ function networksField<Spec>(
   place: Place<Spec, readonly NetworkAttachmentSpec[]>,
 ): ListField<Spec, NetworkAttachmentSpec> {
   const without = (spec: Spec, names: readonly string[], ids: NetworkIds | undefined) => {
-    const gone = names.map((name) => idOf(name, ids));
-    return (place.get(spec) ?? []).filter(({ target }) => !gone.includes(idOf(target, ids)));
+    const removed = names.map((name) => networkIdOf(name, ids));
+    return (place.get(spec) ?? []).filter(({ target }) => !removed.includes(networkIdOf(target, ids)));
   };
   return {
     read: (text) => [parseNetwork(text)],
@@ -122,7 +137,7 @@ function inPlacement<Value>(inner: Place<Placement, Value>): Place<ServiceSpec, 
   return inside(inside(placesOf<ServiceSpec>()('task'), placesOf<TaskSpec>()('placement')), inner);
 }
 
-/** A property to spread tasks over. Without a limit it is Docker's preference. */
+/** A property to spread tasks over, with or without a limit. Docker has only preferences without a limit. */
 type Preference = Pick<SpreadBound, 'property'> & Partial<SpreadBound>;
 
 const EXAMPLE = 'for example spread=node.labels.zone or spread=node.labels.zone,max-skew=1';
@@ -135,7 +150,7 @@ function readPreference(text: string, refuse: Refuse): Preference {
     const maxSkew = parseCount(/^max-skew\s*=\s*(.*)$/.exec(part)?.[1] ?? '');
     if (part === 'soft') preference = { ...preference, soft: true };
     else if (maxSkew !== undefined) preference = { ...preference, maxSkew };
-    else throw refuse(`"${part}" is neither max-skew=COUNT nor soft, ${EXAMPLE}`);
+    else throw refuse(`unknown option "${part}": use "max-skew=COUNT" or "soft", ${EXAMPLE}`);
   }
   if (preference.soft === true && preference.maxSkew === undefined) {
     throw refuse('soft works only together with max-skew');
@@ -143,27 +158,29 @@ function readPreference(text: string, refuse: Refuse): Preference {
   return preference;
 }
 
-/** Both kinds in one list, Docker's first. */
-const preferences: Place<PlacementPreferences, readonly Preference[]> = {
+function hasLimit(preference: Preference): preference is SpreadBound {
+  return preference.maxSkew !== undefined;
+}
+
+/** The specification stores preferences with and without a limit separately. */
+const allPreferences: Place<PlacementPreferences, readonly Preference[]> = {
   get: ({ spread, bounds }) => [...spread.map((property) => ({ property })), ...(bounds?.items ?? [])],
-  put: (before, all = []) => {
-    const items = all.flatMap(({ maxSkew, ...rest }) =>
-      maxSkew === undefined ? [] : [{ ...rest, maxSkew }],
-    );
-    const spread = all.flatMap(({ property, maxSkew }) => (maxSkew === undefined ? [property] : []));
-    return ofPreferences('bounds').put({ ...before, spread }, items.length === 0 ? undefined : { items });
+  put: (before, preferences = []) => {
+    const withLimit = preferences.filter(hasLimit);
+    const withoutLimit = preferences.filter((preference) => !hasLimit(preference));
+    const spread = withoutLimit.map(({ property }) => property);
+    const bounds = withLimit.length === 0 ? undefined : { items: withLimit };
+    return ofPreferences('bounds').put({ ...before, spread }, bounds);
   },
 };
 
+const storedPreferences = withoutEmpty(
+  inPlacement(ofPlacement('preferences')),
+  ({ spread, bounds }: PlacementPreferences) => spread.length === 0 && bounds === undefined,
+);
+
 const placementPreferences: ListField<ServiceSpec, Preference> = listField(
-  inside(
-    unlessIdle(
-      inPlacement(ofPlacement('preferences')),
-      ({ spread, bounds }: PlacementPreferences) => spread.length === 0 && bounds === undefined,
-    ),
-    preferences,
-    { spread: [] },
-  ),
+  inside(storedPreferences, allPreferences, { spread: [] }),
   (text, refuse) => [readPreference(text, refuse)],
   {
     keyOf: ({ property }) => property,
@@ -174,23 +191,21 @@ const placementPreferences: ListField<ServiceSpec, Preference> = listField(
   },
 );
 
+/** Returns a rule such as `service=db,soft` without its option `soft`, which a new rule may change. */
+function withoutSoft(rule: string): string {
+  const parts = rule.split(',');
+  return parts.filter((part) => part !== 'soft').join(',');
+}
+
 function affinities(key: 'affinity' | 'antiAffinity'): ListField<ServiceSpec, string> {
-  const rules = unlessIdle(
+  const rules = withoutEmpty(
     inPlacement(ofPlacement(key)),
     (value: ServiceAffinities) => value.rules.length === 0,
   );
   return listField(
     inside(rules, placesOf<ServiceAffinities>()('rules'), { rules: [] }),
     (text) => [text.replaceAll(/\s*([,=])\s*/g, '$1').trim()],
-    {
-      // The key ignores `soft`.
-      keyOf: (rule) =>
-        rule
-          .split(',')
-          .filter((part) => part !== 'soft')
-          .join(),
-      named: (name) => (rule) => rule === name || rule.startsWith(`${name},`),
-    },
+    { keyOf: withoutSoft, named: (name) => (rule) => rule === name || rule.startsWith(`${name},`) },
   );
 }
 
@@ -200,7 +215,6 @@ const strategy: Field<ServiceSpec, 'spread' | 'binpack'> = valueField(
   'spread',
 );
 
-/** The fields for where the tasks of a service run. */
 const placementFields = {
   constraints: wordsField(inPlacement(ofPlacement('constraints'))),
   placementPreferences,
@@ -251,7 +265,7 @@ const force: Field<ServiceSpec, boolean> = {
     isForced ? { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } } : spec,
 };
 
-const generic = unlessIdle(
+const generic = withoutEmpty(
   inTask(inside(ofTask('reservations'), ofResources('generic'))),
   ({ items }: GenericResources) => items.length === 0,
 );
@@ -270,10 +284,10 @@ const genericResources = listField(
 
 const CONDITIONS = ['started', 'healthy', 'completed'] as const;
 
-/** `db`, `db:healthy`; as in Compose, the default condition is started. */
+/** Parses `db` or `db:healthy`. As in Compose, the default condition is `started`. */
 const dependsOn = listField(
   inside(
-    unlessIdle(place('dependsOn'), ({ items }: Dependencies) => items.length === 0),
+    withoutEmpty(place('dependsOn'), ({ items }: Dependencies) => items.length === 0),
     placesOf<Dependencies>()('items'),
     { items: [] },
   ),
@@ -281,7 +295,7 @@ const dependsOn = listField(
     const [service = '', word = 'started', ...more] = text.trim().split(':');
     const condition = CONDITIONS.find((known) => known === word);
     if (service === '' || condition === undefined || more.length > 0) {
-      throw refuse(`use SERVICE or SERVICE:CONDITION, with ${CONDITIONS.join(', ')}`);
+      throw refuse(`expected SERVICE or SERVICE:CONDITION, with the condition ${listOr(CONDITIONS)}`);
     }
     return [{ service, condition }];
   },
@@ -312,29 +326,79 @@ function restart<Value>(inner: Place<RestartPolicy, Value>): Place<ServiceSpec, 
   return inTask(inside(ofTask('restart'), inner));
 }
 
-/** Returns the fields for replacing tasks in an update or a rollback. */
 function policyFields(side: 'update' | 'rollback') {
-  const at = <Value>(inner: Place<UpdatePolicy, Value>) => inside(place(side), inner);
+  const setting = <Value>(inner: Place<UpdatePolicy, Value>) => inside(place(side), inner);
   const actions =
     side === 'update' ? (['pause', 'continue', 'rollback'] as const) : (['pause', 'continue'] as const);
   return {
-    parallelism: valueField(at(ofPolicy('parallelism')), readCount),
-    delay: valueField(at(ofPolicy('delayMs')), readDuration),
-    failureAction: valueField(at(ofPolicy('failureAction')), readWord(actions)),
+    parallelism: valueField(setting(ofPolicy('parallelism')), readCount),
+    delay: valueField(setting(ofPolicy('delayMs')), readDuration),
+    failureAction: valueField(setting(ofPolicy('failureAction')), readWord(actions)),
     /** Zero means the default, as in Docker. */
-    monitor: keptByZero(valueField(at(ofPolicy('monitorMs')), readDuration)),
-    deadline: valueField(at(ofPolicy('deadlineMs')), readDuration),
-    maxFailureRatio: valueField(at(ofPolicy('maxFailureRatio')), readRatio),
-    order: valueField(at(ofPolicy('order')), readWord(['stop-first', 'start-first'])),
+    monitor: unchangedByZero(valueField(setting(ofPolicy('monitorMs')), readDuration)),
+    deadline: valueField(setting(ofPolicy('deadlineMs')), readDuration),
+    maxFailureRatio: valueField(setting(ofPolicy('maxFailureRatio')), readRatio),
+    order: valueField(setting(ofPolicy('order')), readWord(['stop-first', 'start-first'])),
   };
 }
 
-/** Undefined when the budget has no effect. */
+const ofSchedule = placesOf<Schedule>();
+
+/** Without a schedule, the validation asks for one. */
+function scheduled<Value>(inner: Place<Schedule, Value>): Place<ServiceSpec, Value> {
+  return inside(place('schedule'), inner, { cron: '' });
+}
+
+const scheduleFields = {
+  /** `none` removes the schedule with its other settings. */
+  cron: {
+    read: (text, refuse) => readText(text, refuse).trim(),
+    set: (spec, cron) =>
+      cron === '' || cron.toLowerCase() === 'none'
+        ? place('schedule').put(spec, undefined)
+        : scheduled(ofSchedule('cron')).put(spec, cron),
+  } satisfies Field<ServiceSpec, string>,
+  timeZone: valueField(scheduled(ofSchedule('timeZone')), readText, 'UTC'),
+  overlap: valueField(
+    scheduled(ofSchedule('overlap')),
+    readWord(['skip', 'replace', 'allow']),
+    'skip' as const,
+  ),
+  /** Zero means none. */
+  deadline: valueField(scheduled(ofSchedule('deadlineMs')), readDuration, 0),
+  history: valueField(scheduled(ofSchedule('history')), readCount, DEFAULT_RUN_HISTORY),
+};
+
+const ofCommands = placesOf<DeployCommands>();
+const ofCommand = placesOf<DeployCommand>();
+const deployCommands = withoutEmpty(
+  place('deployCommands'),
+  ({ before, after }: DeployCommands) => before === undefined && after === undefined,
+);
+
+/** An empty command, or `none`, removes it. */
+function deployCommand(side: 'before' | 'after') {
+  const commandsField = inside(deployCommands, ofCommands(side), {});
+  return {
+    command: {
+      read: (text, refuse) => readCommand(text, refuse),
+      set: (spec, words) =>
+        words.length === 0 || (words.length === 1 && words[0] === 'none')
+          ? commandsField.put(spec, undefined)
+          : inside(commandsField, ofCommand('command'), { command: [] }).put(spec, words),
+    } satisfies Field<ServiceSpec, readonly string[]>,
+    /** Zero means the default. */
+    timeout: valueField(inside(commandsField, ofCommand('timeoutMs'), { command: [] }), readDuration, 0),
+  };
+}
+
+/** A minimum of 0 has no effect and is not stored. */
 const minAvailable: Field<ServiceSpec, string | undefined> = {
   read: (text, refuse) => {
-    const wish = parseMinAvailable(text);
-    if (wish === undefined) throw refuse('expected a number of tasks such as 2, or a percentage such as 50%');
-    return wish.amount === 0 ? undefined : `${wish.amount}${wish.isShare ? '%' : ''}`;
+    const minimum = parseMinAvailable(text);
+    if (minimum === undefined)
+      throw refuse('expected a number of tasks such as 2, or a percentage such as 50%');
+    return minimum.amount === 0 ? undefined : `${minimum.amount}${minimum.isShare ? '%' : ''}`;
   },
   set: place('minAvailable').put,
 };
@@ -350,7 +414,7 @@ const onPartition: Field<ServiceSpec, PartitionPolicy | undefined> = {
   set: place('onPartition').put,
 };
 
-/** The fields of a service other than its container. A limit of zero means none. */
+/** The fields of a service other than those of its container. A limit of zero means no limit. */
 export const serviceFields = {
   labels: labelsField(place('labels'), readLabel),
   replicas,
@@ -377,6 +441,11 @@ export const serviceFields = {
   rebalance: valueField(place('rebalance'), readWord(['auto', 'off']), 'off' as const),
   onPartition,
   ingress: ingressFields,
+  schedule: scheduleFields,
+  autoscale: autoscaleFields,
+  beforeDeploy: deployCommand('before'),
+  afterDeploy: deployCommand('after'),
+  ...releaseFields,
   endpointMode: valueField(inside(place('endpoint'), ofEndpoint('mode')), readWord(['vip', 'dnsrr'])),
   ports,
 };

@@ -4,35 +4,36 @@ import { parseFields } from './field.ts';
 
 const POLICIES: readonly PortPolicy[] = ['spread', 'source-hash', 'prefer-local', 'local-only'];
 const MODES: readonly PublishMode[] = ['ingress', 'host'];
-function refuse(text: string, why: string): UsageError {
+
+function refusePort(text: string, why: string): UsageError {
   return new UsageError(
     `invalid port "${text}": ${why}`,
     'for example 8080:80/tcp or published=8080,target=80,mode=host',
   );
 }
 
-/** The options of a port besides its numbers. */
-type PortWords = Partial<Pick<PortConfig, 'protocol' | 'publishMode' | 'policy'>>;
+/** The settings of a port besides its numbers. */
+type PortOptions = Partial<Pick<PortConfig, 'protocol' | 'publishMode' | 'policy'>>;
 
 function oneOf<Word extends string>(text: string, name: string, words: readonly Word[], value: string): Word {
   const word = words.find((known) => known === value.toLowerCase());
-  if (word === undefined) throw refuse(text, `unknown ${name} "${value}"; use ${words.join(', ')}`);
+  if (word === undefined) throw refusePort(text, `unknown ${name} "${value}"; use ${words.join(', ')}`);
   return word;
 }
 
-function parseWord(text: string, name: string, value: string): PortWords {
+function parseOption(text: string, name: string, value: string): PortOptions {
   switch (name) {
     case 'protocol':
-      return { protocol: parseProtocol(value, (why) => refuse(text, why)) };
+      return { protocol: parseProtocol(value, (why) => refusePort(text, why)) };
     case 'mode':
       return { publishMode: oneOf(text, name, MODES, value) };
     case 'policy':
       return { policy: oneOf(text, name, POLICIES, value) };
     case 'proxy-protocol':
       if (value.toLowerCase() === 'off') return {};
-      throw refuse(text, "proxy-protocol can only be off: tasks see the client's address without it");
+      throw refusePort(text, "proxy-protocol can only be off: tasks see the client's address without it");
     default:
-      throw refuse(text, `unknown field "${name}"`);
+      throw refusePort(text, `unknown field "${name}"; use published, target, protocol, mode or policy`);
   }
 }
 
@@ -41,12 +42,12 @@ function pairRanges(
   text: string,
   published: PortRange | undefined,
   target: PortRange,
-  { protocol = 'tcp', publishMode = 'ingress', policy }: PortWords,
+  { protocol = 'tcp', publishMode = 'ingress', policy }: PortOptions,
 ): PortConfig[] {
   const targets = countPorts(target);
   const ports = published === undefined ? targets : countPorts(published);
   if (targets !== 1 && targets !== ports)
-    throw refuse(text, 'the published and the target range differ in length');
+    throw refusePort(text, `the published range has ${ports} ports, but the target range has ${targets}`);
   return Array.from({ length: ports }, (_, offset) => ({
     protocol,
     targetPort: targets === 1 ? target.first : target.first + offset,
@@ -57,31 +58,32 @@ function pairRanges(
 }
 
 function parseShort(text: string): PortConfig[] {
-  const bad = (why: string) => refuse(text, why);
-  const { ports, protocol } = splitProtocol(text, bad);
+  const refuse = (why: string) => refusePort(text, why);
+  const { ports, protocol } = splitProtocol(text, refuse);
   const parts = ports.split(':');
-  if (parts.length > 2) throw bad('services publish on all addresses of a node and cannot be limited to one');
-  const [left = '', right] = parts;
-  if (right === undefined) return pairRanges(text, undefined, parsePortRange(left, bad), { protocol });
-  const published = left === '' ? undefined : parsePortRange(left, bad);
-  return pairRanges(text, published, parsePortRange(right, bad), { protocol });
+  if (parts.length > 2)
+    throw refuse('services publish on all addresses of a node and cannot be limited to one');
+  const [first = '', second] = parts;
+  if (second === undefined) return pairRanges(text, undefined, parsePortRange(first, refuse), { protocol });
+  const published = first === '' ? undefined : parsePortRange(first, refuse);
+  return pairRanges(text, published, parsePortRange(second, refuse), { protocol });
 }
 
 function parseLong(text: string): PortConfig[] {
-  const bad = (why: string) => refuse(text, why);
+  const refuse = (why: string) => refusePort(text, why);
   let target: PortRange | undefined;
   let published: PortRange | undefined;
-  let words: PortWords = {};
+  let options: PortOptions = {};
   for (const { name, value = '' } of parseFields('publish', text)) {
-    if (name === 'target') target = parsePortRange(value, bad);
-    else if (name === 'published') published = value === '0' ? undefined : parsePortRange(value, bad);
-    else words = { ...words, ...parseWord(text, name, value) };
+    if (name === 'target') target = parsePortRange(value, refuse);
+    else if (name === 'published') published = value === '0' ? undefined : parsePortRange(value, refuse);
+    else options = { ...options, ...parseOption(text, name, value) };
   }
-  if (target === undefined) throw bad('the field "target" is missing');
-  if (words.publishMode === 'host' && words.policy !== undefined) {
-    throw bad('a port in host mode leads only to the task on its node and supports no policy');
+  if (target === undefined) throw refuse('the field "target" is missing');
+  if (options.publishMode === 'host' && options.policy !== undefined) {
+    throw refuse('a port in host mode leads only to the task on its node and supports no policy');
   }
-  return pairRanges(text, published, target, words);
+  return pairRanges(text, published, target, options);
 }
 
 /**
@@ -128,7 +130,7 @@ export function formatPublish({
 }
 
 const PROTOCOLS: readonly PortProtocol[] = ['tcp', 'udp', 'sctp'];
-/** The maximum size of a range; the daemon allows no more for a whole service. */
+/** The maximum size of a range, and of all ports of a service (lib/validation/service-spec.ts). */
 const MAX_RANGE = 1_000;
 
 /** One port or several consecutive ones. */
@@ -137,21 +139,20 @@ interface PortRange {
   readonly last: number;
 }
 
-/** Returns the error for an invalid port. */
 type Refuse = (why: string) => UsageError;
 
-function parsePort(text: string, refuse: Refuse, least: number): number {
+function parsePort(text: string, refuse: Refuse, minimum: number): number {
   const port = /^\d{1,5}$/.test(text) ? Number(text) : Number.NaN;
-  if (!(port >= least && port <= 65_535)) throw refuse(`"${text}" is not a port number from 1 to 65535`);
+  if (!(port >= minimum && port <= 65_535)) throw refuse(`"${text}" is not a port number from 1 to 65535`);
   return port;
 }
 
-/** Parses `PORT` or `PORT-PORT`; `least` is 0 when 0 means "any port". Throws the error of `refuse`. */
-export function parsePortRange(text: string, refuse: Refuse, least = 1): PortRange {
+/** Parses `PORT` or `PORT-PORT`; `minimum` is 0 when 0 means "any port". Throws the error of `refuse`. */
+export function parsePortRange(text: string, refuse: Refuse, minimum = 1): PortRange {
   const [from = '', to, ...rest] = text.split('-');
-  if (rest.length > 0) throw refuse(`invalid port range "${text}"`);
-  const first = parsePort(from, refuse, least);
-  const last = to === undefined ? first : parsePort(to, refuse, least);
+  if (rest.length > 0) throw refuse(`invalid port range "${text}", expected FIRST-LAST`);
+  const first = parsePort(from, refuse, minimum);
+  const last = to === undefined ? first : parsePort(to, refuse, minimum);
   if (last < first) throw refuse(`the range ${text} ends before it starts`);
   if (last - first >= MAX_RANGE) throw refuse(`the range ${text} has more than ${MAX_RANGE} ports`);
   return { first, last };
@@ -164,7 +165,7 @@ export function countPorts({ first, last }: PortRange): number {
 /** Parses a protocol name, ignoring case. Throws the error of `refuse`. */
 function parseProtocol(word: string, refuse: Refuse): PortProtocol {
   const protocol = PROTOCOLS.find((known) => known === word.toLowerCase());
-  if (protocol === undefined) throw refuse(`unknown protocol "${word}"`);
+  if (protocol === undefined) throw refuse(`unknown protocol "${word}"; use ${PROTOCOLS.join(', ')}`);
   return protocol;
 }
 
@@ -174,6 +175,6 @@ export function splitProtocol(
   refuse: Refuse,
 ): { readonly ports: string; readonly protocol: PortProtocol } {
   const [ports = '', word, ...rest] = text.split('/');
-  if (rest.length > 0) throw refuse('more than one "/"');
+  if (rest.length > 0) throw refuse('it contains more than one "/"');
   return { ports, protocol: word === undefined ? 'tcp' : parseProtocol(word, refuse) };
 }

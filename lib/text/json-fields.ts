@@ -1,13 +1,11 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
 
-/** Reports whether the value is an object and not a list. */
 export function isRecord(value: unknown): value is JsonRecord {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Parses a JSON object; null when the text is not one. */
 export function parseRecord(text: string): JsonRecord | null {
   try {
     const value: unknown = JSON.parse(text);
@@ -18,7 +16,7 @@ export function parseRecord(text: string): JsonRecord | null {
 }
 
 function refuse(what: string, expected: string): never {
-  throw new SkepError('INVALID_ARGUMENT', `${what} must be ${expected}`);
+  throw invalidArgument(`${what} must be ${expected}`);
 }
 
 /** Parses a JSON object or list in UTF-8. `what` names it in errors (INVALID_ARGUMENT). */
@@ -26,7 +24,7 @@ export function parseJson(bytes: Uint8Array, what: string): unknown {
   try {
     return JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (error) {
-    throw new SkepError('INVALID_ARGUMENT', `${what} is not valid JSON`, { cause: error });
+    throw invalidArgument(`${what} is not valid JSON`, { cause: error });
   }
 }
 
@@ -37,7 +35,7 @@ export function asRecord(value: unknown, what: string): JsonRecord {
 
 /** Returns the value as a string; throws INVALID_ARGUMENT naming `what`. */
 export function asText(value: unknown, what: string): string {
-  return typeof value === 'string' ? value : refuse(what, 'a text');
+  return typeof value === 'string' ? value : refuse(what, 'a string');
 }
 
 /** Returns the value as a list; throws INVALID_ARGUMENT naming `what`. */

@@ -1,7 +1,6 @@
 import type { Labels } from '../domain/objects.ts';
 import { ownEntry } from '../same-data.ts';
 
-/** Docker's label for anonymous volumes. */
 export const ANONYMOUS_VOLUME_LABEL = 'com.docker.volume.anonymous';
 
 /** Reports whether the labels contain `key` or `key=value`. */
@@ -19,6 +18,11 @@ export function passesLabelTest(labels: Readonly<Record<string, string>>, test: 
   return not === '' ? has : !has;
 }
 
+/** Returns the test for labels without `key` or `key=value`. */
+export function negatedLabelTest(label: string): string {
+  return label.replace(/^([^=]*)(=|$)/s, '$1!$2');
+}
+
 /** Of a snapshot: the volume that it was made of. */
 export const SNAPSHOT_LABEL = 'skep.snapshot.of';
 
@@ -27,7 +31,6 @@ export const STACK_LABEL = 'com.docker.stack.namespace';
 /** The image as written in the stack file. */
 export const IMAGE_LABEL = 'com.docker.stack.image';
 
-/** Returns the stack of an object; undefined without one. */
 export function stackOf({ spec }: { readonly spec: { readonly labels: Labels } }): string | undefined {
   return ownEntry(spec.labels, STACK_LABEL);
 }

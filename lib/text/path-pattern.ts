@@ -1,6 +1,6 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
 
-/** A part of a path pattern. A run stays within one path component; `deep` and `folders` cross slashes. */
+/** A run stays within one path component; `deep` and `folders` cross slashes. */
 export type PathToken =
   | { readonly kind: 'character'; readonly character: string }
   | { readonly kind: 'one' }
@@ -9,6 +9,7 @@ export type PathToken =
   | { readonly kind: 'deep' }
   /** Nothing, or anything that ends with a slash. */
   | { readonly kind: 'folders' }
+  /** Follows `folders`: anything up to a slash. */
   | { readonly kind: 'inside' }
   | {
       readonly kind: 'class';
@@ -100,7 +101,7 @@ export function readPathPattern(text: string, isDeep: boolean): PathPattern | nu
   return tokens;
 }
 
-/** Adds a state and those reachable from it without a character. */
+/** Adds a state, and all states that follow without another character. A state is an index in the pattern. */
 function enter(pattern: PathPattern, state: number, into: Set<number>): void {
   let at = state;
   while (!into.has(at)) {
@@ -151,7 +152,7 @@ function step(pattern: PathPattern, states: ReadonlySet<number>, character: stri
   return next;
 }
 
-/** Follows all states of the pattern in parallel. */
+/** Returns the states of the pattern after the path. */
 function follow(pattern: PathPattern, path: string): ReadonlySet<number> {
   let states = new Set<number>();
   enter(pattern, 0, states);
@@ -162,7 +163,6 @@ function follow(pattern: PathPattern, path: string): ReadonlySet<number> {
   return states;
 }
 
-/** Reports whether the pattern matches the whole path. */
 export function matchesPathPattern(pattern: PathPattern, path: string): boolean {
   return follow(pattern, path).has(pattern.length);
 }
@@ -181,7 +181,6 @@ function matchesPathOrFolder(pattern: PathPattern, path: string): boolean {
   return states.has(pattern.length);
 }
 
-/** Reports whether the pattern may match something below a directory. */
 function mayMatchBelow(pattern: PathPattern, folder: string): boolean {
   const states = follow(pattern, `${folder}/`);
   return [...states].some((state) => state < pattern.length);
@@ -220,8 +219,7 @@ function readRule(text: string, place: string): IgnoreRule {
   const pattern = written === '' ? null : readPathPattern(cleanPattern(written), true);
   if (pattern === null) {
     const shown = JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text);
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `${place}: invalid pattern ${shown}: expected closed brackets and at most ${MAX_PATTERN_LENGTH} characters`,
     );
   }

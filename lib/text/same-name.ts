@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, notFound } from '../errors.ts';
 
 /**
  * Compares names of services and networks without case, as DNS does. Container names are case-sensitive: Docker allows
@@ -29,7 +29,6 @@ export function findOneNamed<Named>(
   return first === undefined || others.length === 0 || nameOf(first) === name ? first : undefined;
 }
 
-/** Returns the network with a name or ID, or else those whose ID starts with the reference. */
 export function findNetworks<Found>(
   all: readonly Found[],
   networkOf: (one: Found) => { readonly id: string; readonly name: string },
@@ -43,16 +42,19 @@ export function findNetworks<Found>(
 }
 
 /** Like {@link findNetworks}, for a single one. Throws NOT_FOUND or INVALID_ARGUMENT. */
-export function findNetwork<Found>(...search: Parameters<typeof findNetworks<Found>>): Found {
-  const [, , reference] = search;
-  const [only, ...others] = findNetworks(...search);
+export function findNetwork<Found>(
+  all: readonly Found[],
+  networkOf: (one: Found) => { readonly id: string; readonly name: string },
+  reference: string,
+): Found {
+  const [only, ...others] = findNetworks(all, networkOf, reference);
   if (only === undefined) {
-    throw new SkepError('NOT_FOUND', `no such network: ${reference}`, { help: 'skep network ls lists them' });
+    throw notFound(`no such network: ${reference}`, { help: 'skep network ls lists them' });
   }
   if (others.length === 0) return only;
   const count = others.length + 1;
-  throw new SkepError('INVALID_ARGUMENT', `the ids of ${count} networks begin with ${reference}`, {
-    help: 'give more of the id, or the name',
+  throw invalidArgument(`the IDs of ${count} networks begin with ${reference}`, {
+    help: 'use more characters of the ID, or the name',
   });
 }
 

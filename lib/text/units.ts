@@ -1,4 +1,6 @@
 export const MS_PER_SECOND = 1_000;
+export const MINUTE_MS = 60_000;
+export const HOUR_MS = 3_600_000;
 export const DAY_MS = 86_400_000;
 export const NANOSECONDS_PER_MS = 1_000_000;
 export const NANO_PER_CPU = 1_000_000_000;
@@ -48,10 +50,7 @@ export function formatDuration(durationMs: number): string {
 const BYTE_PATTERN = /^(\d+(?:\.\d+)?) ?([kmgtp]?)(?:i?b)?$/i;
 const BYTE_PREFIXES = ['', 'k', 'm', 'g', 't', 'p'];
 
-/**
- * Parses an amount of memory: `64m`, `1g`, `1.5GiB`, `4096`; all prefixes are powers of 1024. Returns undefined when it
- * is invalid.
- */
+/** Parses an amount of memory: `64m`, `1g`, `1.5GiB`, `4096`; all prefixes are powers of 1024. */
 export function parseByteCount(text: string): number | undefined {
   const match = BYTE_PATTERN.exec(text);
   if (match === null) return undefined;
@@ -99,28 +98,24 @@ export function parseNanoCpus(text: string): number | undefined {
 }
 
 export function joinBytes(parts: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
+  const joined = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let offset = 0;
   for (const part of parts) {
-    whole.set(part, offset);
+    joined.set(part, offset);
     offset += part.length;
   }
-  return whole;
+  return joined;
 }
 
 export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
-const SECOND_MS = 1_000;
-const MINUTE_MS = 60 * SECOND_MS;
-const HOUR_MS = 60 * MINUTE_MS;
-
 /** Formats a duration like Docker's lists: `12 seconds`, `About an hour`. */
 export function formatAge(durationMs: number): string {
-  if (durationMs < SECOND_MS) return 'Less than a second';
-  if (durationMs < 2 * SECOND_MS) return '1 second';
-  if (durationMs < MINUTE_MS) return `${Math.floor(durationMs / SECOND_MS)} seconds`;
+  if (durationMs < MS_PER_SECOND) return 'Less than a second';
+  if (durationMs < 2 * MS_PER_SECOND) return '1 second';
+  if (durationMs < MINUTE_MS) return `${Math.floor(durationMs / MS_PER_SECOND)} seconds`;
   if (durationMs < 2 * MINUTE_MS) return 'About a minute';
   if (durationMs < HOUR_MS) return `${Math.floor(durationMs / MINUTE_MS)} minutes`;
   const hours = Math.floor(durationMs / HOUR_MS + 0.5);

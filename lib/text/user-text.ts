@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
 import { joinBytes } from './units.ts';
 
 type Encoding = 'utf-8' | 'utf-16le' | 'utf-16be';
@@ -11,7 +11,7 @@ const BYTE_ORDER_MARKS: readonly (readonly [mark: readonly number[], encoding: E
 const LINE_FEED = 0x0a;
 
 function markedEncoding(bytes: Uint8Array): Encoding | undefined {
-  return BYTE_ORDER_MARKS.find(([mark]) => mark.every((byte, at) => bytes[at] === byte))?.[1];
+  return BYTE_ORDER_MARKS.find(([mark]) => mark.every((byte, index) => bytes[index] === byte))?.[1];
 }
 
 /** Detects UTF-16 without a byte-order mark: Latin text has a zero in every other byte. */
@@ -48,7 +48,7 @@ export function decodeUserText(bytes: Uint8Array, what: string): string {
     text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch (cause) {
     const place = encoding === 'utf-8' ? `line ${firstBadLine(bytes)} of ${what}` : what;
-    throw new SkepError('INVALID_ARGUMENT', `${place} is not valid ${encoding.toUpperCase()}`, {
+    throw invalidArgument(`${place} is not valid ${encoding.toUpperCase()}`, {
       cause,
       help: 'the file may use an older encoding such as Latin-1: save it as UTF-8',
     });
@@ -56,7 +56,7 @@ export function decodeUserText(bytes: Uint8Array, what: string): string {
   const zero = text.indexOf('\0');
   if (zero === -1) return text;
   const line = text.slice(0, zero).split('\n').length;
-  throw new SkepError('INVALID_ARGUMENT', `line ${line} of ${what} contains a NUL character`, {
+  throw invalidArgument(`line ${line} of ${what} contains a NUL character`, {
     help: 'save it as UTF-8',
   });
 }

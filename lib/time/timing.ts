@@ -45,21 +45,21 @@ export function createWakeup(signal: AbortSignal): Wakeup {
 }
 
 /** The next run of a loop; there is at most one. */
-interface NextLook {
+interface DelayedRun {
   /** Replaces the time that was set before. */
   in(delayMs: number): void;
   /** Prevents further runs. */
   close(): void;
 }
 
-/** Calls `look` whenever its time has come; its promise must never reject. */
-export function createNextLook(clock: Clock, look: () => unknown): NextLook {
+/** Calls `run` whenever its time has come; its promise must never reject. */
+export function createDelayedRun(clock: Clock, run: () => unknown): DelayedRun {
   let isClosed = false;
   let cancel: () => void = () => undefined;
   return {
     in(delayMs) {
       cancel();
-      if (!isClosed) cancel = clock.schedule(delayMs, () => void look());
+      if (!isClosed) cancel = clock.schedule(delayMs, () => void run());
     },
     close() {
       isClosed = true;
@@ -68,9 +68,9 @@ export function createNextLook(clock: Clock, look: () => unknown): NextLook {
   };
 }
 
-/** Calls `look` repeatedly, `periodMs` after each call has finished. Returns a function that stops it. */
-export function lookRegularly(clock: Clock, periodMs: number, look: () => Promise<void>): () => void {
-  const next = createNextLook(clock, () => look().finally(() => next.in(periodMs)));
+/** Calls `run` repeatedly, `periodMs` after each call has finished. */
+export function runPeriodically(clock: Clock, periodMs: number, run: () => Promise<void>): () => void {
+  const next = createDelayedRun(clock, () => run().finally(() => next.in(periodMs)));
   next.in(periodMs);
   return next.close;
 }

@@ -1,13 +1,13 @@
-import { nodeName, quorumOf } from '../cluster/node-loss.ts';
+import { nodeName, quorumOf } from '../cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_DOWN } from '../defaults.ts';
 import { isWanted, type Node, type Service, type Task } from '../domain/objects.ts';
 import { type Finding, fails, fine, worse } from '../host-check/finding.ts';
-import { fewOf } from '../lists.ts';
+import { shortList } from '../lists.ts';
 import { formatDuration } from '../text/units.ts';
 
-/** A daemon normally restarts within seconds; a slow disk or a package with dependencies may take this long. */
-const AMPLE_ABSENCE_MS = 30_000;
-const AMPLE_HEARTBEAT_MS = AMPLE_ABSENCE_MS / HEARTBEATS_BEFORE_DOWN;
+/** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
+const LONG_RESTART_MS = 30_000;
+const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_DOWN;
 
 /** A version's name, and the newest format of stored state that it reads. */
 export interface Version {
@@ -68,23 +68,23 @@ function inOrder(nodes: readonly Node[]): readonly UpgradeStep[] {
 /** Returns the effect of restarting a manager. */
 function managersFinding(
   { nodes, managersVote }: UpgradeFacts,
-  behind: readonly Node[],
+  toUpgrade: readonly Node[],
 ): Finding | undefined {
   const managers = nodes.filter(({ manager }) => manager !== undefined);
-  if (!managersVote || !behind.some((node) => managers.includes(node))) return undefined;
-  const silent = managers.filter(({ manager }) => manager?.reachability !== 'reachable');
+  if (!managersVote || !toUpgrade.some((node) => managers.includes(node))) return undefined;
+  const unreachable = managers.filter(({ manager }) => manager?.reachability !== 'reachable');
   const needed = quorumOf(managers.length);
-  if (managers.length - silent.length - 1 >= needed) {
+  if (managers.length - unreachable.length - 1 >= needed) {
     return fine(
       'managers',
-      `${managers.length - silent.length - 1} stay available while one restarts, and a quorum needs ${needed}`,
+      `${managers.length - unreachable.length - 1} stay available while one restarts, and a quorum needs ${needed}`,
     );
   }
-  if (silent.length > 0 && managers.length > 2) {
-    const names = silent.map(nodeName);
+  if (unreachable.length > 0 && managers.length > 2) {
+    const names = unreachable.map(nodeName);
     return fails(
       'managers',
-      `${fewOf(names)} cannot be reached: the quorum is lost while another manager restarts`,
+      `${shortList(names)} cannot be reached: the quorum is lost while another manager restarts`,
       `first bring it back or demote it: skep node demote ${names[0]}`,
     );
   }
@@ -96,8 +96,8 @@ function managersFinding(
 }
 
 /** Returns the services that stop completely while the tasks of a lost node are replaced, each with the reason. */
-function atRisk({ services, tasks }: UpgradeFacts, behind: readonly Node[]): readonly string[] {
-  const lost = new Set(behind.map(({ id }) => id));
+function atRisk({ services, tasks }: UpgradeFacts, toUpgrade: readonly Node[]): readonly string[] {
+  const lost = new Set(toUpgrade.map(({ id }) => id));
   return services.flatMap(({ id, spec }) => {
     const running = tasks.filter((task) => task.serviceId === id && isWanted(task));
     if (spec.mode.kind !== 'replicated' || !running.some(({ nodeId }) => lost.has(nodeId))) return [];
@@ -107,25 +107,25 @@ function atRisk({ services, tasks }: UpgradeFacts, behind: readonly Node[]): rea
   });
 }
 
-function absenceFinding(facts: UpgradeFacts, behind: readonly Node[]): Finding {
+function restartFinding(facts: UpgradeFacts, toUpgrade: readonly Node[]): Finding {
   const allowedMs = facts.heartbeatPeriodMs * HEARTBEATS_BEFORE_DOWN;
-  const said = `a node counts as down when its daemon is away for ${formatDuration(allowedMs)}, and its tasks are replaced`;
-  if (allowedMs >= AMPLE_ABSENCE_MS) return fine('restarts', said);
-  const risks = atRisk(facts, behind);
-  const who = risks.length === 0 ? '' : `; this would interrupt ${fewOf(risks)}`;
+  const effect = `a node counts as down when its daemon is away for ${formatDuration(allowedMs)}, and its tasks are replaced`;
+  if (allowedMs >= LONG_RESTART_MS) return fine('restarts', effect);
+  const risks = atRisk(facts, toUpgrade);
+  const interrupted = risks.length === 0 ? '' : `; this would interrupt ${shortList(risks)}`;
   const period = (periodMs: number) => `skep swarm update --dispatcher-heartbeat ${formatDuration(periodMs)}`;
   return worse(
     'restarts',
-    `${said}${who}`,
-    `${period(AMPLE_HEARTBEAT_MS)}, and after the upgrade ${period(facts.heartbeatPeriodMs)}`,
+    `${effect}${interrupted}`,
+    `${period(LONG_HEARTBEAT_MS)}, and after the upgrade ${period(facts.heartbeatPeriodMs)}`,
   );
 }
 
 /**
- * Warns about a leader of the first release, which does not report the state formats of the nodes; two versions may
- * share a name.
+ * Warns about a leader of the first release, which does not report the state formats of the nodes. Without them, two
+ * versions with the same name cannot be distinguished.
  */
-function silenceFinding({ nodes, target }: UpgradeFacts): Finding | undefined {
+function leaderVersionFinding({ nodes, target }: UpgradeFacts): Finding | undefined {
   const leader = nodes.find(({ manager }) => manager?.leader === true);
   if (leader === undefined || target.logFormat === 0) return undefined;
   const { name, logFormat } = versionOf(leader);
@@ -137,24 +137,23 @@ function silenceFinding({ nodes, target }: UpgradeFacts): Finding | undefined {
   );
 }
 
-/** Returns the order in which to upgrade the nodes of a swarm, and the interruptions. */
 export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
   const { target, nodes } = facts;
-  const later = nodes.filter((node) => versionOf(node).logFormat > target.logFormat);
-  const others = nodes.filter((node) => !later.includes(node));
+  const newer = nodes.filter((node) => versionOf(node).logFormat > target.logFormat);
+  const others = nodes.filter((node) => !newer.includes(node));
   const outdated = others.filter((node) => {
     const { name, logFormat } = versionOf(node);
     return name !== target.name || logFormat !== target.logFormat;
   });
   const isDone = outdated.length === 0;
-  const behind = isDone ? others : outdated;
+  const toUpgrade = isDone ? others : outdated;
   const findings: Finding[] = [];
-  if (later.length > 0) {
+  if (newer.length > 0) {
     findings.push(
       fails(
         'version',
-        `${fewOf(later.map(nodeName))} has a newer version than this client, ${target.name}`,
-        `run there: skep system upgrade --plan`,
+        `${shortList(newer.map(nodeName))} ${newer.length === 1 ? 'has' : 'have'} a newer version than this client, ${target.name}`,
+        'run skep system upgrade --plan on a node with the newer version',
       ),
     );
   }
@@ -164,16 +163,20 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
       'keep running, with their connections and published ports; DNS is unavailable while the daemon of their node restarts',
     ),
   );
-  findings.push(absenceFinding(facts, behind));
-  const silence = silenceFinding(facts);
-  if (silence !== undefined) findings.push(silence);
-  const ofManagers = managersFinding(facts, behind);
+  findings.push(restartFinding(facts, toUpgrade));
+  const ofLeader = leaderVersionFinding(facts);
+  if (ofLeader !== undefined) findings.push(ofLeader);
+  const ofManagers = managersFinding(facts, toUpgrade);
   if (ofManagers !== undefined) findings.push(ofManagers);
-  const down = behind.filter(({ status }) => status.state === 'down').map(nodeName);
+  const down = toUpgrade.filter(({ status }) => status.state === 'down').map(nodeName);
   if (down.length > 0) {
     findings.push(
-      worse('nodes', `${fewOf(down)} is down`, 'upgrade it when it is back, before the managers'),
+      worse(
+        'nodes',
+        `${shortList(down)} ${down.length === 1 ? 'is' : 'are'} down`,
+        'upgrade it when it is back, before the managers',
+      ),
     );
   }
-  return { isDone, steps: inOrder(behind), findings };
+  return { isDone, steps: inOrder(toUpgrade), findings };
 }

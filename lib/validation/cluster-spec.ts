@@ -4,15 +4,17 @@ import { requireName } from './name.ts';
 import { LONGEST_SUBNET_PREFIX, requireSubnet, requireSubnet6 } from './network-spec.ts';
 import { invalid, quote, requireDuration, requireInteger } from './rule.ts';
 
-/** Shorter certificates would be renewed all the time; swarm has the same limit. */
+/** Certificates with a shorter lifetime would be renewed all the time. Docker has the same limit. */
 export const MIN_CERTIFICATE_EXPIRY_MS = 3_600_000;
-/** Below this, a busy manager would consider healthy nodes down. */
+/** With a shorter period, a busy manager would consider healthy nodes down. */
 const MIN_HEARTBEAT_PERIOD_MS = 100;
 const MAX_HEARTBEAT_PERIOD_MS = 3_600_000;
+/** Other durations are limited to one year, but a certificate may live as long as its root. */
+const MAX_CERTIFICATE_EXPIRY_MS = 20 * 365 * 24 * 3_600_000;
 /** Old tasks per slot; each uses memory on every manager. */
 const MAX_TASK_HISTORY = 1_000;
 const MAX_ADDRESS_POOLS = 16;
-/** The ingress network takes a /16 from the first pool, and the nodes' router addresses another. */
+/** The ingress network and the router addresses of nodes each take a /16, or a quarter of a smaller pool. */
 const LONGEST_POOL_PREFIX = 24;
 /** IPv6 subnets are /64 (RFC 4291, 2.5.1). */
 const LONGEST_POOL_PREFIX_6 = 64;
@@ -27,8 +29,8 @@ function validateAddressPools(subject: string, spec: ClusterSpec): void {
     );
   }
   requireInteger(subject, 'default-addr-pool-mask-length', maskLength, {
-    least: 1,
-    most: LONGEST_SUBNET_PREFIX,
+    min: 1,
+    max: LONGEST_SUBNET_PREFIX,
   });
   const blocks = pools.map((text) => ({ text, block: requireSubnet(subject, text) }));
   for (const [index, { text, block }] of blocks.entries()) {
@@ -40,14 +42,18 @@ function validateAddressPools(subject: string, spec: ClusterSpec): void {
       );
     }
     if (maskLength < block.prefixLength) {
-      throw invalid(subject, `default-addr-pool-mask-length ${maskLength} is larger than the pool ${text}`);
+      throw invalid(
+        subject,
+        `subnets of /${maskLength} are larger than the address pool ${text}`,
+        `use a mask length from ${block.prefixLength} to ${LONGEST_SUBNET_PREFIX}`,
+      );
     }
     const other = blocks.slice(0, index).find((earlier) => blocksOverlap(earlier.block, block));
     if (other !== undefined) throw invalid(subject, `the address pools ${other.text} and ${text} overlap`);
   }
 }
 
-/** RFC 5321 allows more, but authorities do not. */
+/** Certificate authorities accept fewer characters than RFC 5321 allows. */
 const EMAIL_PATTERN = /^[^\s@,;:<>]+@[^\s@,;:<>]+\.[^\s@,;:<>]+$/;
 /** A file name without a path. */
 const PROVIDER_PATTERN = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/;
@@ -59,36 +65,31 @@ function validateAcme(subject: string, { server, email, secondServer = '', dnsPr
   ]) {
     if (url === '' && flag !== 'acme-server') continue;
     if (!/^https:\/\/[^\s/@]+(?:\/\S*)?$/.test(url)) {
-      throw invalid(
-        subject,
-        `${flag} must be the URL of a directory, beginning with https://, not ${quote(url)}`,
-      );
+      throw invalid(subject, `${flag} must be the https:// URL of an ACME directory, not ${quote(url)}`);
     }
   }
   if (email !== '' && !EMAIL_PATTERN.test(email)) {
     throw invalid(subject, `acme-email ${quote(email)} is not an email address`);
   }
   if (dnsProvider !== undefined && !PROVIDER_PATTERN.test(dnsProvider)) {
-    throw invalid(subject, `acme-dns-provider ${quote(dnsProvider)} is not the name of a file`);
+    throw invalid(subject, `acme-dns-provider ${quote(dnsProvider)} must be a file name without a path`);
   }
 }
 
-/** Validates a cluster specification. Throws INVALID_ARGUMENT. */
 export function validateClusterSpec(spec: ClusterSpec): void {
   requireName('cluster', spec.name);
   const subject = 'cluster';
-  requireInteger(subject, 'task-history-limit', spec.taskHistoryLimit, { least: 0, most: MAX_TASK_HISTORY });
+  requireInteger(subject, 'task-history-limit', spec.taskHistoryLimit, { min: 0, max: MAX_TASK_HISTORY });
   requireDuration(subject, 'dispatcher-heartbeat', spec.heartbeatPeriodMs, MIN_HEARTBEAT_PERIOD_MS);
   if (spec.heartbeatPeriodMs > MAX_HEARTBEAT_PERIOD_MS) {
-    throw invalid(subject, 'dispatcher-heartbeat must be at most one hour');
+    throw invalid(subject, `dispatcher-heartbeat must be at most one hour, not ${spec.heartbeatPeriodMs} ms`);
   }
   if (!(spec.certificateExpiryMs >= MIN_CERTIFICATE_EXPIRY_MS)) {
     throw invalid(subject, `cert-expiry must be at least one hour, not ${spec.certificateExpiryMs} ms`);
   }
-  // Other durations are limited to a year, but a certificate may live as long as its root.
-  if (spec.certificateExpiryMs > 20 * 365 * 24 * 3_600_000)
-    throw invalid(subject, 'cert-expiry must be at most 20 years');
-  requireInteger(subject, 'data-path-port', spec.dataPathPort, { least: 1_024, most: 49_151 });
+  if (spec.certificateExpiryMs > MAX_CERTIFICATE_EXPIRY_MS)
+    throw invalid(subject, `cert-expiry must be at most 20 years, not ${spec.certificateExpiryMs} ms`);
+  requireInteger(subject, 'data-path-port', spec.dataPathPort, { min: 1_024, max: 49_151 });
   if (typeof spec.autolockManagers !== 'boolean') {
     throw invalid(subject, `autolock must be true or false, not ${String(spec.autolockManagers)}`);
   }

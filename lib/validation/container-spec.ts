@@ -10,10 +10,9 @@ import type {
 import { SkepError } from '../errors.ts';
 import { isDigest, parseReference } from '../images/image-reference.ts';
 import { parseAddress } from '../network/ip-address.ts';
-import { requireCapability, requireSignal } from './kernel-words.ts';
 import { validateLogDriver } from './log-driver.ts';
 import { validateMounts } from './mount.ts';
-import { isHostname, requireLabels } from './name.ts';
+import { DNS_NAME_HELP, isHostname, requireLabels } from './name.ts';
 import { validateNamespaces } from './namespaces.ts';
 import { validateProcessOptions } from './process-options.ts';
 import {
@@ -25,17 +24,17 @@ import {
   requireShortList,
   requireText,
 } from './rule.ts';
-import { validateFileReferences } from './stored-file.ts';
+import { requireCapability, requireSignal, validateFileReferences } from './stored-file.ts';
 
 /** `name|uid[:group|gid]`, in the characters that shadow allows. */
 const USER_PATTERN = /^[a-zA-Z0-9_][a-zA-Z0-9_.-]*\$?(?::[a-zA-Z0-9_][a-zA-Z0-9_.-]*\$?)?$/;
-/** Not a full check, but enough to tell an IPv6 address from a typo. */
+/** Finds most typos, but also accepts some invalid addresses. */
 const IPV6_PATTERN = /^(?=.*:.*:)[0-9a-fA-F:]{2,39}(?:\.\d{1,3}\.\d{1,3}\.\d{1,3})?$/;
-/** The kernel reads a name up to the end of the line, after another word. */
+/** The name of an AppArmor profile may contain spaces, but not at its ends. */
 const PROFILE_PATTERN = /^[^\s\p{Cc}](?:[^\p{Cc}]*[^\s\p{Cc}])?$/u;
-/** Names of users, roles and types in policies. */
+/** Names of users, roles and types in SELinux policies. */
 const LABEL_NAME_PATTERN = /^[a-zA-Z0-9_.-]{1,255}$/;
-/** `s0:c1,c2`, or a range of two. */
+/** An SELinux level such as `s0:c1,c2`, or a range of two. */
 const LEVEL_PATTERN = /^[a-zA-Z0-9_.,:-]{1,255}$/;
 const MAX_HEALTH_RETRIES = 1_000;
 /** A shorter interval would keep a node busy with checks. */
@@ -46,16 +45,15 @@ function requireTexts(subject: string, name: string, list: readonly string[]): v
   for (const text of list) requireText(subject, name, text);
 }
 
-/** In a local container, a name alone removes the image's variable. */
-function validateEnvironment(subject: string, env: readonly string[], allowsNames: boolean): void {
+/** `allowsKeyOnly` accepts `KEY` without a value, which removes the image's variable in a local container. */
+function validateEnvironment(subject: string, env: readonly string[], allowsKeyOnly: boolean): void {
   requireTexts(subject, 'env', env);
   for (const line of env) {
     const equals = line.indexOf('=');
-    if (equals < 0 && (!allowsNames || line === ''))
+    if (equals < 0 && (!allowsKeyOnly || line === ''))
       throw invalid(subject, `invalid env ${quote(line)}: expected KEY=value`);
     if (equals === 0) throw invalid(subject, `invalid env ${quote(line)}: the key is missing`);
-    if (/\s/.test(line.split('=', 1)[0] ?? ''))
-      throw invalid(subject, `invalid env ${quote(line)}: the key contains a space`);
+    if (/^[^=]*\s/.test(line)) throw invalid(subject, `invalid env ${quote(line)}: the key contains a space`);
   }
 }
 
@@ -63,10 +61,10 @@ function isIpAddress(text: string): boolean {
   return parseAddress(text) !== undefined || IPV6_PATTERN.test(text);
 }
 
-function validateNames(subject: string, container: ContainerSpec): void {
+function validateNameResolution(subject: string, container: ContainerSpec): void {
   const { hostname, hosts, dns, dnsSearch, dnsOptions } = container;
   if (hostname !== undefined && !hostname.includes('{{') && !isHostname(hostname)) {
-    throw invalid(subject, `hostname ${quote(hostname)} is not a DNS name`);
+    throw invalid(subject, `hostname ${quote(hostname)} is not a DNS name`, DNS_NAME_HELP);
   }
   requireTexts(subject, 'hosts', hosts);
   for (const line of hosts) {
@@ -86,12 +84,14 @@ function validateNames(subject: string, container: ContainerSpec): void {
   requireTexts(subject, 'dns-search', dnsSearch);
   for (const domain of dnsSearch) {
     if (domain !== '.' && !isHostname(domain.replace(/\.$/, ''))) {
-      throw invalid(subject, `dns-search ${quote(domain)} is not a domain name`);
+      throw invalid(subject, `dns-search ${quote(domain)} is not a domain name`, DNS_NAME_HELP);
     }
   }
   requireTexts(subject, 'dns-option', dnsOptions);
   for (const option of dnsOptions) {
-    if (!/^[a-z0-9-]+(?::\d+)?$/.test(option)) throw invalid(subject, `invalid dns-option ${quote(option)}`);
+    if (/^[a-z0-9-]+(?::\d+)?$/.test(option)) continue;
+    const problem = `invalid dns-option ${quote(option)}: expected NAME or NAME:NUMBER`;
+    throw invalid(subject, problem, 'for example: ndots:2');
   }
 }
 
@@ -114,7 +114,7 @@ function validateHealth(subject: string, health: HealthCheck): void {
   if (health.onUnhealthy !== undefined) {
     requireOneOf(subject, 'health-on-unhealthy', health.onUnhealthy, ['restart', 'drop']);
   }
-  requireInteger(subject, 'health-retries', health.retries, { least: 1, most: MAX_HEALTH_RETRIES });
+  requireInteger(subject, 'health-retries', health.retries, { min: 1, max: MAX_HEALTH_RETRIES });
 }
 
 function validateSeccomp(subject: string, profile: string | undefined): void {
@@ -130,20 +130,22 @@ function validateSeccomp(subject: string, profile: string | undefined): void {
 function validateProfileName(subject: string, name: string | undefined): void {
   if (name === undefined) return;
   requireText(subject, 'the name of the AppArmor profile', name);
-  if (!PROFILE_PATTERN.test(name)) throw invalid(subject, `invalid AppArmor profile name ${quote(name)}`);
+  if (PROFILE_PATTERN.test(name)) return;
+  const help = 'the name cannot be empty, start or end with a space, or contain control characters';
+  throw invalid(subject, `invalid AppArmor profile name ${quote(name)}`, help);
 }
 
-function validateLabel(subject: string, { disabled: _, level, ...names }: SelinuxLabel = {}): void {
-  const bad = Object.values(names).find((name) => !LABEL_NAME_PATTERN.test(name));
-  if (bad !== undefined) throw invalid(subject, `invalid part of an SELinux label ${quote(bad)}`);
+function validateSelinux(subject: string, { disabled: _, level, ...names }: SelinuxLabel = {}): void {
+  const wrong = Object.values(names).find((name) => !LABEL_NAME_PATTERN.test(name));
+  if (wrong !== undefined) {
+    const help = 'use letters, digits, "_", "." and "-", for example svirt_lxc_net_t';
+    throw invalid(subject, `invalid name ${quote(wrong)} in an SELinux label`, help);
+  }
   if (level !== undefined && !LEVEL_PATTERN.test(level))
     throw invalid(subject, `invalid SELinux level ${quote(level)}`, 'for example s0:c100,c200');
 }
 
-/**
- * Validates a container specification. `allowContainer`: the container is local and may join the namespaces of another
- * one. Throws INVALID_ARGUMENT.
- */
+/** With `allowContainer`, the container is local and may join namespaces of other containers. */
 export function validateContainerSpec(
   subject: string,
   container: ContainerSpec,
@@ -152,7 +154,10 @@ export function validateContainerSpec(
   if (container.image === '') throw invalid(subject, 'the image is missing');
   if (!isDigest(container.image)) parseReference(container.image);
   if (container.imageId !== undefined && !isDigest(container.imageId)) {
-    throw invalid(subject, `invalid image ID ${quote(container.imageId)}`);
+    throw invalid(
+      subject,
+      `invalid image ID ${quote(container.imageId)}: expected sha256: and 64 hexadecimal digits`,
+    );
   }
   const { imagePolicy } = container;
   if (imagePolicy !== undefined && imagePolicy !== 'track' && imagePolicy !== 'always') {
@@ -175,13 +180,13 @@ export function validateContainerSpec(
     throw invalid(subject, 'secrets and configs work only with services');
   }
   validateFileReferences(subject, container);
-  validateNames(subject, container);
+  validateNameResolution(subject, container);
   if (stopSignal !== undefined) requireSignal(subject, stopSignal);
   requireDuration(subject, 'stop-grace-period', container.stopGracePeriodMs);
   if (health !== undefined) validateHealth(subject, health);
   validateSeccomp(subject, container.seccompProfile);
   validateProfileName(subject, container.apparmorProfile);
-  validateLabel(subject, container.selinux);
+  validateSelinux(subject, container.selinux);
   for (const capability of container.capabilityAdd) requireCapability(subject, 'cap-add', capability);
   for (const capability of container.capabilityDrop) requireCapability(subject, 'cap-drop', capability);
   validateProcessOptions(subject, container);
@@ -191,7 +196,7 @@ export function validateContainerSpec(
 }
 
 const MAX_DEVICE_MAPPINGS = 128;
-const MAX_ASKED_RULES = 100;
+const MAX_DEVICE_RULES = 100;
 
 function requirePath(subject: string, name: string, path: string): void {
   requireText(subject, name, path);
@@ -214,25 +219,25 @@ function validateMapping(subject: string, mapping: DeviceMapping): void {
   }
 }
 
-/** Validates the devices and device rules of a container. Throws INVALID_ARGUMENT. */
 export function validateDevices(subject: string, { mappings, rules }: DeviceAccess): void {
   if (mappings.length > MAX_DEVICE_MAPPINGS) {
     throw invalid(subject, `${mappings.length} devices, more than the ${MAX_DEVICE_MAPPINGS} allowed`);
   }
-  if (rules.length > MAX_ASKED_RULES) {
-    throw invalid(subject, `${rules.length} device rules, more than the ${MAX_ASKED_RULES} allowed`);
+  if (rules.length > MAX_DEVICE_RULES) {
+    throw invalid(subject, `${rules.length} device rules, more than the ${MAX_DEVICE_RULES} allowed`);
   }
-  const places = new Set<string>();
+  const paths = new Set<string>();
   for (const mapping of mappings) {
     validateMapping(subject, mapping);
-    if (places.has(mapping.pathInContainer)) {
+    if (paths.has(mapping.pathInContainer)) {
       throw invalid(subject, `two devices have the path ${quote(mapping.pathInContainer)}`);
     }
-    places.add(mapping.pathInContainer);
+    paths.add(mapping.pathInContainer);
   }
   for (const rule of rules) {
     if (!isDeviceRule(rule)) {
-      throw invalid(subject, `invalid device rule ${quote(rule)}`, 'for example: c 10:200 rwm');
+      const problem = `invalid device rule ${quote(rule)}: expected TYPE MAJOR:MINOR PERMISSIONS`;
+      throw invalid(subject, problem, 'for example: c 10:200 rwm');
     }
   }
 }

@@ -5,20 +5,20 @@ import { invalid, quote, requireInteger, requireText } from './rule.ts';
 /** The maximum number of devices in one list of rates. */
 export const MAX_DEVICE_RATES = 32;
 const UNLIMITED = -1;
-const SHARES = { least: 2, most: 262_144 };
-const PERIOD_US = { least: 1_000, most: 1_000_000 };
+const SHARES = { min: 2, max: 262_144 };
+const PERIOD_US = { min: 1_000, max: 1_000_000 };
 /** The kernel's smallest quota (sched-bwc). */
 const MIN_QUOTA_US = 1_000;
-const SWAPPINESS = { least: 0, most: 100 };
-const BLOCK_WEIGHT = { least: 10, most: 1_000 };
+const SWAPPINESS = { min: 0, max: 100 };
+const BLOCK_WEIGHT = { min: 10, max: 1_000 };
 /** The kernel's limit for processors and memory nodes. */
-const MOST_SET_NUMBER = 8_191;
+const MAX_SET_NUMBER = 8_191;
 
 /** Reports whether the text is a list of numbers and ranges, `0-2,4`. */
 export function isNumberSet(text: string): boolean {
   return text.split(',').every((part) => {
     const [, first, last = first] = /^(\d{1,4})(?:-(\d{1,4}))?$/.exec(part) ?? [];
-    return first !== undefined && Number(first) <= Number(last) && Number(last) <= MOST_SET_NUMBER;
+    return first !== undefined && Number(first) <= Number(last) && Number(last) <= MAX_SET_NUMBER;
   });
 }
 
@@ -27,7 +27,7 @@ function validateProcessors(subject: string, settings: ControlGroupSettings): vo
   if (cpuShares !== undefined) requireInteger(subject, 'cpu-shares', cpuShares, SHARES);
   if (cpuPeriodUs !== undefined) requireInteger(subject, 'cpu-period (µs)', cpuPeriodUs, PERIOD_US);
   if (cpuQuotaUs !== undefined && cpuQuotaUs !== UNLIMITED) {
-    const bounds = { least: MIN_QUOTA_US, most: Number.MAX_SAFE_INTEGER };
+    const bounds = { min: MIN_QUOTA_US, max: Number.MAX_SAFE_INTEGER };
     requireInteger(subject, 'cpu-quota (µs)', cpuQuotaUs, bounds);
   }
   for (const [name, set] of [
@@ -54,7 +54,7 @@ function validateRates(subject: string, name: string, rates: readonly DeviceRate
     if (!path.startsWith('/')) throw invalid(subject, `${name}: ${quote(path)} is not an absolute path`);
     if (paths.has(path)) throw invalid(subject, `${name} is given twice for ${quote(path)}`);
     paths.add(path);
-    requireInteger(subject, `${name} of ${quote(path)}`, rate, { least: 1, most: Number.MAX_SAFE_INTEGER });
+    requireInteger(subject, `${name} of ${quote(path)}`, rate, { min: 1, max: Number.MAX_SAFE_INTEGER });
   }
 }
 
@@ -64,18 +64,22 @@ function validateMemory(subject: string, settings: ControlGroupSettings, limits:
     requireInteger(subject, 'memory-swappiness', memorySwappiness, SWAPPINESS);
   if (memorySwapBytes === undefined) return;
   if (memorySwapBytes !== UNLIMITED) {
-    requireInteger(subject, 'memory-swap', memorySwapBytes, { least: 1, most: Number.MAX_SAFE_INTEGER });
+    requireInteger(subject, 'memory-swap', memorySwapBytes, { min: 1, max: Number.MAX_SAFE_INTEGER });
   }
   const { memoryBytes } = limits;
   if (memoryBytes === undefined) {
     if (memorySwapBytes === UNLIMITED) return;
-    throw invalid(subject, 'memory-swap needs a memory limit: it is the total of memory and swap');
+    throw invalid(
+      subject,
+      'memory-swap needs a memory limit: memory-swap is the total of memory and swap',
+      'add --memory, or --limit-memory for a service',
+    );
   }
   if (memorySwapBytes !== UNLIMITED && memorySwapBytes < memoryBytes) {
     throw invalid(
       subject,
-      'memory-swap must not be less than the memory limit: it is the total of memory and swap',
-      'to disable swap, set it to the memory limit',
+      'memory-swap must not be less than the memory limit: memory-swap is the total of memory and swap',
+      'to disable swap, set memory-swap to the memory limit',
     );
   }
 }

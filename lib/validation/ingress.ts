@@ -5,14 +5,15 @@ import { ingressOf } from '../ingress/ingress.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, quote, requireDuration, requireInteger, requireShortList } from './rule.ts';
 
-/** Every route and certificate is on every node. */
+/** Every node stores all routes and certificates. */
 const MAX_ROUTES = 200;
 const MAX_RATE = 1_000_000;
 const MAX_HEADER_LENGTH = 4_000;
-/** A name of a header or cookie (RFC 9110, 5.6.2). */
+/** The name of a header or cookie (RFC 9110, 5.6.2). */
 const TOKEN = /^[!#$%&'*+.^_`|~\w-]{1,100}$/;
-/** HAProxy sets these for the connection. */
-const OWN_HEADERS = /^(?:connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade)$/i;
+const TOKEN_HELP = 'use up to 100 letters, digits, "-" and "_"';
+/** HAProxy sets these headers for each connection. */
+const CONNECTION_HEADERS = /^(?:connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade)$/i;
 
 function requireHost(subject: string, host: string): void {
   const parsed = parseHost(host);
@@ -26,9 +27,14 @@ function validateRoutes(subject: string, routes: readonly IngressRoute[]): void 
   for (const route of routes) {
     const { host, path, port, stripPath } = route;
     requireHost(subject, host);
-    if (parsePath(path) !== path) throw invalid(subject, `invalid path ${quote(path)} of the domain ${host}`);
-    requireInteger(subject, `port of the domain ${host}`, port, { least: 1, most: 65_535 });
-    if (stripPath === true && path === '') throw invalid(subject, `${host} has no path to strip`);
+    if (parsePath(path) !== path)
+      throw invalid(
+        subject,
+        `the path ${quote(path)} of the domain ${host} must be written as ${parsePath(path)}`,
+      );
+    requireInteger(subject, `port of the domain ${host}`, port, { min: 1, max: 65_535 });
+    if (stripPath === true && path === '')
+      throw invalid(subject, `the domain ${host} has strip-path, but no path`);
     if (seen.has(claimOf(route))) throw invalid(subject, `the domain ${claimOf(route)} is given twice`);
     seen.add(claimOf(route));
   }
@@ -40,9 +46,9 @@ function validateRedirects(subject: string, ingress: Ingress, spec: ServiceSpec)
   const seen = new Set<string>();
   for (const host of ingress.redirects) {
     requireHost(subject, host);
-    if (host.startsWith('*.')) throw invalid(subject, `the redirected domain ${host} must be a single name`);
+    if (host.startsWith('*.')) throw invalid(subject, `the redirected domain ${host} cannot be a wildcard`);
     if (routes.some((route) => route.host === host))
-      throw invalid(subject, `the domain ${host} cannot be served and redirected`);
+      throw invalid(subject, `the domain ${host} cannot be both served and redirected`);
     if (seen.has(host)) throw invalid(subject, `the redirected domain ${host} is given twice`);
     seen.add(host);
   }
@@ -50,23 +56,28 @@ function validateRedirects(subject: string, ingress: Ingress, spec: ServiceSpec)
   if (seen.size > 0 && target?.host.startsWith('*.') === true)
     throw invalid(
       subject,
-      `requests cannot be redirected to ${target.host}`,
-      'make a single name the first domain',
+      `requests cannot be redirected to ${target.host}, which is a wildcard`,
+      'put a domain without a wildcard first',
     );
 }
 
 function validateHeaders(subject: string, headers: readonly IngressHeader[]): void {
   requireShortList(subject, 'headers', headers);
   for (const { name, value } of headers) {
-    if (!TOKEN.test(name)) throw invalid(subject, `invalid name of a header ${quote(name)}`);
-    if (OWN_HEADERS.test(name)) throw invalid(subject, `the header ${name} cannot be set`);
+    if (!TOKEN.test(name)) throw invalid(subject, `invalid header name ${quote(name)}`, TOKEN_HELP);
+    if (CONNECTION_HEADERS.test(name))
+      throw invalid(subject, `the header ${name} cannot be set: the load balancer sets it`);
     // biome-ignore lint/suspicious/noControlCharactersInRegex: they would begin another header.
     if (/[\u0000-\u0008\u000a-\u001f\u007f]/.test(value) || value.length > MAX_HEADER_LENGTH)
-      throw invalid(subject, `invalid value of the header ${name}`);
+      throw invalid(
+        subject,
+        `invalid value of the header ${name}`,
+        `use one line of at most ${MAX_HEADER_LENGTH} characters`,
+      );
   }
 }
 
-/** Validates the web requests of a service. Throws INVALID_ARGUMENT. */
+/** Validates the domains of a service and their settings. Throws INVALID_ARGUMENT. */
 export function validateIngress(subject: string, spec: ServiceSpec): void {
   const { ingress, mode } = spec;
   if (ingress === undefined) return;
@@ -88,12 +99,13 @@ export function validateIngress(subject: string, spec: ServiceSpec): void {
   }
   requireShortList(subject, 'allowed addresses', allowed);
   for (const block of allowed) {
-    if (parseClients(block) !== block) throw invalid(subject, `${quote(block)} is not a block of addresses`);
+    if (parseClients(block) !== block)
+      throw invalid(subject, `the allowed address ${quote(block)} must be written as ${parseClients(block)}`);
   }
   if (rateLimit !== undefined && !(rateLimit > 0 && rateLimit <= MAX_RATE))
-    throw invalid(subject, `the rate limit must be between 0 and ${MAX_RATE} requests per second`);
+    throw invalid(subject, `the rate limit must be more than 0 and at most ${MAX_RATE} requests per second`);
   if (stickyCookie !== undefined && !TOKEN.test(stickyCookie))
-    throw invalid(subject, `invalid name of a cookie ${quote(stickyCookie)}`);
+    throw invalid(subject, `invalid cookie name ${quote(stickyCookie)}`, TOKEN_HELP);
   if (responseTimeoutMs !== undefined) requireDuration(subject, 'domain-timeout', responseTimeoutMs, 1);
   validateHeaders(subject, headers ?? []);
 }

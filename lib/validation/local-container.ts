@@ -21,8 +21,9 @@ const MAX_RETRIES = 1_000_000;
 const RESTART_NAMES = ['no', 'always', 'on-failure', 'unless-stopped'];
 /** The maximum number of user-defined networks. */
 const MAX_NETWORKS = 64;
-/** Container names plus dots: an alias may be a full host name. */
+/** An alias may be a full host name. */
 const ALIAS_PATTERN = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$/;
+const ALIAS_HELP = 'use letters, digits, "_", "." and "-", starting with a letter or digit';
 const NETWORKS_OF_A_NODE = /^(?:|bridge|host|none|container:.+)$/;
 
 /** Throws INVALID_ARGUMENT unless `name` is a valid container name. */
@@ -35,17 +36,18 @@ export function requireContainerName(name: string): void {
   );
 }
 
-/** Reports whether every node has the network; otherwise it is a network of the swarm. */
+/** Reports whether the network is a built-in mode such as `host`, and not a user-defined network. */
 export function isNodeNetwork(network: string): boolean {
   return NETWORKS_OF_A_NODE.test(network);
 }
 
 function validatePort(subject: string, port: PortBinding): void {
   requireOneOf(subject, 'the protocol of a port', port.protocol, ['tcp', 'udp', 'sctp']);
-  requireInteger(subject, 'a published port', port.hostPort, { least: 0, most: MAX_PORT });
-  requireInteger(subject, 'a container port', port.containerPort, { least: 1, most: MAX_PORT });
+  requireInteger(subject, 'a published port', port.hostPort, { min: 0, max: MAX_PORT });
+  requireInteger(subject, 'a container port', port.containerPort, { min: 1, max: MAX_PORT });
   if (port.hostAddress !== '' && parseAddress(port.hostAddress) === undefined) {
-    throw invalid(subject, `${quote(port.hostAddress)} is not an IPv4 address to publish on`);
+    const problem = `ports can only be published on IPv4 addresses, not on ${quote(port.hostAddress)}`;
+    throw invalid(subject, problem);
   }
 }
 
@@ -63,7 +65,7 @@ function validateLinks(subject: string, links: readonly string[] = []): void {
   for (const link of links) {
     const [, target = '', alias = ''] = /^([^:]+):([^:]+)$/.exec(link) ?? [];
     if (!ALIAS_PATTERN.test(target) || !ALIAS_PATTERN.test(alias))
-      throw invalid(subject, `invalid link ${quote(link)}: expected NAME:ALIAS`);
+      throw invalid(subject, `invalid link ${quote(link)}: expected NAME:ALIAS`, ALIAS_HELP);
   }
 }
 
@@ -71,16 +73,16 @@ function validateNetworks(subject: string, spec: LocalContainerSpec): void {
   const named = namedNetworks(spec);
   requireShortList(subject, 'networks', named);
   if (named.length > MAX_NETWORKS)
-    throw invalid(subject, `a container can join at most ${MAX_NETWORKS} networks`);
+    throw invalid(subject, `${named.length} networks, more than the ${MAX_NETWORKS} allowed`);
   if (named.length > 0 && isNodeNetwork(spec.network) && spec.network !== '' && spec.network !== 'bridge') {
     throw invalid(subject, `network ${spec.network} cannot be combined with other networks`);
   }
   for (const { network, aliases, address, address6, links } of named) {
-    if (isNodeNetwork(network)) throw invalid(subject, `network ${quote(network)} cannot be joined by name`);
+    if (isNodeNetwork(network)) throw invalid(subject, `${quote(network)} is not a user-defined network`);
     validateLinks(subject, links);
     requireShortList(subject, 'aliases', aliases);
     for (const alias of aliases) {
-      if (!ALIAS_PATTERN.test(alias)) throw invalid(subject, `invalid alias ${quote(alias)}`);
+      if (!ALIAS_PATTERN.test(alias)) throw invalid(subject, `invalid alias ${quote(alias)}`, ALIAS_HELP);
     }
     if (address !== undefined && parseAddress(address) === undefined) {
       throw invalid(subject, `${quote(address)} is not an IPv4 address`);
@@ -89,13 +91,11 @@ function validateNetworks(subject: string, spec: LocalContainerSpec): void {
       throw invalid(subject, `${quote(address6)} is not an IPv6 address`);
     }
   }
-  const twice = named.find(
-    (one, place) => named.findIndex(({ network }) => network === one.network) !== place,
-  );
-  if (twice !== undefined) throw invalid(subject, `network ${quote(twice.network)} is given twice`);
+  const names = named.map(({ network }) => network);
+  const duplicate = names.find((name, index) => names.indexOf(name) < index);
+  if (duplicate !== undefined) throw invalid(subject, `network ${quote(duplicate)} is given twice`);
 }
 
-/** Validates a local container. Throws INVALID_ARGUMENT. */
 export function validateLocalContainer(spec: LocalContainerSpec): void {
   const subject = spec.name === '' ? 'container' : `container ${spec.name}`;
   if (spec.name !== '') requireContainerName(spec.name);
@@ -109,9 +109,9 @@ export function validateLocalContainer(spec: LocalContainerSpec): void {
   if (controlGroup !== undefined) validateControlGroup(subject, controlGroup, spec.limits);
   const { restart, autoRemove, ports, network, publishAll } = spec;
   requireOneOf(subject, 'restart', restart.name, RESTART_NAMES);
-  requireInteger(subject, 'the maximum retry count', restart.maxRetries, { least: 0, most: MAX_RETRIES });
+  requireInteger(subject, 'the maximum retry count', restart.maxRetries, { min: 0, max: MAX_RETRIES });
   if (restart.maxRetries > 0 && restart.name !== 'on-failure') {
-    throw invalid(subject, 'maximum retry count can only be used with on-failure');
+    throw invalid(subject, `a maximum retry count works only with restart on-failure, not ${restart.name}`);
   }
   if (autoRemove && restart.name !== 'no') {
     throw invalid(subject, 'conflicting options: cannot specify both --restart and --rm');
@@ -122,14 +122,14 @@ export function validateLocalContainer(spec: LocalContainerSpec): void {
   requireShortList(subject, 'ports', ports);
   for (const port of ports) validatePort(subject, port);
   if (network.startsWith('container:') && (ports.length > 0 || publishAll)) {
-    throw invalid(subject, 'ports must be published by the container whose network this one joins');
+    throw invalid(subject, 'a container cannot publish ports when it joins the network of another container');
   }
 }
 
 /** The kernel's limit for NIS domain names. */
 const MAX_DOMAIN_LENGTH = 64;
 const DOMAIN_PATTERN = /^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
-const MOST_UMASK = 0o777;
+const MAX_UMASK = 0o777;
 /** A unicast address: the lowest bit of the first byte marks multicast. */
 const MAC_PATTERN = /^[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/i;
 
@@ -139,7 +139,7 @@ export function splitVolumesFrom(text: string): { readonly reference: string; re
   return { reference, readOnly: mode === 'ro' };
 }
 
-function validateGroupPlace(subject: string, { cgroupParent, cgroupnsMode }: LocalContainerSpec): void {
+function validateCgroup(subject: string, { cgroupParent, cgroupnsMode }: LocalContainerSpec): void {
   if (cgroupParent !== undefined) {
     requireText(subject, 'cgroup-parent', cgroupParent);
     const names = cgroupParent.split('/').filter((name) => name !== '');
@@ -151,11 +151,15 @@ function validateGroupPlace(subject: string, { cgroupParent, cgroupnsMode }: Loc
 
 /** Validates the options that only local containers have. Throws INVALID_ARGUMENT. */
 function validateLocalOptions(subject: string, spec: LocalContainerSpec): void {
-  validateGroupPlace(subject, spec);
+  validateCgroup(subject, spec);
   const { domainname, macAddress, umask, annotations = {}, volumesFrom = [] } = spec;
   if (domainname !== undefined) {
     if (domainname.length > MAX_DOMAIN_LENGTH || !DOMAIN_PATTERN.test(domainname))
-      throw invalid(subject, `domainname ${quote(domainname)} is not a domain name`);
+      throw invalid(
+        subject,
+        `domainname ${quote(domainname)} is not a domain name`,
+        `use up to ${MAX_DOMAIN_LENGTH} letters, digits, "." and "-"`,
+      );
     if (spec.container.utsMode === 'host')
       throw invalid(
         subject,
@@ -168,16 +172,16 @@ function validateLocalOptions(subject: string, spec: LocalContainerSpec): void {
       `${quote(macAddress)} is not a valid MAC address`,
       'for example 02:42:0a:00:00:05',
     );
-  if (umask !== undefined) requireInteger(subject, 'umask', umask, { least: 0, most: MOST_UMASK });
+  if (umask !== undefined) requireInteger(subject, 'umask', umask, { min: 0, max: MAX_UMASK });
   requireShortList(subject, 'annotations', Object.keys(annotations));
   for (const [name, value] of Object.entries(annotations))
     requireText(subject, 'annotation', `${name}=${value}`);
   requireShortList(subject, 'volumes-from', volumesFrom);
-  const unread = volumesFrom.find((text) => splitVolumesFrom(text).reference === '');
-  if (unread !== undefined)
+  const invalidText = volumesFrom.find((text) => splitVolumesFrom(text).reference === '');
+  if (invalidText !== undefined)
     throw invalid(
       subject,
-      `invalid volumes-from ${quote(unread)}: the container is missing`,
+      `invalid volumes-from ${quote(invalidText)}: the container is missing`,
       'use NAME or NAME:ro',
     );
 }

@@ -3,7 +3,7 @@ import { ownEntry } from '../same-data.ts';
 import { parseByteCount } from '../text/units.ts';
 import { invalid, listOr, quote } from './rule.ts';
 
-/** Default limits for logs. Docker has none, which fills disks. */
+/** Docker has no default limits for logs, which fills disks. */
 export const DEFAULT_LOG_FILE_BYTES = 100 * 1024 * 1024;
 export const DEFAULT_LOG_FILES = 5;
 /** The keeper's own limits (agent/keeper/server/log_file.h). */
@@ -35,8 +35,7 @@ export interface LogPlan {
 
 const SYSLOG_PORT = 514;
 const FACILITIES = [
-  ...['kern', 'user', 'mail', 'daemon', 'auth', 'syslog', 'lpr', 'news', 'uucp', 'cron', 'authpriv', 'ftp'],
-  ...['ntp', 'audit', 'alert', 'clock'],
+  ...'kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp audit alert clock'.split(' '),
   ...Array.from({ length: 8 }, (_, index) => `local${index}`),
 ];
 const FILE_OPTIONS = ['max-size', 'max-file'];
@@ -48,17 +47,15 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 export const LOG_DRIVER_NAMES: readonly string[] = Object.keys(OPTIONS);
 
-/** Returns the driver for a name: Docker's `local` keeps files on the node too. */
+/** Docker's `local` also writes files on the node, and becomes `json-file`. */
 export function logDriverNamed(name: string): string {
   return name === 'local' ? 'json-file' : name;
 }
 
-/** Returns the options of a log driver; undefined for an unknown driver. */
 export function logOptionNames(driver: string): readonly string[] | undefined {
   return ownEntry(OPTIONS, driver);
 }
 
-/** The values for the placeholders of a log tag. */
 export interface LogTagValues {
   readonly id: string;
   readonly name: string;
@@ -95,19 +92,17 @@ function tagOf(subject: string, tag: string | undefined): string {
 }
 
 function filesOf(subject: string, options: LogDriver['options']): LogPlan['files'] {
-  const size = options['max-size'];
-  const count = options['max-file'];
-  let maxBytes: number | null = DEFAULT_LOG_FILE_BYTES;
-  if (size === '-1') maxBytes = null;
-  else if (size !== undefined) maxBytes = parseByteCount(size) ?? Number.NaN;
-  if (maxBytes !== null && !(maxBytes >= MIN_LOG_FILE_BYTES)) {
+  const { 'max-size': size = `${DEFAULT_LOG_FILE_BYTES}`, 'max-file': count = `${DEFAULT_LOG_FILES}` } =
+    options;
+  const maxBytes = size === '-1' ? null : (parseByteCount(size) ?? 0);
+  if (maxBytes !== null && maxBytes < MIN_LOG_FILE_BYTES) {
     const help = `use a size such as 10m, at least ${MIN_LOG_FILE_BYTES} bytes, or -1 for no limit`;
-    throw invalid(subject, `invalid log option max-size=${quote(size ?? '')}`, help);
+    throw invalid(subject, `invalid log option max-size=${quote(size)}`, help);
   }
-  const maxFiles = count === undefined ? DEFAULT_LOG_FILES : /^\d{1,6}$/.test(count) ? Number(count) : 0;
+  const maxFiles = /^\d{1,6}$/.test(count) ? Number(count) : 0;
   if (maxFiles < 1 || maxFiles > MAX_LOG_FILES) {
     const help = `use an integer from 1 to ${MAX_LOG_FILES}`;
-    throw invalid(subject, `invalid log option max-file=${quote(count ?? '')}`, help);
+    throw invalid(subject, `invalid log option max-file=${quote(count)}`, help);
   }
   return { maxBytes, maxFiles };
 }
@@ -115,10 +110,10 @@ function filesOf(subject: string, options: LogDriver['options']): LogPlan['files
 const HOST_AND_PORT = /^(?:\[([0-9a-fA-F:.]+)\]|([a-zA-Z0-9._-]{1,253}))(?::(\d{1,5}))?$/;
 
 /** Parses `host:port` or `[address]:port`; the port is optional when there is a default. */
-function hostAndPort(text: string, usualPort: number | null): { host: string; port: number } | undefined {
+function hostAndPort(text: string, defaultPort: number | null): { host: string; port: number } | undefined {
   const match = HOST_AND_PORT.exec(text);
   const host = match?.[1] ?? match?.[2];
-  const port = match?.[3] === undefined ? usualPort : Number(match[3]);
+  const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
   return host === undefined || port === null || port < 1 || port > 65_535 ? undefined : { host, port };
 }
 
@@ -155,10 +150,15 @@ function tcpOf(subject: string, driver: LogDriver): LogReceiver {
   return { kind: 'tcp', ...place };
 }
 
-/** Returns the effective settings of a log driver. Throws INVALID_ARGUMENT with the allowed values. */
+/** Reports whether the driver sends the output to another program. */
+export function forwardsLogs(driverName: string): boolean {
+  return driverName === 'syslog' || driverName === 'tcp';
+}
+
+/** Throws INVALID_ARGUMENT with the allowed values. */
 export function parseLogDriver(subject: string, driver: LogDriver): LogPlan {
   const { name, options } = driver;
-  const known = Object.hasOwn(OPTIONS, name) ? OPTIONS[name] : undefined;
+  const known = logOptionNames(name);
   if (known === undefined)
     throw invalid(subject, `unknown log driver ${quote(name)}`, `use ${listOr(LOG_DRIVER_NAMES)}`);
   for (const [option, value] of Object.entries(options)) {
@@ -180,7 +180,7 @@ export function parseLogDriver(subject: string, driver: LogDriver): LogPlan {
   return { files, receiver: null, tag };
 }
 
-/** Validates a log driver, if there is one. Throws like {@link parseLogDriver}. */
+/** Throws like {@link parseLogDriver}. */
 export function validateLogDriver(subject: string, driver: LogDriver | undefined): void {
   if (driver !== undefined) void parseLogDriver(subject, driver);
 }

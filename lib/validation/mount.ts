@@ -1,4 +1,3 @@
-import { faultOfTmpfsOption } from '../containers/tmpfs-options.ts';
 import type { BindRecursion, Mount, MountPropagation } from '../domain/container-spec.ts';
 import { plainPath } from '../text/plain-path.ts';
 import { requireVolumeName } from './name.ts';
@@ -16,11 +15,11 @@ export const PROPAGATIONS: readonly MountPropagation[] = [
 ];
 /** How mounts below the source of a bind mount are included. */
 export const RECURSIONS: readonly BindRecursion[] = ['enabled', 'disabled', 'writable', 'readonly'];
-const MOST_MODE_BITS = 0o7777;
+const MAX_MODE_BITS = 0o7777;
 /** The path limit of the native helpers. */
-const MOST_SUBPATH_BYTES = 4_000;
+const MAX_SUBPATH_BYTES = 4_000;
 /** The keeper's limit for mount options, minus room for size and mode. */
-const MOST_OPTION_BYTES = 400;
+const MAX_OPTION_BYTES = 400;
 
 /** Checks Docker's rule that two of the values need a read-only bind mount. */
 function validateRecursion(subject: string, mount: Extract<Mount, { kind: 'bind' }>): void {
@@ -45,7 +44,7 @@ function helpWithPath(source: string): string {
     : `use ./${source} for a path relative to the current directory`;
 }
 
-/** Reports whether `..` leads out of the start of the path. */
+/** Reports whether `..` leaves the directory where the path starts. */
 function climbsOut(path: string): boolean {
   let depth = 0;
   for (const part of path.split('/')) {
@@ -56,32 +55,57 @@ function climbsOut(path: string): boolean {
   return false;
 }
 
-/** Links in the path are checked by the kernel when it is mounted. */
-function validateSubpath(subject: string, source: string, subpath: string): void {
-  requireText(subject, 'volume-subpath', subpath);
-  const why = (): string | undefined => {
-    if (source === '') return 'works only with named volumes: a new volume is empty';
-    if (subpath === '') return 'is empty';
-    if (subpath.startsWith('/')) return 'must be a relative path, without a leading slash';
-    if (climbsOut(subpath)) return 'must not lead out of the volume';
-    return new TextEncoder().encode(subpath).length > MOST_SUBPATH_BYTES ? 'is too long' : undefined;
-  };
-  const fault = why();
-  if (fault !== undefined) throw invalid(subject, `volume-subpath ${quote(subpath)} ${fault}`);
+/** The kernel checks the symbolic links of the path when it mounts the volume. */
+function faultOfSubpath(volume: string, subpath: string): string | undefined {
+  if (volume === '') return 'works only with named volumes, because an anonymous volume is empty';
+  if (subpath === '') return 'is empty';
+  if (subpath.startsWith('/')) return 'must be a relative path, without a leading slash';
+  if (climbsOut(subpath)) return 'must not leave the volume';
+  const bytes = new TextEncoder().encode(subpath).length;
+  return bytes > MAX_SUBPATH_BYTES ? `is longer than ${MAX_SUBPATH_BYTES} bytes` : undefined;
 }
 
 function validateTmpfs(subject: string, mount: Extract<Mount, { kind: 'tmpfs' }>): void {
   if (mount.sizeBytes !== undefined)
-    requireInteger(subject, 'tmpfs-size', mount.sizeBytes, { least: 0, most: Number.MAX_SAFE_INTEGER });
+    requireInteger(subject, 'tmpfs-size', mount.sizeBytes, { min: 0, max: Number.MAX_SAFE_INTEGER });
   if (mount.mode !== undefined)
-    requireInteger(subject, 'tmpfs-mode', mount.mode, { least: 0, most: MOST_MODE_BITS });
+    requireInteger(subject, 'tmpfs-mode', mount.mode, { min: 0, max: MAX_MODE_BITS });
   if (mount.options === undefined) return;
-  if (mount.options.length > MOST_OPTION_BYTES)
-    throw invalid(subject, `the options of the tmpfs at ${quote(mount.target)} are too long`);
+  if (mount.options.length > MAX_OPTION_BYTES)
+    throw invalid(
+      subject,
+      `the options of the tmpfs at ${quote(mount.target)} are longer than ${MAX_OPTION_BYTES} characters`,
+    );
   for (const word of mount.options.split(',')) {
     const fault = faultOfTmpfsOption(word);
     if (fault !== undefined) throw invalid(subject, `the tmpfs at ${quote(mount.target)}: ${fault}`);
   }
+}
+
+function validateBind(subject: string, mount: Extract<Mount, { kind: 'bind' }>): void {
+  const { source, target, propagation, relabel } = mount;
+  if (!source) throw invalid(subject, `the bind mount at ${quote(target)} needs a source`);
+  requireText(subject, 'mount source', source);
+  if (!source.startsWith('/')) {
+    throw invalid(subject, `bind source ${quote(source)} is not an absolute path`, helpWithPath(source));
+  }
+  if (propagation !== undefined) requireOneOf(subject, 'bind-propagation', propagation, PROPAGATIONS);
+  if (relabel !== undefined)
+    requireOneOf(subject, 'the SELinux label of a bind mount', relabel, ['private', 'shared']);
+  validateRecursion(subject, mount);
+}
+
+function validateVolume(subject: string, mount: Extract<Mount, { kind: 'volume' }>): void {
+  const { source, subpath, driver } = mount;
+  requireText(subject, 'mount source', source);
+  // Only the node knows the expanded template, and checks the name again.
+  if (source !== '' && !source.includes('{{')) requireVolumeName(subject, source);
+  if (subpath !== undefined) {
+    requireText(subject, 'volume-subpath', subpath);
+    const fault = faultOfSubpath(source, subpath);
+    if (fault !== undefined) throw invalid(subject, `volume-subpath ${quote(subpath)} ${fault}`);
+  }
+  if (driver !== undefined) validateVolumeDriver(subject, driver);
 }
 
 function validateMount(subject: string, mount: Mount): void {
@@ -93,33 +117,9 @@ function validateMount(subject: string, mount: Mount): void {
   }
   if (plainPath(mount.target) === '/')
     throw invalid(subject, 'invalid mount target: the root directory of the container cannot be replaced');
-  if (mount.kind === 'bind') {
-    if (!mount.source) throw invalid(subject, `the bind mount at ${quote(mount.target)} needs a source`);
-    requireText(subject, 'mount source', mount.source);
-    if (!mount.source.startsWith('/')) {
-      throw invalid(
-        subject,
-        `bind source ${quote(mount.source)} is not an absolute path`,
-        helpWithPath(mount.source),
-      );
-    }
-    if (mount.propagation !== undefined) {
-      requireOneOf(subject, 'bind-propagation', mount.propagation, PROPAGATIONS);
-    }
-    if (mount.relabel !== undefined)
-      requireOneOf(subject, 'the SELinux label of a bind mount', mount.relabel, ['private', 'shared']);
-    validateRecursion(subject, mount);
-    return;
-  }
-  if (mount.kind === 'volume') {
-    requireText(subject, 'mount source', mount.source);
-    // Only the node knows the expanded template, and checks the name again.
-    if (mount.source !== '' && !mount.source.includes('{{')) requireVolumeName(subject, mount.source);
-    if (mount.subpath !== undefined) validateSubpath(subject, mount.source, mount.subpath);
-    if (mount.driver !== undefined) validateVolumeDriver(subject, mount.driver);
-    return;
-  }
-  validateTmpfs(subject, mount);
+  if (mount.kind === 'bind') validateBind(subject, mount);
+  else if (mount.kind === 'volume') validateVolume(subject, mount);
+  else validateTmpfs(subject, mount);
 }
 
 /** Validates mounts, including duplicate targets. Throws INVALID_ARGUMENT. */
@@ -132,4 +132,71 @@ export function validateMounts(subject: string, mounts: readonly Mount[]): void 
     if (targets.has(target)) throw invalid(subject, `two mounts have the target ${quote(target)}`);
     targets.add(target);
   }
+}
+
+/** Options of a tmpfs without a value, as in mount(8), with the setting that each changes. */
+const TMPFS_FLAGS: Readonly<Record<string, string>> = {
+  exec: 'exec',
+  noexec: 'exec',
+  suid: 'suid',
+  nosuid: 'suid',
+  dev: 'dev',
+  nodev: 'dev',
+  atime: 'atime',
+  noatime: 'atime',
+  relatime: 'atime',
+  strictatime: 'atime',
+  diratime: 'diratime',
+  nodiratime: 'diratime',
+};
+/** Docker's default mount options for tmpfs. */
+const TMPFS_DEFAULTS = ['noexec', 'nosuid', 'nodev', 'relatime', 'diratime'];
+/** Docker's options that have no effect on files in memory. */
+const WITHOUT_EFFECT =
+  'defaults async sync dirsync mand nomand norelatime nostrictatime private rprivate'.split(' ');
+const COUNT = /^\d{1,15}[kmg]?$/i;
+const COUNT_FORM = 'a number, optionally followed by k, m or g';
+/** Options of a tmpfs with a value, and the allowed values. */
+const TMPFS_VALUES: Readonly<Record<string, { readonly pattern: RegExp; readonly form: string }>> = {
+  uid: { pattern: /^\d{1,9}$/, form: 'a number' },
+  gid: { pattern: /^\d{1,9}$/, form: 'a number' },
+  size: {
+    pattern: /^(?:100|[1-9]\d?)%$/,
+    form: 'a number of bytes, or 1% to 100% of the memory of the node',
+  },
+  nr_inodes: { pattern: COUNT, form: COUNT_FORM },
+  nr_blocks: { pattern: COUNT, form: COUNT_FORM },
+  mpol: {
+    pattern: /^[a-z]+(?:=(?:static|relative))?(?::[\d-]+)?$/,
+    form: 'a policy such as interleave:0-3',
+  },
+};
+
+export function faultOfTmpfsOption(word: string): string | undefined {
+  if (Object.hasOwn(TMPFS_FLAGS, word)) return undefined;
+  const equals = word.indexOf('=');
+  const name = equals < 0 ? word : word.slice(0, equals);
+  const allowed = Object.hasOwn(TMPFS_VALUES, name) ? TMPFS_VALUES[name] : undefined;
+  if (allowed === undefined) return `the option "${name}" is not supported`;
+  const isValid = equals > 0 && allowed.pattern.test(word.slice(equals + 1));
+  return isValid ? undefined : `${name} must be ${allowed.form}`;
+}
+
+/** Keeps the last option for each setting, unless it is a default or has no effect. Undefined when none is left. */
+export function plainTmpfsOptions(words: readonly string[]): string | undefined {
+  const last = new Map<string, string>();
+  for (const word of words) {
+    const setting = TMPFS_FLAGS[word] ?? word.split('=', 1)[0] ?? '';
+    last.delete(setting);
+    last.set(setting, word);
+  }
+  const left = [...last.values()].filter(
+    (word) => !TMPFS_DEFAULTS.includes(word) && !WITHOUT_EFFECT.includes(word),
+  );
+  return left.length === 0 ? undefined : left.join(',');
+}
+
+/** Reports whether the option is valid but has no effect on files in memory. */
+export function isTmpfsOptionWithoutEffect(word: string): boolean {
+  return WITHOUT_EFFECT.includes(word);
 }

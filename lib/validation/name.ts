@@ -13,12 +13,16 @@ export function isName(text: string): boolean {
   return text.length <= MAX_NAME_LENGTH && NAME_PATTERN.test(text);
 }
 
-/** Reports whether the text consists of such names joined by dots, with at most 253 characters. */
+/** Reports whether the text consists of DNS labels joined by dots, with at most 253 characters. */
 export function isHostname(text: string): boolean {
   return text.length <= MAX_HOSTNAME_LENGTH && text.split('.').every(isName);
 }
 
-/** Throws unless `name` is valid for a service or network: it becomes a DNS name. */
+/** The allowed form of a name that {@link isHostname} rejects. */
+export const DNS_NAME_HELP =
+  'use letters, digits, "-" and "_" in parts separated by dots, such as db.example.com';
+
+/** Throws unless `name` is valid for a service or network, because the name becomes a DNS name. */
 export function requireName(kind: string, name: string): void {
   if (name === '') throw invalid(kind, 'the name is missing');
   if (name.length > MAX_NAME_LENGTH) {
@@ -33,7 +37,7 @@ export function requireName(kind: string, name: string): void {
   }
 }
 
-/** Throws unless every label has a key and texts have a valid length. */
+/** Throws unless all keys are valid and no text is too long. */
 export function requireLabels(subject: string, name: string, labels: Labels): void {
   const entries = Object.entries(labels);
   requireShortList(subject, name, entries);

@@ -13,7 +13,7 @@ type NamespaceFields = Pick<
 interface ModeRule {
   readonly option: string;
   readonly words: readonly string[];
-  /** True when it can refer to another container. */
+  /** Whether the mode `container:NAME` exists. */
   readonly joins: boolean;
 }
 
@@ -42,10 +42,7 @@ function checkMode(subject: string, rule: ModeRule, mode: string | undefined, al
   throw invalid(subject, `${rule.option} must be ${listOr(words)}, not ${quote(mode)}`);
 }
 
-/**
- * Validates the namespaces of a container. `allowContainer`: those of another container on the node are allowed. Throws
- * INVALID_ARGUMENT.
- */
+/** `allowContainer` permits namespaces of other containers. Throws INVALID_ARGUMENT. */
 export function validateNamespaces(
   subject: string,
   container: NamespaceFields,
@@ -64,15 +61,15 @@ export function validateNamespaces(
     throw invalid(subject, `sysctl ${ipcSetting} is not allowed with ipc host: it would change the node`);
   }
   if (usernsMode !== 'private') return;
-  const conflict = [
-    ['privileged', privileged === true],
-    ['pid host', pidMode === 'host'],
-    ['ipc host', ipcMode === 'host'],
-  ].find(([, given]) => given === true);
+  const [conflict] = [
+    ...(privileged === true ? ['privileged'] : []),
+    ...(pidMode === 'host' ? ['pid host'] : []),
+    ...(ipcMode === 'host' ? ['ipc host'] : []),
+  ];
   if (conflict !== undefined) {
     throw invalid(
       subject,
-      `userns private and ${conflict[0]} conflict: mapped users cannot share namespaces of the node`,
+      `userns private and ${conflict} conflict: mapped users cannot share namespaces of the node`,
     );
   }
 }

@@ -6,7 +6,6 @@ import {
   blockLast,
   blocksOverlap,
   blocksOverlap6,
-  formatAddress6,
   formatBlock,
   formatBlock6,
   parseAddress,
@@ -20,7 +19,7 @@ import { invalid, quote, requireOneOf } from './rule.ts';
 
 /** A smaller block has no room for network, gateway, broadcast, a VIP and a task. */
 export const LONGEST_SUBNET_PREFIX = 29;
-/** A larger one would use the whole private range. */
+/** A larger subnet would exceed the largest private range, 10.0.0.0/8. */
 export const SHORTEST_SUBNET_PREFIX = 8;
 /** The last 32 bits of an IPv6 address are the IPv4 address of the same container. */
 export const LONGEST_SUBNET_PREFIX_6 = 96;
@@ -33,7 +32,7 @@ const UNUSABLE_BLOCKS = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.
 /** Loopback and mapped addresses, link-local, multicast (RFC 6890). */
 const UNUSABLE_BLOCKS_6 = ['::/32', 'fe80::/10', 'ff00::/8'].flatMap((text) => parseBlock6(text) ?? []);
 
-/** Parses a subnet. Throws INVALID_ARGUMENT unless it is CIDR without host bits, /8 to /29. */
+/** Throws INVALID_ARGUMENT unless the text is CIDR without host bits, /8 to /29. */
 export function requireSubnet(subject: string, text: string): AddressBlock {
   const block = parseBlock(text);
   if (block === undefined)
@@ -49,13 +48,10 @@ export function requireSubnet(subject: string, text: string): AddressBlock {
   }
   const unusable = UNUSABLE_BLOCKS.find((other) => blocksOverlap(other, block));
   if (unusable === undefined) return block;
-  throw invalid(subject, `the subnet ${text} is in the reserved block ${formatBlock(unusable)}`);
+  throw invalid(subject, `the subnet ${text} overlaps the reserved block ${formatBlock(unusable)}`);
 }
 
-/**
- * Parses an IPv6 subnet. Throws INVALID_ARGUMENT unless it is CIDR without host bits, with a prefix of at most
- * `longest` bits.
- */
+/** Throws INVALID_ARGUMENT unless `text` is CIDR without host bits and a prefix of at most `longest` bits. */
 export function requireSubnet6(
   subject: string,
   text: string,
@@ -73,7 +69,7 @@ export function requireSubnet6(
   }
   const unusable = UNUSABLE_BLOCKS_6.find((other) => blocksOverlap6(other, block));
   if (unusable === undefined) return block;
-  throw invalid(subject, `the subnet ${text} is in the reserved block ${formatBlock6(unusable)}`);
+  throw invalid(subject, `the subnet ${text} overlaps the reserved block ${formatBlock6(unusable)}`);
 }
 
 function requireInside(subject: string, what: string, text: string, block: AddressBlock): number {
@@ -105,17 +101,17 @@ function validateRange(subject: string, text: string, block: AddressBlock): void
 /** Validates the gateway, range and auxiliary addresses of a subnet. */
 function validateParts(subject: string, spec: NetworkSpec, block: AddressBlock): void {
   const seen = new Map<number, string>();
-  const setAside = (what: string, text: string): void => {
+  const reserve = (what: string, text: string): void => {
     const address = requireInside(subject, what, text, block);
     const other = seen.get(address);
     if (other !== undefined) throw invalid(subject, `${other} and ${what} are both ${text}`);
     seen.set(address, what);
   };
-  if (spec.gateway !== undefined) setAside('the gateway', spec.gateway);
+  if (spec.gateway !== undefined) reserve('the gateway', spec.gateway);
   if (spec.ipRange !== undefined) validateRange(subject, spec.ipRange, block);
   requireLabels(subject, 'auxiliary addresses', spec.auxAddresses ?? {});
   for (const [name, text] of Object.entries(spec.auxAddresses ?? {})) {
-    setAside(`the auxiliary address ${quote(name)}`, text);
+    reserve(`the auxiliary address ${quote(name)}`, text);
   }
   const [usable] = usableOfNetwork({ spec, subnet: formatBlock(block) });
   if (usable?.count === 0) {
@@ -126,28 +122,27 @@ function validateParts(subject: string, spec: NetworkSpec, block: AddressBlock):
   }
 }
 
-/**
- * Validates the subnets, gateway, range and auxiliary addresses of a network of any driver. Throws INVALID_ARGUMENT.
- */
+/** Validates the subnets, gateway, range and auxiliary addresses of a network of any driver. */
 export function validateAddressing(subject: string, spec: NetworkSpec): void {
   if (spec.subnet === undefined) {
-    const auxiliary = Object.keys(spec.auxAddresses ?? {}).length > 0;
-    const needs = [
-      [spec.gateway, 'gateway'],
-      [spec.ipRange, 'ip-range'],
-      [auxiliary ? 'some' : undefined, 'aux-address'],
-    ].find(([value]) => value !== undefined);
-    if (needs !== undefined) throw invalid(subject, `${needs[1]} needs a subnet`, 'add --subnet');
+    const [option] = [
+      ...(spec.gateway === undefined ? [] : ['gateway']),
+      ...(spec.ipRange === undefined ? [] : ['ip-range']),
+      ...(Object.keys(spec.auxAddresses ?? {}).length === 0 ? [] : ['aux-address']),
+    ];
+    if (option !== undefined) throw invalid(subject, `${option} needs a subnet`, 'add --subnet');
   } else {
     validateParts(subject, spec, requireSubnet(subject, spec.subnet));
   }
   if (spec.subnet6 === undefined) return;
-  if (spec.ipv6 !== true)
-    throw invalid(subject, 'an IPv6 subnet needs IPv6 to be enabled', 'give --ipv6 too');
+  if (spec.ipv6 !== true) throw invalid(subject, 'an IPv6 subnet needs IPv6 to be enabled', 'add --ipv6');
   const block = requireSubnet6(subject, spec.subnet6);
   if (formatBlock6(block) !== spec.subnet6) {
-    const written = `${formatAddress6(block.first)}/${block.prefixLength}`;
-    throw invalid(subject, `${quote(spec.subnet6)} is not in canonical form`, `did you mean ${written}?`);
+    throw invalid(
+      subject,
+      `${quote(spec.subnet6)} is not in canonical form`,
+      `did you mean ${formatBlock6(block)}?`,
+    );
   }
 }
 
@@ -158,7 +153,11 @@ export function validateNetworkSpec(spec: NetworkSpec): void {
   requireLabels(subject, 'labels', spec.labels);
   requireOneOf(subject, 'driver', spec.driver, ['overlay', 'host']);
   if (spec.driver === 'host' && (spec.subnet !== undefined || spec.ipv6 === true)) {
-    throw invalid(subject, 'a network with the driver host cannot have a subnet');
+    throw invalid(
+      subject,
+      'a network with the driver host cannot have a subnet or IPv6',
+      'use the existing network "host"',
+    );
   }
   validateAddressing(subject, spec);
   if (spec.ingress && spec.attachable) throw invalid(subject, 'the ingress network cannot be attachable');

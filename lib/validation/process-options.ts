@@ -2,15 +2,15 @@ import { ULIMIT_RESOURCES, UNLIMITED } from '../containers/ulimit.ts';
 import type { ContainerSpec, Ulimit } from '../domain/container-spec.ts';
 import { invalid, listOr, quote, requireInteger, requireText } from './rule.ts';
 
-export const MAX_FURTHER_GROUPS = 64;
+export const MAX_ADDITIONAL_GROUPS = 64;
 export const MAX_SYSCTLS = 128;
 const MAX_SYSCTL_VALUE_LENGTH = 4_000;
-const OOM_SCORE_BOUNDS = { least: -1_000, most: 1_000 };
+const OOM_SCORE_BOUNDS = { min: -1_000, max: 1_000 };
 
 const GROUP_PATTERN = /^[a-zA-Z0-9_][a-zA-Z0-9_.-]*\$?$/;
-const MOST_GROUP_ID = 2 ** 32 - 2;
+const MAX_GROUP_ID = 2 ** 32 - 2;
 
-/** Letters, digits, `_` and `-` separated by dots: a file below /proc/sys, and no path out of it. */
+/** Letters, digits, `_` and `-` separated by dots, so that the path cannot leave /proc/sys. */
 const SYSCTL_PATTERN = /^[a-zA-Z0-9_-]+(?:\.[a-zA-Z0-9_-]+)+$/;
 /** Settings of an IPC namespace (Docker's list, `opts.ValidateSysctl`). */
 const IPC_SYSCTLS: ReadonlySet<string> = new Set([
@@ -25,20 +25,21 @@ const IPC_SYSCTLS: ReadonlySet<string> = new Set([
 ]);
 
 function validateGroups(subject: string, groups: readonly string[]): void {
-  if (groups.length > MAX_FURTHER_GROUPS) {
-    throw invalid(subject, `${groups.length} groups, more than the ${MAX_FURTHER_GROUPS} allowed`);
+  if (groups.length > MAX_ADDITIONAL_GROUPS) {
+    throw invalid(subject, `${groups.length} groups, more than the ${MAX_ADDITIONAL_GROUPS} allowed`);
   }
   for (const group of groups) {
-    const fits = GROUP_PATTERN.test(group) && !(/^\d+$/.test(group) && Number(group) > MOST_GROUP_ID);
-    if (!fits) throw invalid(subject, `group ${quote(group)} is neither a name nor a GID`);
+    const isTooHigh = /^\d+$/.test(group) && Number(group) > MAX_GROUP_ID;
+    if (isTooHigh || !GROUP_PATTERN.test(group))
+      throw invalid(subject, `group ${quote(group)} is neither a name nor a GID`);
   }
 }
 
 function requireLimit(subject: string, name: string, value: number): void {
-  requireInteger(subject, name, value, { least: UNLIMITED, most: Number.MAX_SAFE_INTEGER });
+  requireInteger(subject, name, value, { min: UNLIMITED, max: Number.MAX_SAFE_INTEGER });
 }
 
-function shown(limit: number): string {
+function formatLimit(limit: number): string {
   return limit === UNLIMITED ? 'unlimited' : String(limit);
 }
 
@@ -50,7 +51,10 @@ function validateUlimit(subject: string, { name, soft, hard }: Ulimit): void {
   requireLimit(subject, `the soft limit of ulimit ${name}`, soft);
   requireLimit(subject, `the hard limit of ulimit ${name}`, hard);
   if (hard !== UNLIMITED && (soft === UNLIMITED || soft > hard)) {
-    throw invalid(subject, `ulimit ${name}: the soft limit ${shown(soft)} exceeds the hard limit ${hard}`);
+    throw invalid(
+      subject,
+      `ulimit ${name}: the soft limit ${formatLimit(soft)} exceeds the hard limit ${hard}`,
+    );
   }
 }
 
@@ -78,8 +82,8 @@ function validateSysctls(subject: string, sysctls: Readonly<Record<string, strin
     throw invalid(subject, `${entries.length} sysctls, more than the ${MAX_SYSCTLS} allowed`);
   }
   for (const [name, value] of entries) {
-    const own = isIpcSysctl(name) || isNetworkSysctl(name);
-    if (!own || !SYSCTL_PATTERN.test(name)) {
+    const isNamespaced = isIpcSysctl(name) || isNetworkSysctl(name);
+    if (!isNamespaced || !SYSCTL_PATTERN.test(name)) {
       throw invalid(
         subject,
         `sysctl ${quote(name)} is not namespaced and cannot be set in a container`,
@@ -89,7 +93,10 @@ function validateSysctls(subject: string, sysctls: Readonly<Record<string, strin
     requireText(subject, `sysctl ${name}`, value);
     if (value.trim() === '') throw invalid(subject, `sysctl ${name} needs a value`);
     if (value.length > MAX_SYSCTL_VALUE_LENGTH || /[\r\n]/.test(value)) {
-      throw invalid(subject, `sysctl ${name}: the value must be a single short line`);
+      throw invalid(
+        subject,
+        `sysctl ${name}: the value must be one line of at most ${MAX_SYSCTL_VALUE_LENGTH} characters`,
+      );
     }
   }
 }
@@ -102,6 +109,6 @@ export function validateProcessOptions(subject: string, container: ContainerSpec
   const { oomScoreAdj, shmSizeBytes } = container;
   if (oomScoreAdj !== undefined) requireInteger(subject, 'oom-score-adj', oomScoreAdj, OOM_SCORE_BOUNDS);
   if (shmSizeBytes !== undefined) {
-    requireInteger(subject, 'shm-size', shmSizeBytes, { least: 1, most: Number.MAX_SAFE_INTEGER });
+    requireInteger(subject, 'shm-size', shmSizeBytes, { min: 1, max: Number.MAX_SAFE_INTEGER });
   }
 }

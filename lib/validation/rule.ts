@@ -1,4 +1,4 @@
-import { SkepError } from '../errors.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
 
 /** Longer values are truncated in messages. */
 const MAX_SHOWN_LENGTH = 80;
@@ -11,7 +11,7 @@ export const MAX_TEXT_LENGTH = 128 * 1_024;
 
 /** Returns the error for an invalid value, with the object it belongs to, in one line. */
 export function invalid(subject: string, problem: string, help = ''): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${subject}: ${problem}`, { help });
+  return invalidArgument(`${subject}: ${problem}`, { help });
 }
 
 /** Quotes a value and truncates it to fit a line. */
@@ -19,7 +19,7 @@ export function quote(text: string): string {
   return `"${text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text}"`;
 }
 
-/** Throws when a part of a message is missing; absent parts may also be null. */
+/** Throws when a required field is undefined or null. */
 export function requirePresent(subject: string, name: string, value: unknown): void {
   if (value === undefined || value === null) throw invalid(subject, `${name} is missing`);
 }
@@ -29,19 +29,19 @@ export function requireInteger(
   subject: string,
   name: string,
   value: number,
-  bounds: { readonly least: number; readonly most: number },
+  bounds: { readonly min: number; readonly max: number },
 ): void {
   if (!Number.isSafeInteger(value)) throw invalid(subject, `${name} must be an integer, not ${value}`);
-  if (value < bounds.least || value > bounds.most) {
-    throw invalid(subject, `${name} must be between ${bounds.least} and ${bounds.most}, not ${value}`);
+  if (value < bounds.min || value > bounds.max) {
+    throw invalid(subject, `${name} must be between ${bounds.min} and ${bounds.max}, not ${value}`);
   }
 }
 
-/** Throws unless the value is a duration in milliseconds from `leastMs` to one year. */
-export function requireDuration(subject: string, name: string, valueMs: number, leastMs = 0): void {
+/** Throws unless the value is a duration in milliseconds from `minMs` to one year. */
+export function requireDuration(subject: string, name: string, valueMs: number, minMs = 0): void {
   if (!Number.isFinite(valueMs)) throw invalid(subject, `${name} must be a duration, not ${valueMs}`);
-  if (valueMs < leastMs || valueMs > MAX_DURATION_MS) {
-    throw invalid(subject, `${name} must be between ${leastMs} ms and one year, not ${valueMs} ms`);
+  if (valueMs < minMs || valueMs > MAX_DURATION_MS) {
+    throw invalid(subject, `${name} must be between ${minMs} ms and one year, not ${valueMs} ms`);
   }
 }
 

@@ -11,13 +11,16 @@ import type {
   UpdatePolicy,
 } from '../domain/objects.ts';
 import { affinitiesOf, parseConstraint, parseSpread } from '../placement/placement.ts';
+import { mostReplicas } from '../services/autoscale.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { isGenericWord, MAX_GENERIC_RESOURCES } from '../services/generic-resource.ts';
 import { isJob, isPerNode } from '../services/service-mode.ts';
+import { validateAutoscale } from './autoscale.ts';
 import { validateContainerSpec } from './container-spec.ts';
 import { validateControlGroup } from './control-group.ts';
 import { validateIngress } from './ingress.ts';
-import { isHostname, requireLabels, requireName } from './name.ts';
+import { DNS_NAME_HELP, isHostname, requireLabels, requireName } from './name.ts';
+import { validateRelease } from './release.ts';
 import {
   invalid,
   quote,
@@ -27,17 +30,18 @@ import {
   requirePresent,
   requireShortList,
 } from './rule.ts';
+import { validateDeployCommands, validateSchedule } from './schedule.ts';
 
 export const MIN_NANO_CPUS = 1_000_000;
 /** The least memory that a container can run with: 4 MiB. */
 export const MIN_MEMORY_BYTES = 4 * 1_024 * 1_024;
-/** Keeps a typo from filling the store. */
+/** Prevents a typo from filling the store with tasks. */
 export const MAX_REPLICAS = 100_000;
 /** The highest priority; the lowest is its negative. */
 const MAX_PRIORITY = 1_000;
-/** The limit that an endpoint's rules are designed for. */
+/** The firewall rules are designed for at most this number. */
 const MAX_PORTS = 1_000;
-/** A service with its previous specification, and the last task of a pass, must fit in one log entry of 1 MiB. */
+/** A log entry of 1 MiB must have room for a service, its previous specification and a task. */
 const MAX_SPEC_BYTES = 160 * 1_024;
 const PORT_POLICIES = ['spread', 'source-hash', 'prefer-local', 'local-only'] as const;
 const MAX_COUNT = 2 ** 32 - 1;
@@ -46,32 +50,31 @@ function validateMode(subject: string, mode: ServiceMode): void {
   requireOneOf(subject, 'mode', mode.kind, ['replicated', 'global', 'replicated-job', 'global-job']);
   if (mode.kind === 'replicated' || mode.kind === 'replicated-job') {
     requirePresent(subject, 'the number of replicas', mode.replicas);
-    requireInteger(subject, 'replicas', mode.replicas, { least: 0, most: MAX_REPLICAS });
+    requireInteger(subject, 'replicas', mode.replicas, { min: 0, max: MAX_REPLICAS });
   }
   if (mode.kind === 'replicated-job' && mode.maxConcurrent !== undefined) {
-    requireInteger(subject, 'max-concurrent', mode.maxConcurrent, { least: 1, most: MAX_REPLICAS });
+    requireInteger(subject, 'max-concurrent', mode.maxConcurrent, { min: 1, max: MAX_REPLICAS });
   }
 }
 
-/** Validates limits or reservations. Throws INVALID_ARGUMENT. */
 export function validateResources(subject: string, kind: 'limit' | 'reserve', resources: Resources): void {
   const { nanoCpus, memoryBytes, pids, generic } = resources;
-  const most = Number.MAX_SAFE_INTEGER;
+  const maximum = Number.MAX_SAFE_INTEGER;
   if (nanoCpus !== undefined) {
     if (nanoCpus < MIN_NANO_CPUS) {
       throw invalid(subject, `${kind}-cpu must be at least 0.001 CPUs, not ${nanoCpus / 1e9}`);
     }
-    requireInteger(subject, `${kind}-cpu (in billionths)`, nanoCpus, { least: MIN_NANO_CPUS, most });
+    requireInteger(subject, `${kind}-cpu (in billionths)`, nanoCpus, { min: MIN_NANO_CPUS, max: maximum });
   }
   if (memoryBytes !== undefined) {
     if (memoryBytes < MIN_MEMORY_BYTES) {
       throw invalid(subject, `${kind}-memory must be at least 4 MiB, not ${memoryBytes} bytes`);
     }
-    requireInteger(subject, `${kind}-memory`, memoryBytes, { least: MIN_MEMORY_BYTES, most });
+    requireInteger(subject, `${kind}-memory`, memoryBytes, { min: MIN_MEMORY_BYTES, max: maximum });
   }
   if (pids !== undefined) {
     if (kind === 'reserve') throw invalid(subject, 'pids can only be limited, not reserved');
-    requireInteger(subject, 'limit-pids', pids, { least: 1, most: MAX_COUNT });
+    requireInteger(subject, 'limit-pids', pids, { min: 1, max: MAX_COUNT });
   }
   if (generic !== undefined) {
     if (kind === 'limit') throw invalid(subject, 'generic resources can only be reserved, not limited');
@@ -103,31 +106,56 @@ function validateTask(subject: string, task: TaskSpec, mode: ServiceMode): void 
   }
   requireOneOf(subject, 'restart-condition', task.restart.condition, ['none', 'on-failure', 'any']);
   requireDuration(subject, 'restart-delay', task.restart.delayMs);
-  requireInteger(subject, 'restart-max-attempts', task.restart.maxAttempts, { least: 0, most: MAX_COUNT });
+  requireInteger(subject, 'restart-max-attempts', task.restart.maxAttempts, { min: 0, max: MAX_COUNT });
   requireDuration(subject, 'restart-window', task.restart.windowMs);
   validatePlacement(subject, task.placement, mode);
   validateNetworks(subject, task);
+  validateSidecars(subject, task);
   requireDuration(subject, 'drain', task.drainMs);
-  requireInteger(subject, 'force-update', task.forceUpdate, { least: 0, most: MAX_COUNT });
+  requireInteger(subject, 'force-update', task.forceUpdate, { min: 0, max: MAX_COUNT });
+}
+
+const MAX_SIDECARS = 16;
+const SIDECAR_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
+
+function validateSidecars(subject: string, { sidecars }: TaskSpec): void {
+  const items = sidecars?.items ?? [];
+  if (items.length > MAX_SIDECARS)
+    throw invalid(subject, `${items.length} sidecars, more than the ${MAX_SIDECARS} allowed`);
+  for (const [index, { name, container, limits }] of items.entries()) {
+    const ofSidecar = `${subject}, sidecar ${quote(name)}`;
+    if (!SIDECAR_NAME.test(name))
+      throw invalid(ofSidecar, 'the name must consist of letters, digits, _, . and -');
+    if (items.findIndex((other) => other.name === name) < index)
+      throw invalid(ofSidecar, 'the name is used twice');
+    requirePresent(ofSidecar, 'the part "container"', container);
+    requirePresent(ofSidecar, 'the part "limits"', limits);
+    validateContainerSpec(ofSidecar, container);
+    validateResources(ofSidecar, 'limit', limits);
+    if (container.controlGroup !== undefined) validateControlGroup(ofSidecar, container.controlGroup, limits);
+    if ((container.secrets ?? container.configs) !== undefined)
+      throw invalid(ofSidecar, 'a sidecar cannot have its own secrets or configs', 'add them to the service');
+  }
 }
 
 function validateNetworks(subject: string, task: TaskSpec): void {
   requireShortList(subject, 'networks', task.networks);
   const targets = new Set<string>();
   for (const { target, aliases } of task.networks) {
-    if (!target) throw invalid(subject, 'a network attachment needs a network');
+    if (!target) throw invalid(subject, 'a network attachment has no network name');
     if (targets.has(target)) throw invalid(subject, `the network ${quote(target)} is attached twice`);
     targets.add(target);
     requireShortList(subject, 'network aliases', aliases);
     for (const alias of aliases) {
-      if (!isHostname(alias)) throw invalid(subject, `network alias ${quote(alias)} is not a DNS name`);
+      if (!isHostname(alias))
+        throw invalid(subject, `network alias ${quote(alias)} is not a DNS name`, DNS_NAME_HELP);
     }
   }
 }
 
 function validatePolicy(subject: string, name: 'update' | 'rollback', policy: UpdatePolicy): void {
   const actions = name === 'update' ? ['pause', 'continue', 'rollback'] : ['pause', 'continue'];
-  requireInteger(subject, `${name}-parallelism`, policy.parallelism, { least: 0, most: MAX_COUNT });
+  requireInteger(subject, `${name}-parallelism`, policy.parallelism, { min: 0, max: MAX_COUNT });
   requireDuration(subject, `${name}-delay`, policy.delayMs);
   requireDuration(subject, `${name}-monitor`, policy.monitorMs);
   if (policy.deadlineMs !== undefined) requireDuration(subject, `${name}-deadline`, policy.deadlineMs);
@@ -144,9 +172,8 @@ function validatePolicy(subject: string, name: 'update' | 'rollback', policy: Up
 function validateEndpoint(subject: string, endpoint: EndpointSpec): void {
   requireOneOf(subject, 'endpoint-mode', endpoint.mode, ['vip', 'dnsrr']);
   if (endpoint.ports.length > MAX_PORTS)
-    throw invalid(subject, `too many published ports: at most ${MAX_PORTS} are allowed`);
-  const published = new Set<string>();
-  const chosen = new Set<string>();
+    throw invalid(subject, `${endpoint.ports.length} published ports, more than the ${MAX_PORTS} allowed`);
+  const seen = new Set<string>();
   for (const port of endpoint.ports) {
     requireOneOf(subject, 'port protocol', port.protocol, ['tcp', 'udp', 'sctp']);
     requireOneOf(subject, 'publish mode', port.publishMode, ['ingress', 'host']);
@@ -157,22 +184,18 @@ function validateEndpoint(subject: string, endpoint: EndpointSpec): void {
         throw invalid(subject, `port ${port.targetPort} in host mode does not support a policy`, help);
       }
     }
-    requireInteger(subject, 'target port', port.targetPort, { least: 1, most: 65_535 });
+    requireInteger(subject, 'target port', port.targetPort, { min: 1, max: 65_535 });
     if (port.publishedPort !== 0) {
-      requireInteger(subject, 'published port', port.publishedPort, { least: 1, most: 65_535 });
+      requireInteger(subject, 'published port', port.publishedPort, { min: 1, max: 65_535 });
     }
     if (endpoint.mode === 'dnsrr' && port.publishMode === 'ingress') {
       const help = 'publish it with mode=host, or use endpoint-mode vip';
       throw invalid(subject, `port ${port.targetPort} in ingress mode needs endpoint-mode vip`, help);
     }
-    const number =
-      port.publishedPort === 0 ? `→${port.targetPort}/${port.publishMode}` : `${port.publishedPort}`;
-    const seen = port.publishedPort === 0 ? chosen : published;
-    if (seen.has(`${number}/${port.protocol}`)) {
-      const shown = port.publishedPort === 0 ? port.targetPort : port.publishedPort;
-      throw invalid(subject, `port ${shown}/${port.protocol} is published twice`);
-    }
-    seen.add(`${number}/${port.protocol}`);
+    const shown = `${port.publishedPort || port.targetPort}/${port.protocol}`;
+    const key = port.publishedPort === 0 ? `${port.publishMode} ${shown}` : shown;
+    if (seen.has(key)) throw invalid(subject, `port ${shown} is published twice`);
+    seen.add(key);
   }
 }
 
@@ -202,15 +225,19 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateMode(subject, spec.mode);
   validateTask(subject, spec.task, spec.mode);
   if (spec.priority !== undefined) {
-    requireInteger(subject, 'priority', spec.priority, { least: -MAX_PRIORITY, most: MAX_PRIORITY });
+    requireInteger(subject, 'priority', spec.priority, { min: -MAX_PRIORITY, max: MAX_PRIORITY });
   }
   validatePolicy(subject, 'update', spec.update);
   validatePolicy(subject, 'rollback', spec.rollback);
   validateEndpoint(subject, spec.endpoint);
   validateIngress(subject, spec);
+  validateSchedule(subject, spec);
+  validateAutoscale(subject, spec, MAX_REPLICAS);
+  validateDeployCommands(subject, spec);
   validateDependencies(subject, spec.dependsOn?.items ?? []);
   validateFixedAddresses(subject, spec);
   validateAvailability(subject, spec);
+  validateRelease(subject, spec);
 }
 
 /** Validates generic reservations: kinds and counts; as in Docker, never names. Throws INVALID_ARGUMENT. */
@@ -223,7 +250,10 @@ export function validateGenericReservation(subject: string, { items }: GenericRe
   }
   const kinds = new Set<string>();
   for (const { kind, name, count } of items) {
-    if (!isGenericWord(kind)) throw invalid(subject, `invalid generic resource name ${quote(kind)}`);
+    if (!isGenericWord(kind)) {
+      const help = 'use letters, digits, ".", "_" and "-", for example GPU';
+      throw invalid(subject, `invalid generic resource name ${quote(kind)}`, help);
+    }
     if (name !== undefined) {
       throw invalid(
         subject,
@@ -233,7 +263,7 @@ export function validateGenericReservation(subject: string, { items }: GenericRe
     }
     if (kinds.has(kind)) throw invalid(subject, `generic resource ${quote(kind)} is given twice`);
     kinds.add(kind);
-    requireInteger(subject, `generic resource ${quote(kind)}`, count, { least: 1, most: 1_000_000_000 });
+    requireInteger(subject, `generic resource ${quote(kind)}`, count, { min: 1, max: 1_000_000_000 });
   }
 }
 
@@ -247,10 +277,10 @@ function validateFixedAddresses(subject: string, spec: ServiceSpec): void {
   if (fixed !== undefined) {
     const problem = `the fixed address ${fixed} needs a service with a single task`;
     const { mode } = spec;
-    if (!('replicas' in mode) || mode.replicas > 1) {
-      const has =
-        'replicas' in mode ? `this service has ${mode.replicas} replicas` : 'this service is global';
-      throw invalid(subject, `${problem}, and ${has}`, 'a fixed vip works with any number of tasks');
+    if (mostReplicas(spec) > 1) {
+      const actual =
+        'replicas' in mode ? `this service has ${mostReplicas(spec)} replicas` : 'this service is global';
+      throw invalid(subject, `${problem}, and ${actual}`, 'a fixed vip works with any number of tasks');
     }
     const policy = (['update', 'rollback'] as const).find((name) => spec[name].order === 'start-first');
     if (policy !== undefined) {
@@ -267,14 +297,12 @@ function validateFixedAddresses(subject: string, spec: ServiceSpec): void {
 /** Validates the options for stopping and moving tasks. Throws INVALID_ARGUMENT. */
 function validateAvailability(subject: string, spec: ServiceSpec): void {
   const { minAvailable, rebalance, onPartition, mode } = spec;
-  const given = [
+  const [option] = [
     ...(minAvailable === undefined ? [] : ['min-available']),
     ...(rebalance === undefined ? [] : ['rebalance']),
     ...(onPartition === undefined ? [] : ['on-partition']),
   ];
-  if (isJob(mode) && given[0] !== undefined) {
-    throw invalid(subject, `${given[0]} cannot be used with jobs`);
-  }
+  if (isJob(mode) && option !== undefined) throw invalid(subject, `${option} cannot be used with jobs`);
   if (minAvailable !== undefined && parseMinAvailable(minAvailable) === undefined) {
     const help = 'use a number of tasks such as 2, or a percentage such as 50%';
     throw invalid(subject, `invalid min-available ${quote(minAvailable)}`, help);
@@ -298,7 +326,6 @@ function validateAvailability(subject: string, spec: ServiceSpec): void {
 /** Every affinity is evaluated again for each group of tasks. */
 const MAX_AFFINITIES = 16;
 
-/** Validates the placement of a service's tasks. Throws INVALID_ARGUMENT. */
 function validatePlacement(subject: string, placement: Placement, mode: ServiceMode): void {
   const { constraints, maxReplicasPerNode, preferences, strategy } = placement;
   requireShortList(subject, 'constraints', constraints);
@@ -314,11 +341,11 @@ function validatePlacement(subject: string, placement: Placement, mode: ServiceM
   }
   for (const { property, maxSkew } of bounds) {
     parseSpread(property);
-    requireInteger(subject, 'max-skew', maxSkew, { least: 1, most: MAX_COUNT });
+    requireInteger(subject, 'max-skew', maxSkew, { min: 1, max: MAX_COUNT });
   }
   validateAffinities(subject, placement);
   if (strategy !== undefined) requireOneOf(subject, 'placement-strategy', strategy, ['spread', 'binpack']);
-  requireInteger(subject, 'replicas-max-per-node', maxReplicasPerNode, { least: 0, most: MAX_COUNT });
+  requireInteger(subject, 'replicas-max-per-node', maxReplicasPerNode, { min: 0, max: MAX_COUNT });
   if (isPerNode(mode) && maxReplicasPerNode > 0) {
     throw invalid(subject, 'replicas-max-per-node can only be used with replicated or replicated-job mode');
   }

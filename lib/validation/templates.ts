@@ -3,9 +3,8 @@ import { templatedTexts, templateFault } from '../services/task-template.ts';
 import { invalid, quote } from './rule.ts';
 
 /**
- * Validates the templates of a service. `stored` is the specification being replaced, if any, which may contain
- * templates that earlier versions accepted. Throws INVALID_ARGUMENT with the template, the available names, and how to
- * correct it.
+ * `stored` is the specification being replaced, if any, which may contain templates that earlier versions
+ * accepted. Throws INVALID_ARGUMENT with the template, the available names, and how to correct it.
  */
 export function validateTemplates(spec: ServiceSpec, stored: ServiceSpec | undefined): void {
   const old = new Set(

@@ -1,16 +1,16 @@
 import type { VolumeDriver } from '../domain/container-spec.ts';
 import { invalid, quote, requireText } from './rule.ts';
 
-/** The driver that mounts folders and storage by itself; each other one is an executable on the node. */
+/** The built-in driver for folders and network storage. Every other driver is an executable on the node. */
 export const LOCAL_DRIVER = 'local';
-/** Docker's plugins have a repository as their name, which no executable has. */
+/** Excludes Docker plugins, which have names such as `vieux/sshfs`. */
 const DRIVER_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 const OPTION_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 const MAX_DRIVER_OPTIONS = 100;
 /** Options of the driver `local`, with Docker's names. */
 const OPTIONS = ['type', 'device', 'o'];
 const MAX_OPTION_LENGTH = 4_000;
-/** Separates the fields of a mount table, and ends its lines. */
+/** Control characters could add fields or lines to a mount table. */
 const CONTROL_CHARACTER = /\p{Cc}/u;
 
 /** Returns the driver of a mount; undefined for a folder of the node. */
@@ -27,7 +27,7 @@ export function canBeDriver(name: string): boolean {
   return DRIVER_NAME.test(name);
 }
 
-/** Checks the driver of a volume and its options. Throws INVALID_ARGUMENT. */
+/** Throws INVALID_ARGUMENT. */
 export function validateVolumeDriver(
   subject: string,
   { name = LOCAL_DRIVER, options }: Pick<VolumeDriver, 'name' | 'options'>,
@@ -40,7 +40,7 @@ export function validateVolumeDriver(
     throw invalid(
       subject,
       `invalid volume driver ${quote(name)}`,
-      'a driver has letters, digits and ._- in its name; plugins of Docker do not run here',
+      'use letters, digits, ".", "_" and "-"; Docker plugins are not supported',
     );
   }
   const names = Object.keys(options);
@@ -48,7 +48,9 @@ export function validateVolumeDriver(
     throw invalid(subject, `a volume driver takes no more than ${MAX_DRIVER_OPTIONS} options`);
   }
   for (const option of names) {
-    if (!OPTION_NAME.test(option)) throw invalid(subject, `invalid option: ${quote(option)}`);
+    if (!OPTION_NAME.test(option)) {
+      throw invalid(subject, `invalid option: ${quote(option)}`, 'use letters, digits, ".", "_" and "-"');
+    }
     validateValue(subject, option, options[option] ?? '');
   }
 }
@@ -56,7 +58,10 @@ export function validateVolumeDriver(
 function validateValue(subject: string, name: string, value: string): void {
   requireText(subject, `option ${name}`, value);
   if (value.length > MAX_OPTION_LENGTH || CONTROL_CHARACTER.test(value)) {
-    throw invalid(subject, `the option ${name} is too long, or contains a control character`);
+    throw invalid(
+      subject,
+      `the option ${name} has a control character or more than ${MAX_OPTION_LENGTH} characters`,
+    );
   }
 }
 
@@ -88,18 +93,19 @@ export interface VolumeMount {
 }
 
 /**
- * Returns the mount for the options of a volume. The kernel's clients of NFS and CIFS get the server's address as an
- * option: `addr` of NFS, or the host of a CIFS share.
+ * The kernel's clients of NFS and CIFS get the server's address as an option: `addr` of NFS, or the host of a
+ * CIFS share.
  */
-export function volumeMountOf(driver: Readonly<Record<string, string>>): VolumeMount {
-  const { type = '', device = '', o = '' } = driver;
+export function volumeMountOf(driverOptions: Readonly<Record<string, string>>): VolumeMount {
+  const { type = '', device = '', o = '' } = driverOptions;
   const options = o.split(',').filter((word) => word !== '');
-  const named = /^(?:nfs4?|cifs|smb3)$/.test(type)
+  const addressOption = /^(?:nfs4?|cifs|smb3)$/.test(type)
     ? options.find((word) => /^(?:addr|ip)=/.test(word))
     : undefined;
-  if (named !== undefined) {
-    const [option = '', host = ''] = named.split('=', 2);
-    return { type, device, options: options.filter((word) => word !== named), address: { option, host } };
+  if (addressOption !== undefined) {
+    const [option = '', host = ''] = addressOption.split('=', 2);
+    const others = options.filter((word) => word !== addressOption);
+    return { type, device, options: others, address: { option, host } };
   }
   const share = /^(?:cifs|smb3)$/.test(type) ? /^\/\/([^/]+)\//.exec(device)?.[1] : undefined;
   return {

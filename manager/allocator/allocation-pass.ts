@@ -18,69 +18,59 @@ import {
 } from '../../lib/domain/objects.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import {
-  isHoldable,
+  isAssignable,
   parseAddress,
   type UsableAddresses,
   usableOfNetwork,
 } from '../../lib/network/ip-address.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import {
-  type AddressHold,
   type AddressSpace,
+  type AssignedNumber,
   addressSpace,
   type SubnetTable,
   subnetTable,
 } from './subnets.ts';
 
-/** The state and decisions of a single allocation pass. */
+/** The state of one run of the allocator: what it has assigned so far, and what is still free. */
 export interface AllocationPass {
   readonly view: StoreView;
   readonly context: DecisionContext;
   readonly cluster: Cluster;
-  /** The networks with all changes of the pass. */
+  /** All networks, with the changes of this pass. */
   readonly networks: Map<string, Network>;
-  /** Services changed by the pass. */
+  /** The services that this pass has changed. */
   readonly services: Map<string, Service>;
-  /** Changed networks, which are written once at the end. */
+  /** The IDs of changed networks, which are written once at the end. */
   readonly changedNetworks: Set<string>;
   /** Why a network has no subnet or a service no endpoint, by ID. */
   readonly problems: Map<string, string>;
-  /** Why a network had no free address for a request, by ID. */
+  /** Networks without free addresses: the reason by the ID of the network. */
   readonly full: Map<string, string>;
-  /** The holders of the addresses assigned in this pass, by `<network id>/<address>`, for both families. */
+  /** Who got each address in this pass, by `<network id>/<address>`, for IPv4 and IPv6. */
   readonly granted: Map<string, string>;
   readonly budget: ChangeBudget;
-  /** True when a refused request may succeed after others release resources. */
+  /** True when something waits for addresses or ports that others may release. */
   isBlocked: boolean;
-  /** Returns the network's subnets; undefined while a required one is missing. */
+  /** Returns the addresses of each subnet of a network; undefined while the network lacks a subnet. */
   readonly spacesOf: (network: Network) => AddressSpace[] | undefined;
-  /** Returns the holder of each address in the network, for both families. */
+  /** Returns who had each address of a network before this pass, for IPv4 and IPv6. */
   readonly holdersOf: (networkId: string) => ReadonlyMap<string, string>;
   readonly ports: () => PortTable;
   readonly subnets: () => SubnetTable;
 }
 
-/** Reports whether an overlay network still needs a subnet. */
+/** Reports whether the network needs an IPv4 or IPv6 subnet that it does not have yet. */
 export function lacksSubnet({ spec, subnet, subnet6 }: Network): boolean {
   return spec.driver === 'overlay' && (subnet === '' || (spec.ipv6 === true && subnet6 === undefined));
 }
 
-function memo<K, V>(make: (key: K) => V): (key: K) => V {
-  const made = new Map<K, V>();
-  return (key) => {
-    const known = made.get(key);
-    if (known !== undefined) return known;
-    const value = make(key);
-    made.set(key, value);
-    return value;
-  };
-}
-
-/** Starts a pass. Address spaces and tables are created on demand. */
+/** Everything that takes long to create is only created when needed. */
 export function beginPass(view: StoreView, context: DecisionContext, cluster: Cluster): AllocationPass {
   const networks = new Map(view.networks);
   const services = new Map<string, Service>();
   const spaces = new Map<string, AddressSpace[]>();
+  const holders = new Map<string, ReadonlyMap<string, string>>();
   let ports: PortTable | undefined;
   let subnets: SubnetTable | undefined;
   return {
@@ -96,16 +86,20 @@ export function beginPass(view: StoreView, context: DecisionContext, cluster: Cl
     budget: emptyBudget(),
     isBlocked: false,
     spacesOf: (network) => {
-      const known = spaces.get(network.id);
-      if (known !== undefined) return known;
+      const existing = spaces.get(network.id);
+      if (existing !== undefined) return existing;
       if (lacksSubnet(network)) return undefined;
       const usable = usableOfNetwork(network);
       if (usable.length === 0) return undefined;
-      const made = spacesOf(usable, holdsOf(view, network.id));
-      spaces.set(network.id, made);
-      return made;
+      const created = createSpaces(usable, addressesOf(view, network.id));
+      spaces.set(network.id, created);
+      return created;
     },
-    holdersOf: memo((networkId: string) => holderNames(view, networkId)),
+    holdersOf: (networkId) => {
+      const names = holders.get(networkId) ?? holderNames(view, networkId);
+      holders.set(networkId, names);
+      return names;
+    },
     ports: () => {
       ports ??= portTable(view.services.values());
       return ports;
@@ -126,7 +120,6 @@ export function put(pass: AllocationPass, object: Exclude<StoreObject, Network>)
   putWithin(pass.budget, object);
 }
 
-/** Records a changed network, replacing an earlier change. */
 export function putNetwork(pass: AllocationPass, network: Network): void {
   pass.networks.set(network.id, network);
   pass.changedNetworks.add(network.id);
@@ -141,22 +134,18 @@ export function finishPass(pass: AllocationPass): void {
   }
 }
 
-/** The published ports and their services during a pass. */
 interface PortTable {
-  /** Returns another service that prevents publishing this port; undefined when it is free. */
+  /** Returns another service that prevents the service from publishing this port; undefined when it is free. */
   conflict(serviceId: string, port: PortConfig): PortHolder | undefined;
-  /** Returns the first port of the automatic range that is neither used nor requested. */
-  firstFree(serviceId: string, protocol: PortProtocol, also: readonly PortConfig[]): number | undefined;
-  /** Replaces the ports of the service. */
+  /** Returns the first port of the range for automatic ports that no service uses or requests. */
+  firstFree(serviceId: string, protocol: PortProtocol, otherPorts: readonly PortConfig[]): number | undefined;
+  /** Replaces the published ports of a service. */
   grant(service: Service, ports: readonly PortConfig[]): void;
 }
 
 interface PortHolder {
   readonly serviceId: string;
   readonly name: string;
-}
-
-interface Holding extends PortHolder {
   readonly publishMode: PortConfig['publishMode'];
 }
 
@@ -164,141 +153,141 @@ function portKey(port: Pick<PortConfig, 'publishedPort' | 'protocol'>): string {
   return `${port.publishedPort}/${port.protocol}`;
 }
 
-/** Creates the table from the services' endpoints and the port numbers in their specifications. */
+/** Creates the table from the endpoints of the services, and the port numbers in their specifications. */
 function portTable(services: Iterable<Service>): PortTable {
-  const granted = new Map<string, Holding[]>();
-  /** The services that request each explicit port number. */
-  const asked = new Map<string, Set<string>>();
-
-  /** The ports of each service. */
+  /** The services that publish each port, by `portKey`. */
+  const holders = new Map<string, PortHolder[]>();
+  /** The IDs of the services whose specification names each port, by `portKey`. */
+  const requested = new Map<string, Set<string>>();
+  /** The published ports of each service, by its ID. */
   const keysOf = new Map<string, readonly string[]>();
 
   const add = (service: Service, ports: readonly PortConfig[]) => {
     keysOf.set(service.id, ports.map(portKey));
     for (const port of ports) {
-      const holding = { serviceId: service.id, name: service.spec.name, publishMode: port.publishMode };
-      const list = granted.get(portKey(port));
-      if (list === undefined) granted.set(portKey(port), [holding]);
-      else list.push(holding);
+      const holder = { serviceId: service.id, name: service.spec.name, publishMode: port.publishMode };
+      const list = holders.get(portKey(port));
+      if (list === undefined) holders.set(portKey(port), [holder]);
+      else list.push(holder);
     }
   };
   for (const service of services) {
     add(service, service.endpoint?.ports ?? []);
     for (const port of service.spec.endpoint.ports) {
       if (port.publishedPort === 0) continue;
-      const askers = asked.get(portKey(port)) ?? new Set<string>();
-      asked.set(portKey(port), askers.add(service.id));
+      const serviceIds = requested.get(portKey(port)) ?? new Set<string>();
+      requested.set(portKey(port), serviceIds.add(service.id));
     }
   }
 
   return {
     conflict: (serviceId, port) =>
-      granted.get(portKey(port))?.find(
-        (holding) =>
-          holding.serviceId !== serviceId &&
+      holders.get(portKey(port))?.find(
+        (holder) =>
+          holder.serviceId !== serviceId &&
           // Several services may use the same port in host mode, each on its own nodes.
-          (holding.publishMode === 'ingress' || port.publishMode === 'ingress'),
+          (holder.publishMode === 'ingress' || port.publishMode === 'ingress'),
       ),
-    firstFree: (serviceId, protocol, also) => {
+    firstFree: (serviceId, protocol, otherPorts) => {
       for (let publishedPort = INGRESS_PORT_FIRST; publishedPort <= INGRESS_PORT_LAST; publishedPort++) {
         const key = portKey({ publishedPort, protocol });
-        const isHeld = granted.get(key)?.some((holding) => holding.serviceId !== serviceId) ?? false;
-        if (!isHeld && !asked.has(key) && !also.some((port) => portKey(port) === key)) return publishedPort;
+        const isHeld = holders.get(key)?.some((holder) => holder.serviceId !== serviceId) ?? false;
+        if (!isHeld && !requested.has(key) && !otherPorts.some((port) => portKey(port) === key))
+          return publishedPort;
       }
       return undefined;
     },
     grant: (service, ports) => {
       for (const key of keysOf.get(service.id) ?? []) {
-        const others = granted.get(key)?.filter((holding) => holding.serviceId !== service.id) ?? [];
-        if (others.length === 0) granted.delete(key);
-        else granted.set(key, others);
+        const others = holders.get(key)?.filter((holder) => holder.serviceId !== service.id) ?? [];
+        if (others.length === 0) holders.delete(key);
+        else holders.set(key, others);
       }
       add(service, ports);
     },
   };
 }
 
-/** The assigned and requested IPv4 addresses of a network. */
-interface NetworkHolds {
-  readonly holds: AddressHold[];
-  readonly asked: Set<number>;
+interface NetworkAddresses {
+  readonly assigned: AssignedNumber[];
+  readonly requested: Set<number>;
 }
 
-const NOTHING: NetworkHolds = { holds: [], asked: new Set() };
-
-function holdsOf(view: StoreView, networkId: string): NetworkHolds {
-  const { holds, asked }: NetworkHolds = { holds: [], asked: new Set() };
-  const hold = (text: string, alive: boolean, createdAtMs: number): void => {
+function addressesOf(view: StoreView, networkId: string): NetworkAddresses {
+  const { assigned, requested }: NetworkAddresses = { assigned: [], requested: new Set() };
+  const addAssigned = (text: string, isInUse: boolean, createdAtMs: number): void => {
     const address = parseAddress(text);
-    if (address !== undefined) holds.push({ address, alive, createdAtMs });
+    if (address !== undefined) assigned.push({ address, isInUse, createdAtMs });
   };
-  const ask = (text: string | undefined): void => {
+  const addRequested = (text: string | undefined): void => {
     const address = text === undefined ? undefined : parseAddress(text);
-    if (address !== undefined) asked.add(address);
+    if (address !== undefined) requested.add(address);
   };
   for (const { status, attachments, createdAtMs } of view.tasksOfNetwork(networkId)) {
-    const alive = !isTerminal(status.state);
-    for (const held of attachments) if (held.networkId === networkId) hold(held.address, alive, createdAtMs);
+    const isInUse = !isTerminal(status.state);
+    for (const attachment of attachments) {
+      if (attachment.networkId === networkId) addAssigned(attachment.address, isInUse, createdAtMs);
+    }
   }
   for (const { endpoint, spec, createdAtMs } of view.services.values()) {
     for (const vip of endpoint?.vips ?? [])
-      if (vip.networkId === networkId) hold(vip.address, true, createdAtMs);
+      if (vip.networkId === networkId) addAssigned(vip.address, true, createdAtMs);
     for (const { target, address, vip } of spec.task.networks) {
       if (target !== networkId) continue;
-      ask(address);
-      ask(vip);
+      addRequested(address);
+      addRequested(vip);
     }
   }
   for (const attachment of view.attachments.values()) {
     if (attachment.networkId !== networkId) continue;
-    hold(attachment.address, true, attachment.createdAtMs);
-    ask(attachment.wantedAddress);
+    addAssigned(attachment.address, true, attachment.createdAtMs);
+    addRequested(attachment.wantedAddress);
   }
-  return { holds, asked };
+  return { assigned, requested };
 }
 
-/** Returns the address spaces of a network's subnets, in the same order. */
-function spacesOf(
+/** Returns the address space of each subnet of a network, in the same order. */
+function createSpaces(
   subnets: readonly UsableAddresses[],
-  { holds, asked }: NetworkHolds = NOTHING,
+  { assigned, requested }: NetworkAddresses,
 ): AddressSpace[] {
-  const [only] = subnets;
-  if (only !== undefined && subnets.length === 1) return [addressSpace(only, holds, asked)];
-  const byStart = subnets.map((usable) => ({ usable, holds: [] as AddressHold[], asked: new Set<number>() }));
-  byStart.sort((left, right) => left.usable.block.first - right.usable.block.first);
+  const parts = subnets.map((usable) => ({
+    usable,
+    assigned: [] as AssignedNumber[],
+    requested: new Set<number>(),
+  }));
+  // A binary search, because a network can have hundreds of subnets and tens of thousands of addresses.
+  const byStart = parts.toSorted((left, right) => left.usable.block.first - right.usable.block.first);
   const partOf = (address: number) => {
     let low = 0;
     let high = byStart.length - 1;
-    // Find the last subnet that begins at or before the address.
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if ((byStart[middle]?.usable.block.first ?? 0) <= address) low = middle;
       else high = middle - 1;
     }
     const part = byStart[low];
-    return part !== undefined && isHoldable(part.usable, address) ? part : undefined;
+    return part !== undefined && isAssignable(part.usable, address) ? part : undefined;
   };
-  for (const each of holds) partOf(each.address)?.holds.push(each);
-  for (const each of asked) partOf(each)?.asked.add(each);
-  const parts = new Map(byStart.map((part) => [part.usable, part]));
-  return subnets.map((usable) => {
-    const part = parts.get(usable);
-    return addressSpace(usable, part?.holds ?? [], part?.asked);
-  });
+  for (const one of assigned) partOf(one.address)?.assigned.push(one);
+  for (const address of requested) partOf(address)?.requested.add(address);
+  return parts.map((part) => addressSpace(part.usable, part.assigned, part.requested));
 }
 
-/** Returns a readable name for the holder of each address in a network, for both families. */
+/** Returns who has each address of a network, for messages: `task web.1.x`. */
 function holderNames(view: StoreView, networkId: string): ReadonlyMap<string, string> {
   const names = new Map<string, string>();
-  const add = (held: { readonly address: string; readonly address6?: string } | undefined, name: string) => {
-    if (held === undefined || held.address === '') return;
-    names.set(held.address, name);
-    if (held.address6 !== undefined) names.set(held.address6, name);
+  const add = (owner: { readonly address: string; readonly address6?: string } | undefined, name: string) => {
+    if (owner === undefined || owner.address === '') return;
+    names.set(owner.address, name);
+    if (owner.address6 !== undefined) names.set(owner.address6, name);
   };
   for (const task of view.tasksOfNetwork(networkId)) {
     if (isTerminal(task.status.state)) continue;
-    const held = task.attachments.find((attachment) => attachment.networkId === networkId);
-    if (held !== undefined) add(held, `task ${taskName(task)}`);
+    add(
+      task.attachments.find((attachment) => attachment.networkId === networkId),
+      `task ${taskName(task)}`,
+    );
   }
   for (const { endpoint, spec } of view.services.values()) {
     add(

@@ -9,9 +9,9 @@ import type {
 } from '../../lib/domain/objects.ts';
 import { withoutUnwantedPorts } from '../store/core/node-use.ts';
 import { type AllocationPass, isPassFull, put } from './allocation-pass.ts';
-import { canHold, type Granted, grantAddress } from './grant.ts';
+import { type Granted, grantAddress, isInSubnets } from './grant.ts';
 
-/** Returns the overlay networks of a service, in its own order. */
+/** Returns the overlay networks of a service in the order of its specification. */
 function overlayNetworks(pass: AllocationPass, service: Service): Granted<readonly Network[]> {
   const networks: Network[] = [];
   for (const { target } of service.spec.task.networks) {
@@ -30,39 +30,43 @@ function samePort(left: PortConfig, right: PortConfig): boolean {
   );
 }
 
-/** Reports whether the endpoint already matches the specification. */
-export function isEndpointCurrent(service: Service, networks: readonly Network[]): boolean {
+/** Reports whether the ports and virtual addresses of the service already match its specification. */
+function isEndpointCurrent(service: Service, networks: readonly Network[]): boolean {
   const { endpoint, spec } = service;
   if (endpoint === undefined || endpoint.mode !== spec.endpoint.mode) return false;
   if (endpoint.ports.length !== spec.endpoint.ports.length) return false;
   const portsAgree = spec.endpoint.ports.every((port, index) => {
-    const given = endpoint.ports[index];
-    if (given === undefined || !samePort(port, given) || port.policy !== given.policy) return false;
-    return port.publishedPort === 0 ? given.publishedPort > 0 : port.publishedPort === given.publishedPort;
+    const assigned = endpoint.ports[index];
+    if (assigned === undefined || !samePort(port, assigned) || port.policy !== assigned.policy) return false;
+    return port.publishedPort === 0
+      ? assigned.publishedPort > 0
+      : port.publishedPort === assigned.publishedPort;
   });
-  const wanted = spec.endpoint.mode === 'vip' ? networks : [];
+  const vipNetworks = spec.endpoint.mode === 'vip' ? networks : [];
   return (
     portsAgree &&
-    endpoint.vips.length === wanted.length &&
-    wanted.every(({ id }) => {
-      const given = endpoint.vips.find(({ networkId }) => networkId === id);
-      return given !== undefined && isAsAsked(service, given);
+    endpoint.vips.length === vipNetworks.length &&
+    vipNetworks.every(({ id }) => {
+      const assigned = endpoint.vips.find(({ networkId }) => networkId === id);
+      return assigned !== undefined && hasRequestedAddresses(service, assigned);
     })
   );
 }
 
-function wishFor({ spec }: Service, networkId: string): NetworkAttachmentSpec | undefined {
+function requestedNetwork({ spec }: Service, networkId: string): NetworkAttachmentSpec | undefined {
   return spec.task.networks.find(({ target }) => target === networkId);
 }
 
-/** Reports whether a virtual address is the requested one, if any. */
-function isAsAsked(service: Service, { networkId, address, address6 }: VirtualAddress): boolean {
-  const wish = wishFor(service, networkId);
-  return (wish?.vip ?? address) === address && (wish?.vip6 ?? address6) === address6;
+function hasRequestedAddresses(service: Service, { networkId, address, address6 }: VirtualAddress): boolean {
+  const request = requestedNetwork(service, networkId);
+  return (request?.vip ?? address) === address && (request?.vip6 ?? address6) === address6;
 }
 
-/** Releases ports that a waiting service no longer requests and others may need. Returns false without any. */
-function takeUnwantedPorts(pass: AllocationPass, serviceId: string): boolean {
+/**
+ * Releases the ports that a service still has but no longer requests, because another service needs one. Returns false
+ * if there are none.
+ */
+function releaseUnwantedPorts(pass: AllocationPass, serviceId: string): boolean {
   const holder = currentService(pass, serviceId);
   if (holder === undefined) return false;
   const next = withoutUnwantedPorts(holder);
@@ -73,19 +77,18 @@ function takeUnwantedPorts(pass: AllocationPass, serviceId: string): boolean {
   return true;
 }
 
-/** Returns the service with the changes of the pass. */
 function currentService(pass: AllocationPass, serviceId: string): Service | undefined {
   return pass.services.get(serviceId) ?? pass.view.services.get(serviceId);
 }
 
 function grantPorts(pass: AllocationPass, service: Service): Granted<readonly PortConfig[]> {
   const table = pass.ports();
-  const wanted = service.spec.endpoint.ports;
-  const granted: PortConfig[] = wanted.filter((port) => port.publishedPort !== 0);
+  const requested = service.spec.endpoint.ports;
+  const granted: PortConfig[] = requested.filter((port) => port.publishedPort !== 0);
   for (const port of granted) {
     let holder = table.conflict(service.id, port);
     while (holder !== undefined) {
-      if (!takeUnwantedPorts(pass, holder.serviceId)) {
+      if (!releaseUnwantedPorts(pass, holder.serviceId)) {
         const shown = `${port.publishedPort}/${port.protocol}`;
         return { problem: `port ${shown} is already published by service ${holder.name}` };
       }
@@ -93,7 +96,7 @@ function grantPorts(pass: AllocationPass, service: Service): Granted<readonly Po
     }
   }
   const result: PortConfig[] = [];
-  for (const port of wanted) {
+  for (const port of requested) {
     if (port.publishedPort !== 0) {
       result.push(port);
       continue;
@@ -109,7 +112,7 @@ function grantPorts(pass: AllocationPass, service: Service): Granted<readonly Po
   return { value: result };
 }
 
-/** Returns the previous number of this port if still possible, otherwise the first free one. */
+/** Returns the port number that the service had before, or the first free one if that is no longer possible. */
 function choosePort(
   pass: AllocationPass,
   service: Service,
@@ -118,12 +121,12 @@ function choosePort(
 ): number | undefined {
   const table = pass.ports();
   const before = service.endpoint?.ports.find(
-    (given) =>
-      samePort(given, port) &&
-      given.publishedPort >= INGRESS_PORT_FIRST &&
-      given.publishedPort <= INGRESS_PORT_LAST &&
+    (assigned) =>
+      samePort(assigned, port) &&
+      assigned.publishedPort >= INGRESS_PORT_FIRST &&
+      assigned.publishedPort <= INGRESS_PORT_LAST &&
       !granted.some(
-        (other) => other.publishedPort === given.publishedPort && other.protocol === given.protocol,
+        (other) => other.publishedPort === assigned.publishedPort && other.protocol === assigned.protocol,
       ),
   );
   if (before !== undefined && table.conflict(service.id, before) === undefined) return before.publishedPort;
@@ -138,19 +141,23 @@ function grantAddresses(
   const vips: VirtualAddress[] = [];
   for (const network of networks) {
     const before = service.endpoint?.vips.find((vip) => vip.networkId === network.id);
-    if (before !== undefined && isAsAsked(service, before) && canHold(pass, network, before.address)) {
+    if (
+      before !== undefined &&
+      hasRequestedAddresses(service, before) &&
+      isInSubnets(pass, network, before.address)
+    ) {
       vips.push(before);
       continue;
     }
-    const wish = wishFor(service, network.id);
-    const given = grantAddress(pass, {
+    const request = requestedNetwork(service, network.id);
+    const address = grantAddress(pass, {
       network,
-      address: wish?.vip,
-      address6: wish?.vip6,
+      address: request?.vip,
+      address6: request?.vip6,
       holder: `service ${service.spec.name}`,
     });
-    if ('problem' in given) return given;
-    vips.push({ networkId: network.id, ...given.value });
+    if ('problem' in address) return address;
+    vips.push({ networkId: network.id, ...address.value });
   }
   return { value: vips };
 }
@@ -168,7 +175,10 @@ function grantEndpoint(
   return { value: { mode, ports: ports.value, vips: vips.value } };
 }
 
-/** Updates missing or outdated endpoints, keeping unchanged parts. Records failures in `problems`. */
+/**
+ * Assigns published ports and virtual addresses to the services that lack them or whose specification has changed. What
+ * is still correct stays the same. Failures are recorded in `problems`.
+ */
 export function allocateEndpoints(pass: AllocationPass, serviceIds: Iterable<string>): void {
   for (const serviceId of serviceIds) {
     const service = currentService(pass, serviceId);

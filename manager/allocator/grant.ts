@@ -4,7 +4,7 @@ import {
   formatAddress,
   formatAddress6,
   formatBlock,
-  isHoldable,
+  isAssignable,
   parseAddress,
   parseBlock,
   parseBlock6,
@@ -24,36 +24,37 @@ import {
 /** An assigned value, or why there is none. */
 export type Granted<T> = { readonly value: T } | { readonly problem: string };
 
-/** The limit of additional subnets of a network: 64,515 addresses in /24 subnets. */
-export const MAX_MORE_SUBNETS = 255;
+/**
+ * When all addresses of a network are in use, it gets additional subnets. With /24 subnets, 64,515 addresses are
+ * possible.
+ */
+const MAX_MORE_SUBNETS = 255;
 
-/** A request for an address. */
-export interface AddressWish {
+export interface AddressRequest {
   readonly network: Network;
-  /** Absent for any address. */
+  /** The address that the user requested; absent for any free one. */
   readonly address?: string | undefined;
   readonly address6?: string | undefined;
-  /** The holder's name in messages: `task web.1.x`. */
+  /** Who gets the address, for messages: `task web.1.x`. */
   readonly holder: string;
 }
 
-export interface GivenAddress {
+export interface AssignedAddress {
   readonly address: string;
   /** Absent in a network without IPv6. */
   readonly address6?: string;
 }
 
-function part(address: number, spaces: readonly AddressSpace[]): AddressSpace | undefined {
-  return spaces.find(({ usable }) => isHoldable(usable, address));
+function spaceOf(address: number, spaces: readonly AddressSpace[]): AddressSpace | undefined {
+  return spaces.find(({ usable }) => isAssignable(usable, address));
 }
 
-/** Returns the message for an address that is already in use. */
-function heldProblem(pass: AllocationPass, { network }: AddressWish, text: string): string {
+function addressInUse(pass: AllocationPass, { network }: AddressRequest, text: string): string {
   const holder = pass.granted.get(`${network.id}/${text}`) ?? pass.holdersOf(network.id).get(text);
-  return `network ${network.spec.name}: the address ${text} is in use by ${holder ?? 'another'}`;
+  return `network ${network.spec.name}: the address ${text} is in use by ${holder ?? 'another task or container'}`;
 }
 
-/** Returns why the network cannot grow; undefined when it can. */
+/** Returns why a network cannot get another subnet; undefined when it can. */
 function growthProblem(pass: AllocationPass, network: Network): string | undefined {
   if (network.spec.subnet !== undefined) return 'its subnet was set explicitly, so it cannot grow';
   const grown = network.moreSubnets?.length ?? 0;
@@ -62,7 +63,7 @@ function growthProblem(pass: AllocationPass, network: Network): string | undefin
   return 'problem' in choice ? choice.problem : undefined;
 }
 
-/** Adds a subnet to a full network; undefined when impossible. */
+/** Adds a subnet to a full network, and returns its addresses; undefined when it cannot get another one. */
 function grow(pass: AllocationPass, given: Network, spaces: AddressSpace[]): AddressSpace | undefined {
   const network = pass.networks.get(given.id) ?? given;
   if (growthProblem(pass, network) !== undefined) return undefined;
@@ -77,23 +78,26 @@ function grow(pass: AllocationPass, given: Network, spaces: AddressSpace[]): Add
   return space;
 }
 
-/** Returns the message for a full network, with counts; undefined when it can grow. */
+/** Returns the message for a network without free addresses; undefined when it can get another subnet. */
 export function explainFull(pass: AllocationPass, given: Network): string | undefined {
   const network = pass.networks.get(given.id) ?? given;
-  const why = growthProblem(pass, network);
-  if (why === undefined) return undefined;
+  const reason = growthProblem(pass, network);
+  if (reason === undefined) return undefined;
   const spaces = pass.spacesOf(network) ?? [];
   const total = spaces.reduce((sum, { usable }) => sum + usable.count, 0);
   const [only] = spaces;
-  const where =
+  const range =
     spaces.length === 1 && only !== undefined
       ? (network.spec.ipRange ?? formatBlock(only.usable.block))
       : `its ${spaces.length} subnets`;
-  const asked = spaces.some((space) => [...space.asked].some((address) => !space.used.has(address)));
-  const state = asked ? 'in use or requested' : 'in use';
-  return `network ${network.spec.name}: all ${total} addresses of ${where} are ${state}, and ${why}`;
+  const hasRequests = spaces.some((space) =>
+    [...space.requested].some((address) => !space.used.has(address)),
+  );
+  const state = hasRequests ? 'in use or requested' : 'in use';
+  return `network ${network.spec.name}: all ${total} addresses of ${range} are ${state}, and ${reason}`;
 }
 
+/** Takes any free address, if necessary from an additional subnet. */
 function takeAny(
   pass: AllocationPass,
   network: Network,
@@ -103,80 +107,88 @@ function takeAny(
     const address = takeAddress(space);
     if (address !== undefined) return { value: [space, address] };
   }
-  const known = pass.full.get(network.id);
-  if (known !== undefined) return { problem: known };
-  const more = grow(pass, network, spaces);
-  const address = more === undefined ? undefined : takeAddress(more);
-  if (more !== undefined && address !== undefined) return { value: [more, address] };
+  const knownProblem = pass.full.get(network.id);
+  if (knownProblem !== undefined) return { problem: knownProblem };
+  const newSpace = grow(pass, network, spaces);
+  const address = newSpace === undefined ? undefined : takeAddress(newSpace);
+  if (newSpace !== undefined && address !== undefined) return { value: [newSpace, address] };
   const problem = explainFull(pass, network) ?? `network ${network.spec.name} has no free address`;
   pass.full.set(network.id, problem);
   return { problem };
 }
 
-function takeWanted(
+function takeRequested(
   pass: AllocationPass,
-  wish: AddressWish,
+  request: AddressRequest,
   text: string,
   spaces: readonly AddressSpace[],
 ): Granted<readonly [AddressSpace, number]> {
   const address = parseAddress(text);
-  const space = address === undefined ? undefined : part(address, spaces);
+  const space = address === undefined ? undefined : spaceOf(address, spaces);
   if (address === undefined || space === undefined) {
-    return { problem: `network ${wish.network.spec.name}: the address ${text} is not usable` };
+    return {
+      problem: `network ${request.network.spec.name}: the address ${text} is outside of its subnets or reserved`,
+    };
   }
-  if (!claimAddress(space, address)) return { problem: heldProblem(pass, wish, text) };
+  if (!claimAddress(space, address)) return { problem: addressInUse(pass, request, text) };
   return { value: [space, address] };
 }
 
-/** Returns the IPv6 address that belongs to an IPv4 address; undefined in a network without IPv6. */
-function address6Of(pass: AllocationPass, wish: AddressWish, address: number): Granted<string | undefined> {
-  const { network, address6: wanted } = wish;
+/**
+ * Returns the requested IPv6 address or, without a request, the one that follows from the IPv4 address. Returns the
+ * value undefined in a network without IPv6.
+ */
+function address6Of(
+  pass: AllocationPass,
+  request: AddressRequest,
+  address: number,
+): Granted<string | undefined> {
+  const { network, address6: wanted } = request;
   const block = parseBlock6(pass.networks.get(network.id)?.subnet6 ?? network.subnet6 ?? '');
   if (block === undefined) return { value: undefined };
   const embedded = formatAddress6(embedAddress(block, address));
   if (wanted === undefined || wanted === embedded) return { value: embedded };
   const isHeld = pass.granted.has(`${network.id}/${wanted}`) || pass.holdersOf(network.id).has(wanted);
-  return isHeld ? { problem: heldProblem(pass, wish, wanted) } : { value: wanted };
+  return isHeld ? { problem: addressInUse(pass, request, wanted) } : { value: wanted };
 }
 
-/** Assigns an address of each family that the network has. */
-export function grantAddress(pass: AllocationPass, wish: AddressWish): Granted<GivenAddress> {
-  const { network, address: wanted } = wish;
+/** Assigns an IPv4 address and, in a network with IPv6, an IPv6 address. */
+export function grantAddress(pass: AllocationPass, request: AddressRequest): Granted<AssignedAddress> {
+  const { network, address: wanted } = request;
   const spaces = pass.spacesOf(network);
   if (spaces === undefined) {
     return { problem: pass.problems.get(network.id) ?? `network ${network.spec.name} has no subnet yet` };
   }
   const taken =
-    wanted === undefined ? takeAny(pass, network, spaces) : takeWanted(pass, wish, wanted, spaces);
+    wanted === undefined ? takeAny(pass, network, spaces) : takeRequested(pass, request, wanted, spaces);
   if ('problem' in taken) return taken;
   const [space, number] = taken.value;
-  const address6 = address6Of(pass, wish, number);
+  const address6 = address6Of(pass, request, number);
   if ('problem' in address6) {
     returnAddress(space, number);
     return address6;
   }
   const address = formatAddress(number);
-  pass.granted.set(`${network.id}/${address}`, wish.holder);
+  pass.granted.set(`${network.id}/${address}`, request.holder);
   if (address6.value === undefined) return { value: { address } };
-  pass.granted.set(`${network.id}/${address6.value}`, wish.holder);
+  pass.granted.set(`${network.id}/${address6.value}`, request.holder);
   return { value: { address, address6: address6.value } };
 }
 
-/** Releases addresses assigned in the same pass. */
+/** Releases addresses that were assigned in this pass. */
 export function returnGrant(
   pass: AllocationPass,
   network: Network,
-  { address, address6 }: GivenAddress,
+  { address, address6 }: AssignedAddress,
 ): void {
   const number = parseAddress(address);
-  const space = number === undefined ? undefined : part(number, pass.spacesOf(network) ?? []);
+  const space = number === undefined ? undefined : spaceOf(number, pass.spacesOf(network) ?? []);
   if (number !== undefined && space !== undefined) returnAddress(space, number);
   pass.granted.delete(`${network.id}/${address}`);
   pass.granted.delete(`${network.id}/${address6 ?? ''}`);
 }
 
-/** Reports whether the address is usable in the network's current subnets. */
-export function canHold(pass: AllocationPass, network: Network, text: string): boolean {
+export function isInSubnets(pass: AllocationPass, network: Network, text: string): boolean {
   const address = parseAddress(text);
-  return address !== undefined && part(address, pass.spacesOf(network) ?? []) !== undefined;
+  return address !== undefined && spaceOf(address, pass.spacesOf(network) ?? []) !== undefined;
 }

@@ -1,6 +1,7 @@
 import { DEFAULT_CLUSTER_SPEC, HOST_NETWORK_NAME, INGRESS_NETWORK_NAME } from '../../lib/defaults.ts';
+import { newObject } from '../../lib/domain/new-object.ts';
 import type { Network } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import {
   type AddressBlock,
   blockContaining,
@@ -10,29 +11,32 @@ import {
 } from '../../lib/network/ip-address.ts';
 import type { DecisionContext } from '../store/store.ts';
 
-/** The size of the ingress network and of the router subnet, if the pool is large enough. */
-const WIDE_PREFIX_LENGTH = 16;
-/** In a small pool each of the two gets a quarter, which leaves half for other networks. */
+/** The prefix length of the ingress network and of the router subnet, if the pool is large enough. */
+const LARGE_PREFIX_LENGTH = 16;
+/** In a small pool, each of these two subnets gets a quarter of the addresses, so half is left for other networks. */
 const QUARTER_BITS = 2;
 
 function firstPool(pools: readonly string[]): AddressBlock {
   const block = parseBlock(pools[0] ?? '');
   if (block === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `the address pool "${pools[0] ?? ''}" is not a subnet`, {
+    throw invalidArgument(`invalid address pool "${pools[0] ?? ''}": it must be a subnet`, {
       help: 'for example: 10.0.0.0/8',
     });
   }
   return block;
 }
 
-function wideLength(pool: AddressBlock): number {
-  return Math.max(WIDE_PREFIX_LENGTH, pool.prefixLength + QUARTER_BITS);
+function largePrefixLength(pool: AddressBlock): number {
+  return Math.max(LARGE_PREFIX_LENGTH, pool.prefixLength + QUARTER_BITS);
 }
 
-/** Returns the nodes' router block: the last /16 of the first pool, or the last quarter of a small pool. */
+/**
+ * Returns the subnet for the router addresses of nodes: the last /16 of the first pool, or the last quarter of a small
+ * pool.
+ */
 export function routerSubnetFor(pools: readonly string[]): string {
   const pool = firstPool(pools);
-  return formatBlock(blockContaining(blockLast(pool), wideLength(pool)));
+  return formatBlock(blockContaining(blockLast(pool), largePrefixLength(pool)));
 }
 
 /**
@@ -45,23 +49,17 @@ export function initialNetworks(
   pool6?: string,
 ): readonly Network[] {
   const pool = firstPool(pools);
-  const meta = () => ({
-    id: context.newId(),
-    version: 0,
-    createdAtMs: context.nowMs,
-    updatedAtMs: context.nowMs,
-  });
-  const plain = { labels: {}, internal: false, attachable: false };
-  const ingressSubnet = formatBlock(blockContaining(pool.first, wideLength(pool)));
+  const common = { labels: {}, internal: false, attachable: false };
+  const subnet = formatBlock(blockContaining(pool.first, largePrefixLength(pool)));
   return [
     {
       kind: 'network',
-      ...meta(),
+      ...newObject(context),
       spec: {
-        ...plain,
+        ...common,
         name: INGRESS_NETWORK_NAME,
         driver: 'overlay',
-        subnet: ingressSubnet,
+        subnet,
         ingress: true,
         ...(pool6 === undefined ? {} : { ipv6: true }),
       },
@@ -69,8 +67,8 @@ export function initialNetworks(
     },
     {
       kind: 'network',
-      ...meta(),
-      spec: { ...plain, name: HOST_NETWORK_NAME, driver: 'host', ingress: false },
+      ...newObject(context),
+      spec: { ...common, name: HOST_NETWORK_NAME, driver: 'host', ingress: false },
       subnet: '',
     },
   ];

@@ -7,7 +7,7 @@ import {
   blocksOverlap6,
   formatBlock,
   formatBlock6,
-  isHoldable,
+  isAssignable,
   parseAddress,
   parseAddress6,
   parseBlock,
@@ -16,10 +16,15 @@ import {
 } from '../../lib/network/ip-address.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** A block that new subnets must not overlap, with its name. */
-export interface TakenBlock<Block> {
+/*
+ * The first half of this file finds free subnets for networks, and the second half free addresses in a subnet.
+ */
+
+/** A block of addresses that is in use, so new subnets must not overlap it. */
+interface UsedBlock<Block> {
   readonly block: Block;
-  readonly holder: string;
+  /** Who uses it, for messages: `network web`. */
+  readonly user: string;
 }
 
 export type SubnetChoice = { readonly subnet: string } | { readonly problem: string };
@@ -27,24 +32,27 @@ export type SubnetChoice = { readonly subnet: string } | { readonly problem: str
 /** Prefix length of assigned IPv6 subnets (RFC 4291, 2.5.1). */
 const SUBNET_LENGTH_6 = 64;
 
-/** The blocks that new subnets must not overlap, during a pass. */
+/**
+ * The blocks that new subnets must not overlap. Each pass of the allocator creates a table and adds new subnets to it.
+ */
 export interface SubnetTable {
-  /** Blocks in use, which cause an error. */
-  readonly taken: TakenBlock<AddressBlock>[];
-  readonly taken6: TakenBlock<AddressBlock6>[];
-  /** Sorted blocks that automatic choices avoid: those in use, and those requested by waiting networks. */
+  /** The blocks in use. A subnet that a user requests may not overlap them. */
+  readonly used: UsedBlock<AddressBlock>[];
+  readonly used6: UsedBlock<AddressBlock6>[];
+  /** What automatic subnets avoid, sorted: the blocks in use, and those that users requested for waiting networks. */
   readonly spans: Span[];
-  /** Like `spans`, plus the nodes' routes, which are avoided if possible. */
-  readonly widerSpans: Span[];
-  /** The same for IPv6, as /64 subnets counted from the start of the cluster's pool, which fit into a double. */
+  /** `spans` and the routes of the nodes, which automatic subnets avoid if possible. */
+  readonly spansWithRoutes: Span[];
+  /** The same for IPv6. To fit in numbers, these spans count the /64 subnets from the start of `pool6`. */
   readonly spans6: Span[];
-  readonly widerSpans6: Span[];
+  readonly spansWithRoutes6: Span[];
+  /** The pool of the cluster for IPv6 subnets. */
   readonly pool6: AddressBlock6 | undefined;
 }
 
 const SUBNET_SIZE_6 = 2n ** BigInt(128 - SUBNET_LENGTH_6);
 
-/** Returns the part of the IPv6 pool that a block covers, in the same numbers. */
+/** Returns the part of the IPv6 pool that a block covers, counted in /64 subnets. */
 function spanOf6(pool: AddressBlock6 | undefined, block: AddressBlock6): Span | undefined {
   if (pool === undefined || !blocksOverlap6(pool, block)) return undefined;
   const first = block.first < pool.first ? 0 : Number((block.first - pool.first) / SUBNET_SIZE_6);
@@ -55,26 +63,28 @@ function spanOf(block: AddressBlock): Span {
   return { first: block.first, last: blockLast(block) };
 }
 
-/** Marks a subnet of either family as used. */
-export function takeSubnet(table: SubnetTable, text: string, holder: string): void {
+/** Adds an IPv4 or IPv6 subnet to the blocks in use. */
+export function takeSubnet(table: SubnetTable, text: string, user: string): void {
   const block = parseBlock(text);
   if (block !== undefined) {
-    table.taken.push({ block, holder });
+    table.used.push({ block, user });
     insertSpan(table.spans, spanOf(block));
-    insertSpan(table.widerSpans, spanOf(block));
+    insertSpan(table.spansWithRoutes, spanOf(block));
     return;
   }
   const block6 = parseBlock6(text);
   if (block6 === undefined) return;
-  table.taken6.push({ block: block6, holder });
+  table.used6.push({ block: block6, user });
   const span = spanOf6(table.pool6, block6);
   if (span === undefined) return;
   insertSpan(table.spans6, span);
-  insertSpan(table.widerSpans6, span);
+  insertSpan(table.spansWithRoutes6, span);
 }
 
-/** Returns the used blocks: subnets of networks, router addresses and the nodes' own addresses. */
-function* heldBlocks(view: StoreView, cluster: Cluster): Generator<readonly [string, string]> {
+/**
+ * Returns the blocks in use with their users: networks, the router addresses of nodes, and the nodes' own addresses.
+ */
+function* usedBlocks(view: StoreView, cluster: Cluster): Generator<readonly [string, string]> {
   yield [cluster.routerSubnet, 'the router addresses of the nodes'];
   for (const { spec, subnet, subnet6 = '', moreSubnets = [] } of view.networks.values()) {
     for (const text of [subnet, subnet6, ...moreSubnets]) yield [text, `network ${spec.name}`];
@@ -88,43 +98,43 @@ function* heldBlocks(view: StoreView, cluster: Cluster): Generator<readonly [str
   }
 }
 
-/** Creates the table. Automatic choices avoid the subnets requested by the `waiting` networks. */
+/** `waiting` has the networks without a subnet, whose requested subnets stay free for them. */
 export function subnetTable(view: StoreView, cluster: Cluster, waiting: readonly Network[]): SubnetTable {
-  const taken: TakenBlock<AddressBlock>[] = [];
-  const taken6: TakenBlock<AddressBlock6>[] = [];
-  for (const [text, holder] of heldBlocks(view, cluster)) {
+  const used: UsedBlock<AddressBlock>[] = [];
+  const used6: UsedBlock<AddressBlock6>[] = [];
+  for (const [text, user] of usedBlocks(view, cluster)) {
     const block = parseBlock(text);
     const block6 = block === undefined ? parseBlock6(text) : undefined;
-    if (block !== undefined) taken.push({ block, holder });
-    else if (block6 !== undefined) taken6.push({ block: block6, holder });
+    if (block !== undefined) used.push({ block, user });
+    else if (block6 !== undefined) used6.push({ block: block6, user });
   }
-  const asked = waiting.flatMap(({ spec }) => parseBlock(spec.subnet ?? '') ?? []);
-  const asked6 = waiting.flatMap(({ spec }) => parseBlock6(spec.subnet6 ?? '') ?? []);
+  const requested = waiting.flatMap(({ spec }) => parseBlock(spec.subnet ?? '') ?? []);
+  const requested6 = waiting.flatMap(({ spec }) => parseBlock6(spec.subnet6 ?? '') ?? []);
   const routes = new Set(
     [...view.nodes.values()].flatMap(({ description }) => description?.hostRoutes ?? []),
   );
   const byFirst = (left: Span, right: Span) => left.first - right.first;
-  const spans = [...taken.map(({ block }) => block), ...asked].map(spanOf).sort(byFirst);
+  const spans = [...used.map(({ block }) => block), ...requested].map(spanOf).sort(byFirst);
   const routeSpans = [...routes].flatMap((text) => parseBlock(text) ?? []).map(spanOf);
   const pool6 = parseBlock6(cluster.spec.defaultAddressPool6 ?? '');
   const toSpan6 = (block: AddressBlock6) => spanOf6(pool6, block) ?? [];
-  const spans6 = [...taken6.map(({ block }) => block), ...asked6].flatMap(toSpan6).sort(byFirst);
+  const spans6 = [...used6.map(({ block }) => block), ...requested6].flatMap(toSpan6).sort(byFirst);
   const routeSpans6 = [...routes].flatMap((text) => parseBlock6(text) ?? []).flatMap(toSpan6);
   return {
-    taken,
-    taken6,
+    used,
+    used6,
     spans,
-    widerSpans: [...spans, ...routeSpans].sort(byFirst),
+    spansWithRoutes: [...spans, ...routeSpans].sort(byFirst),
     spans6,
-    widerSpans6: [...spans6, ...routeSpans6].sort(byFirst),
+    spansWithRoutes6: [...spans6, ...routeSpans6].sort(byFirst),
     pool6,
   };
 }
 
-/** Returns the next free subnet of the IPv4 pools, avoiding the nodes' routes if possible. */
+/** Returns the next free subnet in the IPv4 pools. It does not overlap routes of the nodes if that is possible. */
 export function nextSubnet(cluster: Cluster, table: SubnetTable): SubnetChoice {
   const { defaultAddressPools: pools, defaultAddressPoolMaskLength: length } = cluster.spec;
-  for (const spans of [table.widerSpans, table.spans]) {
+  for (const spans of [table.spansWithRoutes, table.spans]) {
     for (const text of pools) {
       const pool = parseBlock(text);
       if (pool === undefined || length < pool.prefixLength) continue;
@@ -135,15 +145,15 @@ export function nextSubnet(cluster: Cluster, table: SubnetTable): SubnetChoice {
   return { problem: `no free /${length} subnet in the address pools (${pools.join(', ')})` };
 }
 
-/** Returns the next free /64 of the IPv6 pool, avoiding the nodes' routes if possible. */
+/** Returns the next free /64 in the IPv6 pool. It does not overlap routes of the nodes if that is possible. */
 function nextSubnet6(cluster: Cluster, table: SubnetTable): SubnetChoice {
   const { pool6 } = table;
   if (pool6 === undefined) return { problem: 'the cluster has no IPv6 address pool' };
   const within = { first: 0, last: 2 ** (SUBNET_LENGTH_6 - pool6.prefixLength) - 1 };
-  for (const spans of [table.widerSpans6, table.spans6]) {
-    const place = firstGap(spans, within, 1);
-    if (place === undefined) continue;
-    const first = pool6.first + BigInt(place) * SUBNET_SIZE_6;
+  for (const spans of [table.spansWithRoutes6, table.spans6]) {
+    const index = firstGap(spans, within, 1);
+    if (index === undefined) continue;
+    const first = pool6.first + BigInt(index) * SUBNET_SIZE_6;
     return { subnet: formatBlock6({ first, prefixLength: SUBNET_LENGTH_6 }) };
   }
   const pool = cluster.spec.defaultAddressPool6;
@@ -154,61 +164,65 @@ function overlap(name: string, subnet: string, other: string): SubnetChoice {
   return { problem: `network ${name}: the subnet ${subnet} overlaps ${other}` };
 }
 
-function named(name: string, choice: SubnetChoice): SubnetChoice {
+function withNetworkName(name: string, choice: SubnetChoice): SubnetChoice {
   return 'problem' in choice ? { problem: `network ${name}: ${choice.problem}` } : choice;
 }
 
-/** Returns the network's requested IPv4 subnet, or the first free one of the pools. */
+/** Returns the IPv4 subnet that the user requested for the network, or the next free one in the pools. */
 export function chooseSubnet(network: Network, cluster: Cluster, table: SubnetTable): SubnetChoice {
   const { name, subnet } = network.spec;
-  if (subnet === undefined) return named(name, nextSubnet(cluster, table));
-  const wanted = parseBlock(subnet);
-  if (wanted === undefined) return { problem: `network ${name}: "${subnet}" is not a subnet` };
-  const inTheWay = table.taken.find(({ block }) => blocksOverlap(block, wanted));
-  if (inTheWay === undefined) return { subnet: formatBlock(wanted) };
-  return overlap(name, subnet, `${formatBlock(inTheWay.block)}, ${inTheWay.holder}`);
+  if (subnet === undefined) return withNetworkName(name, nextSubnet(cluster, table));
+  const requested = parseBlock(subnet);
+  if (requested === undefined)
+    return {
+      problem: `network ${name}: invalid subnet "${subnet}", expected an address with a prefix length like 10.1.0.0/24`,
+    };
+  const conflict = table.used.find(({ block }) => blocksOverlap(block, requested));
+  if (conflict === undefined) return { subnet: formatBlock(requested) };
+  return overlap(name, subnet, `${formatBlock(conflict.block)}, ${conflict.user}`);
 }
 
 /** Like {@link chooseSubnet}, for IPv6. */
 export function chooseSubnet6(network: Network, cluster: Cluster, table: SubnetTable): SubnetChoice {
   const { name, subnet6 } = network.spec;
-  if (subnet6 === undefined) return named(name, nextSubnet6(cluster, table));
-  const wanted = parseBlock6(subnet6);
-  if (wanted === undefined) return { problem: `network ${name}: "${subnet6}" is not an IPv6 subnet` };
-  const inTheWay = table.taken6.find(({ block }) => blocksOverlap6(block, wanted));
-  if (inTheWay === undefined) return { subnet: formatBlock6(wanted) };
-  return overlap(name, subnet6, `${formatBlock6(inTheWay.block)}, ${inTheWay.holder}`);
+  if (subnet6 === undefined) return withNetworkName(name, nextSubnet6(cluster, table));
+  const requested = parseBlock6(subnet6);
+  if (requested === undefined)
+    return {
+      problem: `network ${name}: invalid IPv6 subnet "${subnet6}", expected a prefix like fd00:1::/64`,
+    };
+  const conflict = table.used6.find(({ block }) => blocksOverlap6(block, requested));
+  if (conflict === undefined) return { subnet: formatBlock6(requested) };
+  return overlap(name, subnet6, `${formatBlock6(conflict.block)}, ${conflict.user}`);
 }
 
-/** Returns the used router addresses as numbers, with the creation time of their node. */
-export function routerHolds(view: StoreView): { address: number; alive: true; createdAtMs: number }[] {
-  const holds: { address: number; alive: true; createdAtMs: number }[] = [];
-  for (const node of view.nodes.values()) {
-    const address = parseAddress(node.routerAddress);
-    if (address !== undefined) holds.push({ address, alive: true, createdAtMs: node.createdAtMs });
-  }
-  return holds;
+export function routerAddresses(view: StoreView): readonly AssignedNumber[] {
+  return [...view.nodes.values()].flatMap(({ routerAddress, createdAtMs }) => {
+    const address = parseAddress(routerAddress);
+    return address === undefined ? [] : [{ address, isInUse: true, createdAtMs }];
+  });
 }
 
-/** The addresses of a subnet, derived from the stored objects in each pass. */
+/** Which addresses of a subnet are free. Each pass of the allocator determines this from the stored objects. */
 export interface AddressSpace {
   readonly usable: UsableAddresses;
-  /** In use: never assigned again. */
   readonly used: Set<number>;
-  /** Recently used: only assigned when nothing else is left. */
+  /** The addresses of tasks that have ended, which are only assigned when no others are free. */
   readonly avoided: Set<number>;
-  /** Explicitly requested: reserved for the requester. */
-  readonly asked: ReadonlySet<number>;
-  /** The number of addresses available without an explicit request. */
+  /** The addresses that users requested for a service or container, and that nobody else gets. */
+  readonly requested: ReadonlySet<number>;
+  /** The number of free addresses that nobody requested. */
   free: number;
   /** The search starts after this address, so that a released one is reused as late as possible. */
   cursor: number;
 }
 
-export interface AddressHold {
+/** An IPv4 address, as a number, that a stored object has. */
+export interface AssignedNumber {
   readonly address: number;
-  readonly alive: boolean;
-  /** The holder's creation time: the newest holder shows where the last search ended. */
+  /** False if it belongs to a task that has ended. */
+  readonly isInUse: boolean;
+  /** When the object was created. The newest object has the address with which the last search ended. */
   readonly createdAtMs: number;
 }
 
@@ -218,24 +232,24 @@ function isInRange({ first, last }: UsableAddresses, address: number): boolean {
   return address >= first && address <= last;
 }
 
-/** Creates the space of a subnet from the used and requested addresses. Unusable ones are ignored. */
+/** Ignores addresses that are not in the subnet. */
 export function addressSpace(
   usable: UsableAddresses,
-  holds: Iterable<AddressHold>,
-  asked: ReadonlySet<number> = NONE,
+  assigned: Iterable<AssignedNumber>,
+  requested: ReadonlySet<number> = NONE,
 ): AddressSpace {
   const space: AddressSpace = {
     usable,
     used: new Set(),
     avoided: new Set(),
-    asked,
+    requested,
     free: usable.count,
     cursor: usable.first - 1,
   };
   let newestMs = Number.NEGATIVE_INFINITY;
-  for (const { address, alive, createdAtMs } of holds) {
-    if (!isHoldable(usable, address)) continue;
-    if (alive) claimAddress(space, address);
+  for (const { address, isInUse, createdAtMs } of assigned) {
+    if (!isAssignable(usable, address)) continue;
+    if (isInUse) claimAddress(space, address);
     else space.avoided.add(address);
     if (!isInRange(usable, address)) continue;
     if (createdAtMs > newestMs || (createdAtMs === newestMs && address > space.cursor)) {
@@ -243,51 +257,49 @@ export function addressSpace(
       space.cursor = address;
     }
   }
-  for (const address of asked) {
+  for (const address of requested) {
     if (isInRange(usable, address) && !usable.reserved.has(address)) space.free -= 1;
   }
   return space;
 }
 
-/** Reports whether the address counts as `free` when it is not used. */
-function isForAll({ usable, asked }: AddressSpace, address: number): boolean {
-  return isInRange(usable, address) && !asked.has(address);
+/** Reports whether `free` includes the address when it is not used. */
+function countsAsFree({ usable, requested }: AddressSpace, address: number): boolean {
+  return isInRange(usable, address) && !requested.has(address);
 }
 
 function findFree(space: AddressSpace, avoid: boolean): number | undefined {
-  const { usable, used, avoided, asked, cursor } = space;
+  const { usable, used, avoided, requested, cursor } = space;
   const span = usable.last - usable.first + 1;
   for (let step = 1; step <= span; step++) {
     const address = usable.first + ((cursor - usable.first + step) % span);
-    if (used.has(address) || asked.has(address) || usable.reserved.has(address)) continue;
+    if (used.has(address) || requested.has(address) || usable.reserved.has(address)) continue;
     if (!(avoid && avoided.has(address))) return address;
   }
   return undefined;
 }
 
-/** Takes the next free address; undefined without one. */
 export function takeAddress(space: AddressSpace): number | undefined {
   if (space.free <= 0) return undefined;
   const address = findFree(space, true) ?? findFree(space, false);
   if (address === undefined) return undefined;
   claimAddress(space, address);
-  // A recently used address that is assigned again is an ordinary used one.
   space.avoided.delete(address);
   space.cursor = address;
   return address;
 }
 
-/** Takes this address. Returns false when it is in use. */
+/** Returns false when the address is in use. */
 export function claimAddress(space: AddressSpace, address: number): boolean {
   if (space.used.has(address)) return false;
   space.used.add(address);
-  if (isForAll(space, address)) space.free -= 1;
+  if (countsAsFree(space, address)) space.free -= 1;
   return true;
 }
 
 /** Releases an address taken in the same pass. */
 export function returnAddress(space: AddressSpace, address: number): void {
-  if (space.used.delete(address) && isForAll(space, address)) space.free += 1;
+  if (space.used.delete(address) && countsAsFree(space, address)) space.free += 1;
 }
 
 /** Numbers from `first` to `last`, inclusive. */
@@ -300,7 +312,10 @@ function alignUp(value: number, size: number): number {
   return Math.ceil(value / size) * size;
 }
 
-/** Returns the first free multiple of `size` in `within` with room for `size`. The spans must be sorted. */
+/**
+ * Returns the first multiple of `size` in `within` from which on `size` numbers are in none of the spans. The spans
+ * must be sorted.
+ */
 export function firstGap(spans: readonly Span[], within: Span, size: number): number | undefined {
   let candidate = alignUp(within.first, size);
   for (const { first, last } of spans) {
@@ -313,12 +328,6 @@ export function firstGap(spans: readonly Span[], within: Span, size: number): nu
 }
 
 export function insertSpan(spans: Span[], span: Span): void {
-  let low = 0;
-  let high = spans.length;
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if ((spans[middle]?.first ?? 0) < span.first) low = middle + 1;
-    else high = middle;
-  }
-  spans.splice(low, 0, span);
+  const index = spans.findIndex(({ first }) => first >= span.first);
+  spans.splice(index < 0 ? spans.length : index, 0, span);
 }

@@ -6,7 +6,7 @@ import {
   type Stack,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import type {
@@ -23,7 +23,7 @@ import type { Handlers } from '../../proto/method.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import { isUsedBy } from '../store/core/file-users.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { networkUsers, usersInWords } from '../store/network-users.ts';
+import { describeUsers, networkUsers } from '../store/network-users.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
 import { showCluster, updateClusterRule } from './core/cluster-rules.ts';
 import { withWaitingReason } from './core/dependency-rules.ts';
@@ -41,7 +41,9 @@ import { createNetworkRule, networkUse, removeNetworkRule } from './core/network
 import { listNodes, removeNodeRule, updateNodeRule } from './core/node-rules.ts';
 import { findNetwork, findNode, findService, findTask } from './core/references.ts';
 import { refreshLoginsRule, withoutLogin } from './core/registry-logins.ts';
+import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
+import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
 import { judgeProgress } from './core/service-progress.ts';
 import {
   createServiceRule,
@@ -67,9 +69,34 @@ export interface ControlApiDependencies {
   readonly defer?: (callback: () => void) => void;
 }
 
+/** Creates the handlers of calls that start or move tasks of a service, without another specification. */
+function taskCalls(
+  { store, log }: ControlApiDependencies,
+  context: () => RuleContext,
+  asStored: (service: Service) => Service,
+) {
+  const change = async (message: string, rule: Rule<Service>): Promise<Service> => {
+    const service = await commit(store, rule);
+    log('info', message, { serviceId: service.id, name: service.spec.name });
+    return asStored(service);
+  };
+  return {
+    rebalanceService: ({ reference }) =>
+      change('Rebalancing a service.', (view) => rebalanceServiceRule(view, context(), reference)),
+    promoteService: (request) =>
+      change('Promoted a service.', (view) => promoteServiceRule(view, context(), request)),
+    runService: ({ reference }) =>
+      change('Started a run of a service.', (view) => runServiceRule(view, context(), reference)),
+    suspendService: ({ reference, suspended }) =>
+      change(suspended ? 'Suspended a schedule.' : 'Resumed a schedule.', (view) =>
+        suspendServiceRule(view, context(), reference, suspended),
+      ),
+  } satisfies Partial<Handlers<typeof controlMethods>>;
+}
+
 /**
- * Creates the handlers of the control API. References are IDs, unique ID prefixes or names. A refused call rejects with
- * a SkepError and stores nothing. Responses never contain secrets or registry logins.
+ * References are IDs, unique ID prefixes or names. A refused call rejects with a SkepError and stores
+ * nothing. Responses never contain secrets or registry logins.
  */
 export function createControlApi(dependencies: ControlApiDependencies) {
   const { store, nowMs, newId, newJoinToken, newUnlockKey, log, defer = setImmediate } = dependencies;
@@ -80,18 +107,14 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     while ((await commit(store, (view) => refreshLoginsRule(view, login))) > 0);
   };
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
-  const changed = (message: string, { service, warnings }: ServiceResponse): ServiceResponse => {
+  const respond = (message: string, { service, warnings }: ServiceResponse): ServiceResponse => {
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
     return { service: asStored(service), warnings };
   };
 
   const calls = {
-    rebalanceService: async ({ reference }) => {
-      const service = await commit(store, (view) => rebalanceServiceRule(view, context(), reference));
-      log('info', 'Rebalancing a service.', { serviceId: service.id, name: service.spec.name });
-      return asStored(service);
-    },
+    ...taskCalls(dependencies, context, asStored),
     removeService: async ({ reference }) => {
       const service = await commit(store, (view) => removeServiceRule(view, reference));
       log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
@@ -176,7 +199,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     createService: async (spec: ServiceSpec, extras?: ServiceExtras) => {
       const rule: Rule<ServiceResponse> = (view) =>
         createServiceRule(view, context(extras?.author), spec, extras);
-      const response = changed('Created a service.', await commit(store, rule));
+      const response = respond('Created a service.', await commit(store, rule));
       await refreshLogins(extras?.registryLogin);
       return response;
     },
@@ -184,23 +207,26 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     updateService: async (request: UpdateServiceRequest, answer?: RegistryAnswer, author?: string) => {
       const rule: Rule<ServiceResponse> = (view) => updateServiceRule(view, context(author), request, answer);
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
-      const response = changed(message, await commit(store, rule));
+      const response = respond(message, await commit(store, rule));
       await refreshLogins(request.registryLogin);
       return response;
     },
+    abortService: async (reference: string, author: string) => {
+      const rule: Rule<ServiceResponse> = (view) => abortServiceRule(view, context(author), reference);
+      return respond('Aborted an update.', await commit(store, rule));
+    },
     rollBackService: async (request: RollBackServiceRequest, author: string) => {
       const rule: Rule<ServiceResponse> = (view) => rollBackServiceRule(view, context(author), request);
-      return changed('Rolled back a service.', await commit(store, rule));
+      return respond('Rolled back a service.', await commit(store, rule));
     },
     /** `answers` are the registries' responses for its images. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
-      const response = await commitInSteps(
-        store,
-        (view) => deployStackSteps(view, context(author), request, answers),
-        defer,
+      const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
+      const response = await commitInSteps(store, rule, defer);
+      const changedParts = response.parts.filter(
+        ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
       );
-      const news = response.parts.filter(({ outcome }) => outcome !== 'unchanged' && outcome !== 'left');
-      log('info', 'Deployed a stack.', { name: request.name, changed: news.length });
+      log('info', 'Deployed a stack.', { name: request.name, changed: changedParts.length });
       const logins = new Map(
         request.services.flatMap(({ registryLogin: login }) =>
           login === undefined ? [] : [[`${login.server} ${login.username}`, login]],
@@ -222,7 +248,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
 
 export type ControlApi = ReturnType<typeof createControlApi>;
 
-/** Starts a rebalancing of a service. Throws when it cannot be rebalanced. */
+/** Throws when the service cannot be rebalanced. */
 export function rebalanceServiceRule(
   view: StoreView,
   { nowMs }: RuleContext,
@@ -232,18 +258,18 @@ export function rebalanceServiceRule(
   const subject = `service "${service.spec.name}"`;
   const { mode, task } = service.spec;
   if (task.placement.strategy === 'binpack') {
-    throw new SkepError('FAILED_PRECONDITION', `${subject} uses binpack and cannot be rebalanced`, {
+    throw failedPrecondition(`${subject} uses binpack and cannot be rebalanced`, {
       help: 'change it to --placement-strategy spread first',
     });
   }
   if (mode.kind !== 'replicated') {
-    throw new SkepError('FAILED_PRECONDITION', `${subject}: only a replicated service can be rebalanced`, {
+    throw failedPrecondition(`${subject}: only a replicated service can be rebalanced`, {
       help: mode.kind === 'global' ? 'a global one has a task on each node' : 'the tasks of a job run once',
     });
   }
   const state = service.updateStatus?.state;
   if (state === 'paused' || state === 'rollback_paused') {
-    throw new SkepError('FAILED_PRECONDITION', `${subject} cannot be rebalanced: its update is paused`, {
+    throw failedPrecondition(`${subject} cannot be rebalanced: its update is paused`, {
       help: 'update it again, or roll it back first',
     });
   }
@@ -272,11 +298,19 @@ function candidatesOf(
   return view.tasks.values();
 }
 
-/** Returns the tasks of these services and nodes (all if empty), newest first in each slot, or the asked progress. Throws NOT_FOUND. */
+/**
+ * Returns the tasks of these services and nodes, or all tasks without any, newest first in each slot. If the request asks
+ * for the progress of services, returns that instead. Throws NOT_FOUND.
+ */
 function listTasks(view: StoreView, filter: ListTasksRequest): ListTasksResponse {
   const { progress = [] } = filter;
   if (progress.length > 0) return { tasks: [], progress: judgeProgress(view, progress) };
-  const serviceIds = new Set(filter.serviceReferences.map((reference) => findService(view, reference).id));
+  const serviceIds = new Set(
+    filter.serviceReferences.flatMap((reference) => {
+      const { id, deployment } = findService(view, reference);
+      return deployment?.jobId === undefined ? [id] : [id, deployment.jobId];
+    }),
+  );
   const nodeIds = new Set(filter.nodeReferences.map((reference) => findNode(view, reference).id));
   const candidates = candidatesOf(view, serviceIds, nodeIds);
   const tasks: Task[] = [];
@@ -289,7 +323,10 @@ function listTasks(view: StoreView, filter: ListTasksRequest): ListTasksResponse
 }
 
 /** Returns what a stack that is being removed still waits for. */
-function waitsFor(view: StoreView, { name, removing, leavingServices, leavingNetworks }: Stack): string {
+function removalObstacle(
+  view: StoreView,
+  { name, removing, leavingServices, leavingNetworks }: Stack,
+): string {
   if (!removing) return '';
   const tasks = leavingServices.flatMap((id) => view.tasksOfService(id));
   const [first] = tasks;
@@ -301,7 +338,7 @@ function waitsFor(view: StoreView, { name, removing, leavingServices, leavingNet
   }
   for (const id of leavingNetworks) {
     const network = view.networks.get(id);
-    const users = network === undefined ? '' : usersInWords(networkUsers(view, network));
+    const users = network === undefined ? '' : describeUsers(networkUsers(view, network));
     if (users !== '') return `the network "${network?.spec.name}" is in use by ${users}`;
   }
   for (const file of filesOfStack(view, name)) {
@@ -315,26 +352,27 @@ function waitsFor(view: StoreView, { name, removing, leavingServices, leavingNet
 /** Returns every stack by name, including those known only by their label, as created by Docker's tools. */
 function listStacks(view: StoreView): readonly StackSummary[] {
   const stacks = new Map<string, { services: number; networks: number }>();
-  const counted = (name: string) => {
+  const countsOf = (name: string) => {
     const known = stacks.get(name) ?? { services: 0, networks: 0 };
     stacks.set(name, known);
     return known;
   };
   for (const service of view.services.values()) {
     const name = stackOf(service);
-    if (name !== undefined) counted(name).services += 1;
+    if (name !== undefined) countsOf(name).services += 1;
   }
   for (const network of view.networks.values()) {
     const name = stackOf(network);
-    if (name !== undefined) counted(name).networks += 1;
+    if (name !== undefined) countsOf(name).networks += 1;
   }
   const stored = new Map([...view.stacks.values()].map((stack) => [stack.name, stack]));
-  for (const name of stored.keys()) counted(name);
+  for (const name of stored.keys()) countsOf(name);
   return [...stacks]
     .sort(([left], [right]) => (left < right ? -1 : 1))
     .map(([name, counts]) => {
       const stack = stored.get(name);
       const removing = stack?.removing === true;
-      return { name, ...counts, removing, waitsFor: stack === undefined ? '' : waitsFor(view, stack) };
+      const obstacle = stack === undefined ? '' : removalObstacle(view, stack);
+      return { name, ...counts, removing, waitsFor: obstacle };
     });
 }

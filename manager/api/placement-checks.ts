@@ -2,10 +2,9 @@ import type { Node, Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { nodeValue } from '../../lib/placement/node-value.ts';
 import { type Affinity, affinitiesOf, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
 import { leastAvailable } from '../../lib/services/disruption-budget.ts';
-import { isPerNode } from '../../lib/services/service-mode.ts';
+import { isPerNode, replicasOf } from '../../lib/services/service-mode.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** Returns a warning about binpack without reservations. */
 export function strategyWarnings(_view: StoreView, { task }: ServiceSpec): readonly string[] {
   const { nanoCpus = 0, memoryBytes = 0 } = task.reservations;
   if (task.placement.strategy !== 'binpack' || nanoCpus > 0 || memoryBytes > 0) return [];
@@ -44,47 +43,47 @@ function placeOf({ per }: Affinity, node: Node): string {
 }
 
 function nearWarning(rule: Affinity, { nodes, possible, others, spec }: AffinityContext): readonly string[] {
-  if (rule.isOf(spec)) return [];
-  const meant = others.filter((other) => rule.isOf(other.spec));
-  if (meant.length === 0)
+  if (rule.matches(spec)) return [];
+  const matching = others.filter((other) => rule.matches(other.spec));
+  if (matching.length === 0)
     return [`no service matches the affinity ${rule.text}; the tasks wait until one does`];
   const places = new Set(
-    meant.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
+    matching.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
   );
   if (possible.some((node) => places.has(placeOf(rule, node)))) return [];
   return [
-    `no node can satisfy affinity ${rule.text}: by the constraints of both, their tasks are never together`,
+    `no node can satisfy affinity ${rule.text}: the constraints of this service and of the matching services exclude each other`,
   ];
 }
 
 function apartWarning(rule: Affinity, { nodes, possible, others, spec }: AffinityContext): readonly string[] {
-  const everywhere = others.filter((other) => isPerNode(other.spec.mode) && rule.isOf(other.spec));
+  const perNodeServices = others.filter((other) => isPerNode(other.spec.mode) && rule.matches(other.spec));
   const taken = new Set(
-    everywhere.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
+    perNodeServices.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
   );
   const places = new Set(possible.map((node) => placeOf(rule, node)).filter((place) => !taken.has(place)));
   if (places.size === 0 && possible.length > 0) {
     return [`no node can satisfy anti-affinity ${rule.text}: every suitable node has such tasks`];
   }
-  const { mode } = spec;
-  const count = mode.kind === 'replicated' ? mode.replicas : 0;
-  if (!rule.isOf(spec) || count <= places.size) return [];
+  const count = replicasOf(spec.mode);
+  if (!rule.matches(spec) || count <= places.size) return [];
   return [`anti-affinity ${rule.text} only allows ${places.size} of the ${count} replicas; the others wait`];
 }
 
 /** Returns a warning about a budget that never allows a task to stop, which blocks stop-first updates. */
 export function budgetWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const { mode, minAvailable, update, rollback } = spec;
-  const places = 'replicas' in mode ? mode.replicas : view.nodes.size;
-  if (minAvailable === undefined || places === 0 || leastAvailable(spec, places) < places) return [];
+  const taskCount = 'replicas' in mode ? mode.replicas : view.nodes.size;
+  if (minAvailable === undefined || taskCount === 0 || leastAvailable(spec, taskCount) < taskCount) return [];
   const flags = [
     ...(update.order === 'stop-first' ? ['--update-order start-first'] : []),
     ...(rollback.order === 'stop-first' ? ['--rollback-order start-first'] : []),
   ];
   if (flags.length === 0) return [];
-  const all = isPerNode(mode) ? 'every task' : places === 1 ? 'the only task' : `all ${places} tasks`;
-  const who = update.order === 'stop-first' ? 'updates and drains wait' : 'a rollback waits';
+  let tasks = taskCount === 1 ? 'the only task' : `all ${taskCount} tasks`;
+  if (isPerNode(mode)) tasks = 'every task';
+  const effect = update.order === 'stop-first' ? 'updates and drains wait' : 'a rollback waits';
   return [
-    `--min-available ${minAvailable} requires ${all} to be ready at any time, so none can stop before its successor runs, and ${who}: add ${flags.join(' ')}, or require fewer`,
+    `--min-available ${minAvailable} requires ${tasks} to be ready at any time, so none can stop before its successor runs, and ${effect}: add ${flags.join(' ')}, or require fewer`,
   ];
 }

@@ -19,7 +19,7 @@ export interface SteppedOutcome<T> extends Outcome<T> {
   isCurrent(view: StoreView): boolean;
 }
 
-/** Runs up to `stepCount` steps. Returns undefined if there are more. */
+/** Returns undefined if there are more steps. */
 function takeSteps<T>(steps: Steps<T>, stepCount: number): T | undefined {
   for (let taken = 0; taken < stepCount; taken++) {
     const { done, value } = steps.next();
@@ -28,7 +28,6 @@ function takeSteps<T>(steps: Steps<T>, stepCount: number): T | undefined {
   return undefined;
 }
 
-/** The context of a rule besides the state. */
 export interface RuleContext {
   readonly nowMs: number;
   readonly newId: () => string;
@@ -59,7 +58,7 @@ export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
     outcome = rule(view);
     return outcome.changes;
   });
-  if (outcome === undefined) throw new SkepError('INTERNAL', 'the store did not run the request');
+  if (outcome === undefined) throw new SkepError('INTERNAL', 'the store did not execute the request');
   return outcome.result;
 }
 

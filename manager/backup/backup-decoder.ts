@@ -1,7 +1,7 @@
-import type { Change, StoreObject } from '../../lib/domain/objects.ts';
+import type { StoreObject } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { transactionCodec } from '../../proto/messages.ts';
 import { formatOfObjects, objectsOf } from '../store/core/indexes.ts';
+import { decodePart, encodeParts } from '../store/replica.ts';
 import type { StoreView } from '../store/store.ts';
 import {
   type BackupHeader,
@@ -13,13 +13,14 @@ import {
 
 interface DecodedBackup {
   readonly header: BackupHeader;
-  /** Must be read once and to the end, because only then is the hash verified. */
+  /** Must be read once and to the end, because the hash of the file comes last. */
   readonly parts: AsyncIterable<Uint8Array>;
 }
 
 /**
- * Reads a backup's header from chunks of any size; the rest follows as the parts are read. Both throw DATA_LOSS for a
- * damaged, truncated or invalid backup, and FAILED_PRECONDITION for one of a newer version of Skep.
+ * Reads the header of a backup, which arrives in chunks of any size. The rest is read with the parts. Both throw
+ * DATA_LOSS for a damaged, truncated or invalid backup, and FAILED_PRECONDITION for a backup from a newer version of
+ * Skep.
  */
 export async function decodeBackup(chunks: AsyncIterable<Uint8Array>): Promise<DecodedBackup> {
   const items = itemsOf(chunks);
@@ -38,33 +39,20 @@ async function* partsOf(items: ReturnType<typeof itemsOf>): AsyncGenerator<Uint8
   for await (const item of items) if (item.kind === 'part') yield item.part;
 }
 
-/** Keeps a part well below its size limit, even with objects of the maximum size. */
-const OBJECTS_PER_PART = 50;
-
-/** Returns a backup of the current state, encoded on demand. Throws FAILED_PRECONDITION without a cluster. */
+/** Each part is encoded when it is read. Throws FAILED_PRECONDITION without a cluster. */
 export function backupOf(view: StoreView, createdAtMs: number): Iterable<Uint8Array> {
   if (view.cluster === undefined) throw new SkepError('FAILED_PRECONDITION', 'there is no cluster to save');
-  // Objects are never changed in place, so a list of them is a consistent snapshot.
+  // Objects are replaced and never modified, so a list of them is a consistent snapshot.
   const objects = [...objectsOf(view)];
   const header = { clusterId: view.cluster.id, createdAtMs, index: view.index, objects: objects.length };
-  return encodeBackup(header, partsOfState(objects), Math.max(FIRST_VERSION, formatOfObjects(view)));
-}
-
-/** Encodes the objects in parts, as in a snapshot. */
-export function* partsOfState(objects: readonly StoreObject[]): Generator<Uint8Array, void> {
-  for (let at = 0; at < objects.length; at += OBJECTS_PER_PART) {
-    const changes = objects
-      .slice(at, at + OBJECTS_PER_PART)
-      .map((object): Change => ({ kind: 'put', object }));
-    yield transactionCodec.encode({ changes, proposedAtMs: 0 });
-  }
+  return encodeBackup(header, encodeParts(objects), Math.max(FIRST_VERSION, formatOfObjects(view)));
 }
 
 /** Returns a backup's objects, in order. Throws like `parts`, and DATA_LOSS when they contradict the header. */
 export async function objectsOfBackup({ header, parts }: DecodedBackup): Promise<readonly StoreObject[]> {
   const objects: StoreObject[] = [];
   for await (const part of parts) {
-    for (const change of decodePart(part)) if (change.kind === 'put') objects.push(change.object);
+    objects.push(...readPart(part));
   }
   if (objects.length !== header.objects) {
     throw damagedBackup(`damaged: it has ${objects.length} of ${header.objects} objects`);
@@ -76,9 +64,9 @@ export async function objectsOfBackup({ header, parts }: DecodedBackup): Promise
   return objects;
 }
 
-function decodePart(part: Uint8Array): readonly Change[] {
+function readPart(part: Uint8Array): readonly StoreObject[] {
   try {
-    return transactionCodec.decode(part).changes;
+    return decodePart(part);
   } catch (cause) {
     throw new SkepError('DATA_LOSS', 'cannot read a part of the backup', {
       help: 'restore it with the version of Skep that wrote it',

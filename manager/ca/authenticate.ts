@@ -20,17 +20,19 @@ function refuse(message: string, help: string = JOIN_AGAIN, cause?: unknown): Sk
   return new SkepError('UNAUTHENTICATED', message, { help, cause });
 }
 
-/** The permanent contents of a certificate; its current validity is checked separately. */
-export interface ReadCertificate {
+/** What does not change about a certificate. Whether it has expired is checked with each call. */
+export interface CertificateDetails {
   readonly subject: ReturnType<typeof subjectOf>;
+  /** True if a valid root of the cluster has signed it. */
   readonly isSigned: boolean;
+  /** True if it can belong to a node: it is valid for clients, and not that of an authority. */
   readonly isOfNode: boolean;
   readonly beginsAtMs: number;
   readonly expiresAtMs: number;
 }
 
 /** Parses a certificate (DER) and verifies it against the cluster's roots. Throws UNAUTHENTICATED when invalid. */
-export function readCertificate(der: Uint8Array, rootsPem: string): ReadCertificate {
+export function readCertificate(der: Uint8Array, rootsPem: string): CertificateDetails {
   const certificate = parse(der);
   return {
     subject: subjectOf(certificate),
@@ -78,7 +80,11 @@ function parse(der: Uint8Array): X509Certificate {
   }
 }
 
-function checkValidity({ beginsAtMs, expiresAtMs }: ReadCertificate, subject: string, nowMs: number): void {
+function checkValidity(
+  { beginsAtMs, expiresAtMs }: CertificateDetails,
+  subject: string,
+  nowMs: number,
+): void {
   if (nowMs > expiresAtMs) {
     throw refuse(`the certificate of ${subject} expired at ${new Date(expiresAtMs).toISOString()}`);
   }
@@ -109,7 +115,7 @@ export function roleOfUnit(unit: string): NodeRole | undefined {
   return unit === UNIT_OF_ROLE.worker ? 'worker' : undefined;
 }
 
-/** Node calls the list of extended key usages `keyUsage`. */
+/** In Node.js, `keyUsage` is the list of extended key usages. */
 function isForClients(certificate: X509Certificate): boolean {
   return certificate.keyUsage?.includes(CLIENT_AUTHENTICATION) ?? false;
 }
@@ -134,21 +140,20 @@ export function requireManager(view: StoreView, peer: AuthenticatedPeer, method:
   });
 }
 
-/** Base64 of the DER; empty when the caller had no certificate. */
+/** Contains the certificate of the original caller as base64 of its DER; empty if the caller had none. */
 const CERTIFICATE_HEADER = 'skep-forwarded-certificate';
 const ADDRESS_HEADER = 'skep-forwarded-address';
-/** A node's certificate has about 500 bytes; a longer one is invalid and would not fit in a header. */
+/** The limit of a certificate in a header. Certificates of nodes have about 500 bytes. */
 const MAX_CERTIFICATE_BYTES = 4_096;
 
-/** Reports whether the caller forwards another node's call. */
 export function isForwarded(call: Call): boolean {
   return call.header(ADDRESS_HEADER) !== undefined || call.header(CERTIFICATE_HEADER) !== undefined;
 }
 
 /**
- * Returns the headers for forwarding a call to the leader with its original caller. Throws NOT_LEADER for an already
- * forwarded call, because only the leader can verify who forwarded it, and UNAUTHENTICATED for a certificate that is
- * too long.
+ * Returns the headers that tell the leader who made a call that this manager forwards. Throws NOT_LEADER if the call
+ * was already forwarded to this manager, because calls are forwarded only once, and UNAUTHENTICATED for a certificate
+ * that is too long.
  */
 export function forwardHeaders(call: Call): Record<string, string> {
   if (isForwarded(call)) {
@@ -167,8 +172,8 @@ export function forwardHeaders(call: Call): Record<string, string> {
 }
 
 /**
- * Returns the call with the original caller's certificate and address. Throws PERMISSION_DENIED or UNAUTHENTICATED when
- * it was not forwarded by a manager of this cluster.
+ * Returns a call as if its original caller had made it here, with the certificate and address of that caller. Throws
+ * PERMISSION_DENIED or UNAUTHENTICATED if anyone else than a manager of this cluster has forwarded it.
  */
 export function originalCall(call: Call, view: StoreView, nowMs: number): Call {
   if (!isForwarded(call)) return call;

@@ -5,8 +5,8 @@ import { requireCluster, type Store } from '../store/store.ts';
 import {
   type AuthenticatedPeer,
   authenticatePeer,
+  type CertificateDetails,
   originalCall,
-  type ReadCertificate,
   readCertificate,
   requireManager,
   requireNode,
@@ -20,24 +20,27 @@ export interface CallAuthorizer {
   manager(call: Call, method: string): AuthenticatedPeer;
 }
 
-/** More than the nodes of a cluster have, including renewed ones. */
+/** The limit of cached certificates: more than the nodes of a cluster have, including renewed ones. */
 const MAX_CERTIFICATES = 10_000;
 
 /** Caches parsed certificates, because a node sends its own with every call. */
-function rememberCertificates(): typeof readCertificate {
-  const known = new Map<string, ReadCertificate>();
+function createCertificateCache(): typeof readCertificate {
+  const cache = new Map<string, CertificateDetails>();
   let roots = '';
   return (der, rootsPem) => {
-    if (rootsPem !== roots || known.size >= MAX_CERTIFICATES) known.clear();
+    if (rootsPem !== roots || cache.size >= MAX_CERTIFICATES) cache.clear();
     roots = rootsPem;
     const key = Buffer.from(der.buffer, der.byteOffset, der.byteLength).toString('latin1');
-    const certificate = known.get(key) ?? readCertificate(der, rootsPem);
-    known.set(key, certificate);
+    const certificate = cache.get(key) ?? readCertificate(der, rootsPem);
+    cache.set(key, certificate);
     return certificate;
   };
 }
 
-/** Authorizes the calls on the cluster port and logs refusals. For a forwarded call, the original caller counts. */
+/**
+ * Decides which nodes may make a call at the port for other nodes, and logs refusals. If a manager forwarded the call,
+ * the node that made it counts.
+ */
 export function createCallAuthorizer(options: {
   readonly store: Store;
   /** PEM of the roots that this node trusts, which may be newer than those in its store. */
@@ -46,7 +49,7 @@ export function createCallAuthorizer(options: {
   readonly log: Log;
 }): CallAuthorizer {
   const { store, nowMs, log } = options;
-  const read = rememberCertificates();
+  const read = createCertificateCache();
   const validRoots = (cluster: Cluster): string => {
     const roots = trustedRootsPem(cluster);
     const own = options.ownRoots?.() ?? roots;

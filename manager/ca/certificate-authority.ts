@@ -1,8 +1,8 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
+import { newNode } from '../../lib/cluster/new-node.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
-import type { Log, Random } from '../../lib/seams.ts';
 import type {
   IssueCertificateRequest,
   IssueCertificateResponse,
@@ -10,27 +10,29 @@ import type {
 } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/rpc.ts';
 import type { certificateAuthorityMethods } from '../../proto/services.ts';
-import { requireCluster, type Store, type StoreView } from '../store/store.ts';
+import { requireCluster, type StoreView } from '../store/store.ts';
 import { authenticatePeer, originalCall, requireNode } from './authenticate.ts';
 import { type FailureTable, isBlocked, recordFailure } from './core/failure-limit.ts';
 import { otherRoots, otherSigners, signingRoot, trustedRootsPem } from './core/root-rotation.ts';
-import { roleOfToken, rootCertificateHash, rootWasReplaced, vouchFor } from './root-authority.ts';
+import {
+  type AuthorityDependencies,
+  roleOfToken,
+  rootCertificateHash,
+  rootWasReplaced,
+  vouchFor,
+} from './root-authority.ts';
 import { signNodeCertificate } from './sign-certificate.ts';
 
-export interface CertificateAuthorityOptions {
-  readonly store: Store;
-  readonly nowMs: () => number;
+interface CertificateAuthorityOptions extends AuthorityDependencies {
   readonly newId: () => string;
-  readonly random: Random;
-  readonly log: Log;
 }
 
 const AVAILABILITIES: readonly NodeAvailability[] = ['active', 'pause', 'drain'];
 
 /**
- * Creates the handlers of the two calls allowed without a certificate. `issueCertificate` lets a node join with a
- * token, or renews its certificate with the role in the store. Forwarded calls count as those of the original caller.
- * Refusals are logged and change nothing.
+ * Creates the handlers of the two calls that need no certificate. `getRootCertificate` returns the root of the cluster.
+ * `issueCertificate` lets a node join with a token or, without a token, renews the certificate of a node for its
+ * current role. If another manager forwarded the call, the node that made it counts as the caller.
  */
 export function certificateAuthorityHandlers(
   options: CertificateAuthorityOptions,
@@ -51,7 +53,7 @@ export function certificateAuthorityHandlers(
   return {
     getRootCertificate: async () => describeRoots(requireCluster(store.view())),
     issueCertificate: async (request, call) => {
-      // A false claim to forward a call counts against the address that made it.
+      // If the sender is not allowed to forward calls, its own address gets the failure.
       const original = await countRefusals(hostOfPeer(call.peerAddress), async () =>
         originalCall(call, store.view(), nowMs()),
       );
@@ -60,7 +62,7 @@ export function certificateAuthorityHandlers(
         throw new SkepError('RESOURCE_EXHAUSTED', `${caller} was refused too often and must wait a minute`);
       }
       return countRefusals(caller, () =>
-        againAfterConflict(() =>
+        retryAfterConflict(() =>
           request.token === '' ? renewCertificate(options, request, original) : joinNode(options, request),
         ),
       );
@@ -68,14 +70,17 @@ export function certificateAuthorityHandlers(
   };
 }
 
-/** Errors that are not the caller's fault. */
-const NO_REFUSALS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'NOT_LEADER', 'INTERNAL']);
+/** These errors do not count as failures of the caller. */
+const SERVER_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'NOT_LEADER', 'INTERNAL']);
 
 function isRefusal(thrown: unknown): thrown is SkepError {
-  return thrown instanceof SkepError && !NO_REFUSALS.has(thrown.code);
+  return thrown instanceof SkepError && !SERVER_ERRORS.has(thrown.code);
 }
 
-/** Returns the root that join tokens refer to, with the roots that it vouches for. */
+/**
+ * Returns the root whose hash is in the join tokens. During a rotation, adds the other valid roots with a signature of
+ * the first one, so that a joining node can trust them too.
+ */
 function describeRoots(cluster: Cluster): RootCertificate {
   const { rootAuthority, formerRoots = [] } = cluster;
   const others = otherRoots(cluster).map((pem) => vouchFor(pem, rootAuthority));
@@ -87,7 +92,7 @@ function describeRoots(cluster: Cluster): RootCertificate {
 }
 
 /** Retries, because role and root may change while a certificate is signed. */
-async function againAfterConflict<T>(work: () => Promise<T>): Promise<T> {
+async function retryAfterConflict<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (thrown) {
@@ -96,7 +101,7 @@ async function againAfterConflict<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Returns the role granted by a valid token. Throws PERMISSION_DENIED for any other. */
+/** Returns the role of a node that joins with the token. Throws PERMISSION_DENIED for an invalid token. */
 function authorizeToken(cluster: Cluster, token: string): NodeRole {
   const role = roleOfToken(token, cluster.joinTokens);
   if (role !== undefined) return role;
@@ -111,8 +116,8 @@ function parseAvailability(text: string): NodeAvailability {
   const known = AVAILABILITIES.find((availability) => availability === text);
   if (known !== undefined) return known;
   if (text === '') return 'active';
-  throw new SkepError('INVALID_ARGUMENT', `"${text}" is not a valid availability`, {
-    help: `one of ${AVAILABILITIES.join(', ')}`,
+  throw new SkepError('INVALID_ARGUMENT', `invalid availability "${text}"`, {
+    help: `use ${AVAILABILITIES.join(', ')}`,
   });
 }
 
@@ -125,7 +130,7 @@ async function joinNode(
   const availability = parseAvailability(request.availability);
   const nodeId = options.newId();
   const { certificatePem, expiresAtMs } = await sign(options, cluster, nodeId, role, request);
-  const node = newNode(nodeId, role, availability, expiresAtMs);
+  const node = newNode(nodeId, { role, availability }, expiresAtMs, 'joined, not connected yet');
   await options.store.update((view) => {
     // The token may have been rotated while the certificate was signed.
     authorizeToken(requireCluster(view), request.token);
@@ -135,26 +140,6 @@ async function joinNode(
   options.log('info', 'A node joined the cluster.', { nodeId, role });
   const { dataPathPort } = cluster.spec;
   return { nodeId, clusterId: cluster.id, role, certificatePem, dataPathPort };
-}
-
-/** Returns a new node that has not connected yet. */
-export function newNode(
-  nodeId: string,
-  role: NodeRole,
-  availability: NodeAvailability,
-  certificateExpiresAtMs: number,
-): Node {
-  return {
-    kind: 'node',
-    id: nodeId,
-    version: 0,
-    createdAtMs: 0,
-    updatedAtMs: 0,
-    spec: { role, availability, labels: {} },
-    status: { state: 'unknown', message: 'joined, not connected yet', address: '' },
-    routerAddress: '',
-    certificateExpiresAtMs,
-  };
 }
 
 async function renewCertificate(
@@ -184,7 +169,10 @@ async function renewCertificate(
   return { nodeId: peer.nodeId, clusterId: cluster.id, role, certificatePem, dataPathPort };
 }
 
-/** Returns the next certificate's role. A demoted manager keeps its role until it has left the quorum. */
+/**
+ * Returns the role for the next certificate of a node. Throws UNAVAILABLE for a demoted manager that has not left the
+ * quorum yet, because it still needs its current certificate.
+ */
 function roleToGrant(node: Node | undefined, currentRole: NodeRole): NodeRole {
   if (node?.spec.role !== 'worker' || node.manager === undefined) return node?.spec.role ?? currentRole;
   throw new SkepError('UNAVAILABLE', `node ${node.id} was demoted, but is still part of the quorum`, {
@@ -192,14 +180,14 @@ function roleToGrant(node: Node | undefined, currentRole: NodeRole): NodeRole {
   });
 }
 
-/** Throws CONFLICT when the signing root has changed since `signed`. */
-function requireSameRoot(view: StoreView, signed: Cluster): void {
+/** Throws CONFLICT when the root that signs certificates is no longer that of `earlier`. */
+function requireSameRoot(view: StoreView, earlier: Cluster): void {
   const { certificatePem } = signingRoot(requireCluster(view));
-  if (certificatePem === signingRoot(signed).certificatePem) return;
+  if (certificatePem === signingRoot(earlier).certificatePem) return;
   throw new SkepError('CONFLICT', 'the root of the cluster has changed', { help: 'try again' });
 }
 
-/** Throws when the node does not trust every signing root, because it could not connect to all others. */
+/** Throws when the node does not trust every root that signs certificates: it could not connect to all other nodes. */
 function requireTrust(cluster: Cluster, { trustedRoots = [] }: IssueCertificateRequest): void {
   if (otherSigners(cluster).every((pem) => trustedRoots.includes(rootCertificateHash(pem)))) return;
   throw new SkepError(

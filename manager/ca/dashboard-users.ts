@@ -1,8 +1,8 @@
 import { type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
 import type { Cluster, DashboardUser } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { Log, Random } from '../../lib/seams.ts';
-import { validateDashboardUser } from '../../lib/validation/dashboard-user.ts';
+import type { Random } from '../../lib/seams.ts';
+import { invalid, quote } from '../../lib/validation/rule.ts';
 import type {
   AddDashboardUserRequest,
   DashboardUserSummary,
@@ -11,19 +11,18 @@ import type {
   ObjectRequest,
 } from '../../proto/messages.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { requireCluster, type Store } from '../store/store.ts';
-import { createRootAuthority } from './root-authority.ts';
+import { requireCluster } from '../store/store.ts';
+import { type AuthorityDependencies, createRootAuthority } from './root-authority.ts';
 
-/** They are all stored in one object. */
+/** All users are stored in a single object, the cluster, which must fit in one log entry. */
 const MAX_USERS = 500;
 const ROOT_NAME = 'skep-dashboard';
 
-/** Manages the users of the cluster's dashboard. */
 export interface DashboardUserControl {
   /** Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
   addDashboardUser(request: AddDashboardUserRequest): Promise<DashboardUserSummary>;
   listDashboardUsers(): Promise<ListDashboardUsersResponse>;
-  /** Also ends the user's sessions. Throws NOT_FOUND. */
+  /** Removes a user and ends the user's sessions. Throws NOT_FOUND. */
   removeDashboardUser(request: ObjectRequest): Promise<Empty>;
 }
 
@@ -35,7 +34,8 @@ function summaryOf({ name, role, createdAtMs }: DashboardUser): DashboardUserSum
   return { name, role, createdAtMs };
 }
 
-function requireRoom(users: readonly DashboardUser[], name: string): void {
+/** Throws if the name is taken, or no more users can be stored. */
+function checkNewName(users: readonly DashboardUser[], name: string): void {
   if (users.some((user) => user.name === name)) {
     throw new SkepError('ALREADY_EXISTS', `a dashboard user "${name}" already exists`, {
       help: `remove it with skep dashboard user rm ${name}`,
@@ -47,29 +47,28 @@ function requireRoom(users: readonly DashboardUser[], name: string): void {
   });
 }
 
-export function createDashboardUsers(dependencies: {
-  readonly store: Store;
-  readonly nowMs: () => number;
-  readonly random: Random;
-  readonly log: Log;
-}): DashboardUserControl {
-  const { store, nowMs, random, log } = dependencies;
+export function createDashboardUsers({
+  store,
+  nowMs,
+  random,
+  log,
+}: AuthorityDependencies): DashboardUserControl {
   return {
     async addDashboardUser(request) {
       validateDashboardUser(request);
       const { name, role, password } = request;
-      // Checked before the expensive hash, and again when storing.
+      // Refuse before the slow hash if possible. The state may change during the hash, so the same checks follow again.
       requireFormat(store.view(), 'dashboard users');
-      requireRoom(usersOf(requireCluster(store.view())), name);
+      checkNewName(usersOf(requireCluster(store.view())), name);
       const passwordHash = await hashPassword(password, random);
-      const made = await createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
+      const newAuthority = await createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
       const user: DashboardUser = { name, role, passwordHash, createdAtMs: nowMs() };
       await store.update((view) => {
         requireFormat(view, 'dashboard users');
         const cluster = requireCluster(view);
         const users = usersOf(cluster);
-        requireRoom(users, name);
-        const authority = cluster.dashboardAccess?.authority ?? made;
+        checkNewName(users, name);
+        const authority = cluster.dashboardAccess?.authority ?? newAuthority;
         const dashboardAccess = { authority, users: [...users, user] };
         return [{ kind: 'put', object: { ...cluster, dashboardAccess } }];
       });
@@ -102,7 +101,7 @@ export function createDashboardUsers(dependencies: {
   };
 }
 
-/** 32 MiB of memory and a quarter of a second of CPU time. */
+/** With this cost, a hash takes 32 MiB of memory and a quarter of a second of processor time. */
 const COST = 32_768;
 const BLOCK_SIZE = 8;
 const PARALLELIZATION = 3;
@@ -128,12 +127,36 @@ async function hashPassword(password: string, random: Random): Promise<string> {
   return [KIND, COST, BLOCK_SIZE, PARALLELIZATION, ...texts].join('$');
 }
 
-/** Takes the same time for right and wrong passwords. */
+/** The duration does not reveal how much of the password is correct. */
 export async function isPassword(password: string, hash: string): Promise<boolean> {
   const [kind, N, r, p, salt = '', key = ''] = hash.split('$');
   if (kind !== KIND) return false;
   const options = { N: Number(N), r: Number(r), p: Number(p) };
-  const given = await derive(password, Buffer.from(salt, 'base64url'), options);
-  const known = Buffer.from(key, 'base64url');
-  return given.length === known.length && timingSafeEqual(given, known);
+  const actual = await derive(password, Buffer.from(salt, 'base64url'), options);
+  const expected = Buffer.from(key, 'base64url');
+  return actual.length === expected.length && timingSafeEqual(actual, expected);
+}
+
+const NAME_PATTERN = /^[\p{L}\p{N}][\p{L}\p{N}_.@+-]{0,63}$/u;
+const MIN_PASSWORD_LENGTH = 10;
+const MAX_PASSWORD_LENGTH = 1_000;
+
+/** Validates a dashboard user and the strength of the password. Throws INVALID_ARGUMENT. */
+function validateDashboardUser({ name, role, password }: AddDashboardUserRequest): void {
+  if (!NAME_PATTERN.test(name)) {
+    throw invalid(
+      'dashboard user',
+      `invalid name ${quote(name)}`,
+      'use up to 64 letters, digits, "-", "_", ".", "@" and "+", starting with a letter or digit',
+    );
+  }
+  const subject = `dashboard user ${quote(name)}`;
+  if (role !== 'viewer' && role !== 'operator')
+    throw invalid(subject, `unknown role ${quote(role)}`, 'use viewer or operator');
+  if (password.length >= MIN_PASSWORD_LENGTH && password.length <= MAX_PASSWORD_LENGTH) return;
+  throw invalid(
+    subject,
+    `the password has ${password.length} characters`,
+    `use ${MIN_PASSWORD_LENGTH} to ${MAX_PASSWORD_LENGTH}`,
+  );
 }

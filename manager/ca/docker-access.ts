@@ -1,9 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import type { Cluster, DockerAccess, DockerContext, RootAuthority } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { hostOfPeer } from '../../lib/network/ip-address.ts';
-import type { Log, Random } from '../../lib/seams.ts';
-import { validateDockerContext } from '../../lib/validation/docker-context.ts';
+import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
+import type { Random } from '../../lib/seams.ts';
+import { isHostname } from '../../lib/validation/name.ts';
+import { invalid, MAX_DURATION_MS, quote } from '../../lib/validation/rule.ts';
 import type {
   Empty,
   ExportContextRequest,
@@ -12,26 +13,29 @@ import type {
   ObjectRequest,
 } from '../../proto/messages.ts';
 import { requireFormat } from '../store/core/manager-formats.ts';
-import { requireCluster, type Store } from '../store/store.ts';
+import { requireCluster } from '../store/store.ts';
 import { subjectOf } from './authenticate.ts';
-import { createRootAuthority, signerOf } from './root-authority.ts';
-import { signCertificate } from './sign-certificate.ts';
-import { CLIENT_AUTHENTICATION, exportPrivateKey, KEY_ALGORITHM, SERVER_AUTHENTICATION } from './x509.ts';
+import { type AuthorityDependencies, createRootAuthority, signerOf } from './root-authority.ts';
+import { certifyNewKey } from './sign-certificate.ts';
+import { CLIENT_AUTHENTICATION, SERVER_AUTHENTICATION } from './x509.ts';
 
-/** They are all stored in one object. */
+/** All contexts are stored in a single object, the cluster, which must fit in one log entry. */
 const MAX_CONTEXTS = 500;
 const ROOT_NAME = 'skep-docker-api';
 const MANAGER_NAME = 'manager';
-/** Renewed long before it expires, and at every start. */
+/** The validity of a manager's certificate, which is renewed long before its end and at every start. */
 const SERVER_EXPIRY_MS = 90 * 24 * 3_600_000;
 const NEW_CONTEXT = 'create a context on a manager: skep context export';
 
-/** Manages remote access to Docker's API. */
+/**
+ * Manages remote access to Docker's API. Each client has a context (a term of Docker): the address of a manager, and a
+ * certificate for the client.
+ */
 export interface DockerAccessControl {
-  /** Creates a client certificate. INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED, FAILED_PRECONDITION. */
+  /** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
   exportContext(request: ExportContextRequest): Promise<ExportedContext>;
   listContexts(): Promise<ListContextsResponse>;
-  /** Revokes its certificate. Throws NOT_FOUND. */
+  /** Removes a context and revokes its certificate. Throws NOT_FOUND. */
   removeContext(request: ObjectRequest): Promise<Empty>;
 }
 
@@ -55,27 +59,13 @@ function withContext(cluster: Cluster, authority: RootAuthority, context: Docker
   return { ...cluster, dockerAccess: { authority, contexts: [...others, context] } };
 }
 
-/** Returns a key with its certificate, both PEM. */
-async function certify(
-  authority: RootAuthority,
-  content: Pick<
-    Parameters<typeof signCertificate>[0],
-    'subject' | 'usages' | 'hosts' | 'expiryMs' | 'nowMs' | 'random'
-  >,
-) {
-  const keys = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
-  const signed = await signCertificate({ ...content, authority, publicKey: keys.publicKey });
-  return { ...signed, keyPem: await exportPrivateKey(keys.privateKey) };
-}
-
-export function createDockerAccess(dependencies: {
-  readonly store: Store;
-  readonly nowMs: () => number;
-  readonly random: Random;
-  readonly log: Log;
-}): DockerAccessControl {
-  const { store, nowMs, random, log } = dependencies;
-  /** When a root has no clients left, the next one gets a new root. */
+export function createDockerAccess({
+  store,
+  nowMs,
+  random,
+  log,
+}: AuthorityDependencies): DockerAccessControl {
+  /** Returns the root for the next client: the current one or, when it has no valid clients left, a new one. */
   const authorityFor = async (cluster: Cluster): Promise<RootAuthority> => {
     const { dockerAccess } = cluster;
     const isInUse = dockerAccess !== undefined && validContexts(cluster, nowMs()).length > 0;
@@ -89,9 +79,14 @@ export function createDockerAccess(dependencies: {
       const { name, address, expiryMs } = request;
       const before = requireCluster(store.view());
       const authority = await authorityFor(before);
-      const subject = [{ CN: [name] }, { O: [before.id] }];
-      const content = { subject, usages: [CLIENT_AUTHENTICATION], expiryMs, nowMs: nowMs(), random };
-      const { certificatePem, keyPem, expiresAtMs } = await certify(authority, content);
+      const { certificatePem, keyPem, expiresAtMs } = await certifyNewKey({
+        authority,
+        subject: [{ CN: [name] }, { O: [before.id] }],
+        usages: [CLIENT_AUTHENTICATION],
+        expiryMs,
+        nowMs: nowMs(),
+        random,
+      });
       const { fingerprint256: fingerprint } = new X509Certificate(certificatePem);
       const context: DockerContext = { name, address, fingerprint, createdAtMs: nowMs(), expiresAtMs };
       await store.update((view) => {
@@ -135,10 +130,10 @@ export function certifyDockerServer(
   { authority }: Pick<DockerAccess, 'authority'>,
   options: { readonly hosts: readonly string[]; readonly nowMs: number; readonly random: Random },
 ) {
-  const subject = [{ CN: [MANAGER_NAME] }];
-  return certify(authority, {
+  return certifyNewKey({
     ...options,
-    subject,
+    authority,
+    subject: [{ CN: [MANAGER_NAME] }],
     usages: [SERVER_AUTHENTICATION],
     expiryMs: SERVER_EXPIRY_MS,
   });
@@ -168,4 +163,38 @@ export function refusalOfClient(
   return endedAtMs <= nowMs
     ? refuse(`the certificate of the context "${name}" expired at ${new Date(endedAtMs).toISOString()}`)
     : refuse(`the context "${name}" was revoked`);
+}
+
+const MAX_NAME_LENGTH = 64;
+/** The rule of Docker's command line (docker/cli, cli/context/store/store.go). */
+const NAME_PATTERN = /^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/;
+/** Docker's built-in context. */
+const RESERVED_NAME = 'default';
+const MIN_EXPIRY_MS = 3_600_000;
+const MAX_EXPIRY_MS = 10 * MAX_DURATION_MS;
+const MAX_PORT = 65_535;
+
+/** Throws INVALID_ARGUMENT unless docker can import a context with the name and connect to its address. */
+function validateDockerContext({ name, address, expiryMs }: ExportContextRequest): void {
+  if (name === RESERVED_NAME)
+    throw invalid('context', 'the context name "default" is reserved by docker', 'choose another name');
+  if (name.length > MAX_NAME_LENGTH || !NAME_PATTERN.test(name)) {
+    throw invalid(
+      'context',
+      `invalid name ${quote(name)}`,
+      `use 2 to ${MAX_NAME_LENGTH} letters, digits, "-", "_", "." and "+", starting with a letter or digit`,
+    );
+  }
+  const subject = `context ${quote(name)}`;
+  const { host = '', port = '' } = /^(?<host>.+):(?<port>\d{1,5})$/.exec(address)?.groups ?? {};
+  const isHost = /^[\d.]+$/.test(host) ? parseAddress(host) !== undefined : isHostname(host);
+  if (!isHost || Number(port) < 1 || Number(port) > MAX_PORT) {
+    throw invalid(
+      subject,
+      `invalid address ${quote(address)}`,
+      'for example 192.0.2.10:2376 or swarm.example:2376',
+    );
+  }
+  if (expiryMs >= MIN_EXPIRY_MS && expiryMs <= MAX_EXPIRY_MS) return;
+  throw invalid(subject, `the certificate must be valid for one hour to ten years, not ${expiryMs} ms`);
 }

@@ -1,6 +1,6 @@
-/**
- * The three metadata functions that the dependency container in @peculiar/x509 expects on Reflect (the withdrawn
- * ECMAScript metadata proposal). Only added when missing.
+/*
+ * Adds three functions to Reflect if they are missing, because the library @peculiar/x509 needs them. They come from a
+ * withdrawn proposal for metadata in ECMAScript.
  */
 type Metadata = Map<unknown, unknown>;
 

@@ -1,30 +1,34 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import type { RootAuthority } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { Log, Random } from '../../lib/seams.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
 import type { RootRotationStatus, RotateRootRequest } from '../../proto/messages.ts';
-import { requireCluster, type Store } from '../store/store.ts';
+import { requireCluster } from '../store/store.ts';
 import { beginRotation, rotationStatus } from './core/root-rotation.ts';
 import { createDashboardUsers, type DashboardUserControl } from './dashboard-users.ts';
 import { createDockerAccess, type DockerAccessControl } from './docker-access.ts';
-import { certificatesIn, createRootAuthority, rootCertificateHash } from './root-authority.ts';
+import {
+  type AuthorityDependencies,
+  certificatesIn,
+  createRootAuthority,
+  isSignedBy,
+  rootCertificateHash,
+} from './root-authority.ts';
 
-export interface RootControlDependencies {
-  readonly store: Store;
-  readonly nowMs: () => number;
-  readonly random: Random;
-  readonly log: Log;
-}
-
-/** Manages the roots for nodes, Docker clients and browsers. */
+/**
+ * Manages the three root certificates of a cluster: for nodes, clients of Docker's API, and browsers of dashboard
+ * users.
+ */
 export interface RootControl extends DockerAccessControl, DashboardUserControl {
-  /** Starts the rotation. Throws INVALID_ARGUMENT for an unsuitable custom root, and like beginRotation. */
+  /**
+   * Starts to replace the root for nodes. Throws INVALID_ARGUMENT if the root that the user provides is unsuitable, and
+   * like beginRotation.
+   */
   rotateRoot(request: RotateRootRequest): Promise<RootRotationStatus>;
   getRootRotation(): Promise<RootRotationStatus>;
 }
 
-export function createRootControl(dependencies: RootControlDependencies): RootControl {
+export function createRootControl(dependencies: AuthorityDependencies): RootControl {
   const { store, nowMs, random, log } = dependencies;
   const status = () => rotationStatus(requireCluster(store.view()), store.view(), nowMs());
   const nextRoot = async (request: RotateRootRequest, expiryMs: number): Promise<RootAuthority> => {
@@ -32,7 +36,7 @@ export function createRootControl(dependencies: RootControlDependencies): RootCo
     if (certificatePem === undefined && keyPem === undefined)
       return createRootAuthority({ nowMs: nowMs(), random });
     if (certificatePem !== undefined && keyPem !== undefined) {
-      return readGivenRoot({ certificatePem, keyPem }, nowMs(), expiryMs);
+      return readCustomRoot({ certificatePem, keyPem }, nowMs(), expiryMs);
     }
     throw new SkepError('INVALID_ARGUMENT', 'a custom root needs both a certificate and a key', {
       help: 'use both --ca-cert and --ca-key, or neither for a new root',
@@ -99,7 +103,7 @@ function requireAuthority(root: X509Certificate): void {
       '--ca-cert: the certificate does not belong to an authority (CA:TRUE) and cannot sign others',
     );
   }
-  if (!root.checkIssued(root) || !root.verify(root.publicKey)) {
+  if (!isSignedBy(root, root)) {
     throw refuse('--ca-cert: the root of a swarm must be self-signed');
   }
   const { namedCurve } = root.publicKey.asymmetricKeyDetails ?? {};
@@ -125,14 +129,14 @@ function requireValid(root: X509Certificate, nowMs: number, certificateExpiryMs:
   );
 }
 
-/** Validates a custom root. Throws INVALID_ARGUMENT when unusable or not matching its key. */
-export function readGivenRoot(
-  given: { readonly certificatePem: string; readonly keyPem: string },
+/** Throws INVALID_ARGUMENT with the reason if the certificate and key are unsuitable. */
+export function readCustomRoot(
+  custom: { readonly certificatePem: string; readonly keyPem: string },
   nowMs: number,
   certificateExpiryMs: number,
 ): RootAuthority {
-  const root = readCertificate(given.certificatePem);
-  const key = readKey(given.keyPem);
+  const root = readCertificate(custom.certificatePem);
+  const key = readKey(custom.keyPem);
   requireAuthority(root);
   requireValid(root, nowMs, certificateExpiryMs);
   if (!root.checkPrivateKey(key)) {

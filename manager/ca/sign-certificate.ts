@@ -8,6 +8,7 @@ import {
   BasicConstraintsExtension,
   CLIENT_AUTHENTICATION,
   ExtendedKeyUsageExtension,
+  exportPrivateKey,
   importPrivateKey,
   KEY_ALGORITHM,
   KeyUsageFlags,
@@ -23,17 +24,16 @@ import {
   X509CertificateGenerator,
 } from './x509.ts';
 
-/** The contents of a leaf certificate. */
-export interface CertificateContent {
+interface CertificateContent {
   readonly authority: RootAuthority;
-  /** In order: `[{ CN: ['x'] }]`. */
+  /** The attributes in order, such as `[{ CN: ['x'] }]`. */
   readonly subject: readonly Readonly<Record<string, string[]>>[];
   readonly publicKey: PublicKeyType;
   readonly usages: readonly string[];
   /** Names and addresses of a server; absent for clients. */
   readonly hosts?: readonly string[];
   readonly nowMs: number;
-  /** The validity from now. */
+  /** How long the certificate is valid from now on. */
   readonly expiryMs: number;
   readonly random: Random;
 }
@@ -44,8 +44,16 @@ interface SignedCertificate {
   readonly expiresAtMs: number;
 }
 
+export async function certifyNewKey(
+  content: Omit<CertificateContent, 'publicKey'>,
+): Promise<SignedCertificate & { readonly keyPem: string }> {
+  const keys = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
+  const signed = await signCertificate({ ...content, publicKey: keys.publicKey });
+  return { ...signed, keyPem: exportPrivateKey(keys.privateKey) };
+}
+
 /** Signs a certificate that is valid from an hour ago. */
-export async function signCertificate(content: CertificateContent): Promise<SignedCertificate> {
+async function signCertificate(content: CertificateContent): Promise<SignedCertificate> {
   const { authority, subject, publicKey, usages, hosts = [], nowMs, random } = content;
   const root = new X509Certificate(authority.certificatePem);
   const expiresAtMs = Math.floor((nowMs + content.expiryMs) / 1_000) * 1_000;
@@ -66,7 +74,7 @@ export async function signCertificate(content: CertificateContent): Promise<Sign
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension([...usages]),
-      // All roots have the same name; the identifier selects the right one.
+      // With this identifier, clients find the right root, although all roots of a cluster have the same name.
       await authorityKeyOf(root),
       ...(names.length === 0 ? [] : [new SubjectAlternativeNameExtension(names)]),
     ],
@@ -74,15 +82,15 @@ export async function signCertificate(content: CertificateContent): Promise<Sign
   return { certificatePem: `${certificate.toString('pem')}\n`, expiresAtMs };
 }
 
-/** The creator of a custom root may have computed its key identifier differently. */
+/** Returns the key identifier in the root certificate itself, because a root of a user may have any identifier. */
 async function authorityKeyOf(root: X509Certificate): Promise<AuthorityKeyIdentifierExtension> {
-  const named = root.getExtension(SubjectKeyIdentifierExtension);
-  return named === null
+  const identifier = root.getExtension(SubjectKeyIdentifierExtension);
+  return identifier === null
     ? AuthorityKeyIdentifierExtension.create(root.publicKey)
-    : new AuthorityKeyIdentifierExtension(named.keyId);
+    : new AuthorityKeyIdentifierExtension(identifier.keyId);
 }
 
-/** The role of a node in its certificate's organizational unit. */
+/** The organizational unit (OU) in the certificates of nodes. */
 export const UNIT_OF_ROLE: Readonly<Record<NodeRole, string>> = {
   manager: 'swarm-manager',
   worker: 'swarm-worker',
@@ -90,17 +98,13 @@ export const UNIT_OF_ROLE: Readonly<Record<NodeRole, string>> = {
 /** A P-256 request has about 400 bytes. */
 const MAX_SIGNING_REQUEST_LENGTH = 8_192;
 
-interface NodeCertificateRequest {
-  readonly authority: RootAuthority;
+interface NodeCertificateRequest
+  extends Pick<CertificateContent, 'authority' | 'nowMs' | 'expiryMs' | 'random'> {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly role: NodeRole;
   /** PKCS #10 in PEM. Only its public key is used; the managers determine the identity. */
   readonly signingRequestPem: string;
-  readonly nowMs: number;
-  /** The validity from now. */
-  readonly expiryMs: number;
-  readonly random: Random;
 }
 
 /**
@@ -117,6 +121,7 @@ export async function signNodeCertificate(request: NodeCertificateRequest): Prom
   });
 }
 
+/** Returns the public key in a signing request, which proves that its sender has the private key. */
 async function verifiedPublicKey(signingRequestPem: string): Promise<Pkcs10CertificateRequest['publicKey']> {
   const refuse = (why: string, cause?: unknown) =>
     new SkepError('INVALID_ARGUMENT', `the certificate signing request ${why}`, { cause });

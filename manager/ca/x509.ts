@@ -1,7 +1,7 @@
 // Must be imported before the X.509 library.
 import './reflect-metadata.ts';
 
-import type { webcrypto } from 'node:crypto';
+import { createPrivateKey, KeyObject, type webcrypto } from 'node:crypto';
 
 export {
   AuthorityKeyIdentifierExtension,
@@ -36,14 +36,12 @@ export function serialNumber(random: { bytes(length: number): Uint8Array }): str
 }
 
 /** Returns a private key as PKCS #8 in PEM. */
-export async function exportPrivateKey(key: webcrypto.CryptoKey): Promise<string> {
-  const bytes = Buffer.from(await crypto.subtle.exportKey('pkcs8', key));
-  const lines = bytes.toString('base64').match(/.{1,64}/g) ?? [];
-  return `-----BEGIN PRIVATE KEY-----\n${lines.join('\n')}\n-----END PRIVATE KEY-----\n`;
+export function exportPrivateKey(key: webcrypto.CryptoKey): string {
+  return KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
 }
 
 /** Imports a PKCS #8 key in PEM for ECDSA P-256. Rejects any other. */
-export function importPrivateKey(pem: string): Promise<webcrypto.CryptoKey> {
-  const base64 = pem.replace(/-----[A-Z ]+-----/g, '').replace(/\s/g, '');
-  return crypto.subtle.importKey('pkcs8', Buffer.from(base64, 'base64'), KEY_ALGORITHM, false, ['sign']);
+export async function importPrivateKey(pem: string): Promise<webcrypto.CryptoKey> {
+  const der = createPrivateKey(pem).export({ type: 'pkcs8', format: 'der' });
+  return crypto.subtle.importKey('pkcs8', der, KEY_ALGORITHM, false, ['sign']);
 }

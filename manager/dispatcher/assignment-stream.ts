@@ -10,7 +10,7 @@ import type { OwnTasksOfNodes } from './own-tasks.ts';
 
 export interface AssignmentSources {
   readonly networkStates: NetworkStates;
-  readonly board: DrainTracker;
+  readonly drains: DrainTracker;
   readonly ownTasks: OwnTasksOfNodes;
   /** Called for each message of a stream except the first. */
   readonly noteMessage: () => void;
@@ -19,7 +19,7 @@ export interface AssignmentSources {
 /** Sends a complete set, then changes. A slow agent gets fewer and larger messages. */
 export async function* streamAssignments(
   store: Store,
-  { networkStates, board, ownTasks, noteMessage }: AssignmentSources,
+  { networkStates, drains, ownTasks, noteMessage }: AssignmentSources,
   session: OpenSession,
   caller: Caller,
 ): AsyncGenerator<AssignmentMessage> {
@@ -28,25 +28,25 @@ export async function* streamAssignments(
   session.assignments?.wake();
   session.assignments = stream;
   session.streams.add(stream);
-  board.look(store.view());
+  drains.update(store.view());
   const own = ownTasks.open(store.view(), nodeId);
   try {
     let sequence = 1;
-    const networkState = networkStates.at(store.view());
+    const networkState = networkStates.update(store.view());
     let version = networkStates.version();
-    let asked = 0;
-    // Sequence numbers start again.
-    session.questions.clear();
-    /** Reports whether the message needs a confirmation, which is requested once for each version. */
-    const asks = (): boolean => {
-      if (board.awaited() <= asked) return false;
-      asked = networkStates.version();
-      session.questions.set(sequence, asked);
+    let requestedVersion = 0;
+    // The sequence numbers of this stream start again.
+    session.unconfirmed.clear();
+    /** Reports whether the next message asks the agent for a confirmation: once for each awaited version. */
+    const requestConfirmation = (): boolean => {
+      if (drains.awaited() <= requestedVersion) return false;
+      requestedVersion = networkStates.version();
+      session.unconfirmed.set(sequence, requestedVersion);
       return true;
     };
     const node = store.view().nodes.get(nodeId);
     const items = itemsForNode([...own.items.values(), ...networkState.values()], node);
-    yield completeMessage(items, sequence, asks());
+    yield completeMessage(items, sequence, requestConfirmation());
     for (;;) {
       await stream.next();
       if (signal.aborted) return;
@@ -57,21 +57,21 @@ export async function* streamAssignments(
       const view = store.view();
       if (view.nodes.get(nodeId)?.description?.webServer !== node?.description?.webServer)
         throw changedWebServer(nodeId);
-      board.look(view);
-      networkStates.at(view);
+      drains.update(view);
+      networkStates.update(view);
       const network = networkStates.deltaFrom(version);
-      if (network === undefined) throw fellBehind(nodeId);
+      if (network === undefined) throw tooSlow(nodeId);
       const deltas = [
         own.next(view),
         { updates: itemsForNode(network.updates, node), removals: itemsForNode(network.removals, node) },
       ];
       version = networkStates.version();
       const isEmpty = deltas.every((delta) => delta.updates.length + delta.removals.length === 0);
-      // An agent that already has the network state but was not asked gets an empty message with the request.
-      if (isEmpty && board.awaited() <= asked) continue;
+      // Without changes, an agent gets an empty message if it must still confirm its network state.
+      if (isEmpty && drains.awaited() <= requestedVersion) continue;
       sequence += 1;
       noteMessage();
-      yield incrementalMessage(deltas, sequence, asks());
+      yield incrementalMessage(deltas, sequence, requestConfirmation());
     }
   } finally {
     own.close();
@@ -80,14 +80,14 @@ export async function* streamAssignments(
   }
 }
 
-/** A node gets the certificates of web sites only with a program that serves them. */
+/** Only nodes with a program for web requests get certificates, so a change needs a new complete set of assignments. */
 function changedWebServer(nodeId: string): SkepError {
   return new SkepError('UNAVAILABLE', `node ${nodeId} installed or removed its program for web requests`, {
     help: 'the agent opens another stream automatically',
   });
 }
 
-function fellBehind(nodeId: string): SkepError {
+function tooSlow(nodeId: string): SkepError {
   return new SkepError('UNAVAILABLE', `node ${nodeId} did not accept assignments for too long`, {
     help: 'the agent opens another stream automatically',
   });

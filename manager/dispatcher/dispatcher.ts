@@ -5,6 +5,8 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { woken } from '../../lib/services/autoscale.ts';
+import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
@@ -24,12 +26,14 @@ import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts'
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
 import { streamAssignments } from './assignment-stream.ts';
-import { heartbeatPeriodMs, jitteredPeriodMs, judgeNodes, unknownNodes } from './core/liveness.ts';
+import { checkNodes, heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
+import { createLoadRecorder, LOAD_PERIOD_MS } from './core/load-recorder.ts';
 import { createNetworkStates, type NetworkStates } from './core/network-state.ts';
 import {
   describeNode,
   forgetNode,
   recordHeartbeat,
+  recordProbe,
   registerNode,
   requireKnownNode,
 } from './core/session-table.ts';
@@ -37,7 +41,6 @@ import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
 import {
   admitNode,
-  answeredVersion,
   type Caller,
   createOpenSessions,
   type DispatcherOptions,
@@ -47,6 +50,7 @@ import {
   type OpenSessions,
   requireOpenSession,
   requireRunning,
+  takeConfirmedVersion,
 } from './open-sessions.ts';
 import { createOwnTasksOfNodes } from './own-tasks.ts';
 import { createPacer, createReportQueue } from './report-queue.ts';
@@ -64,6 +68,8 @@ export interface Dispatcher {
   session(request: SessionRequest, caller: Caller): AsyncIterable<SessionMessage>;
   /** Yields the rate of new connections to a service, every second until `signal`. */
   serviceConnections(serviceId: string, signal: AbortSignal): AsyncIterable<ServiceConnectionsMessage>;
+  /** The reported load of the services that need it, always up to date. */
+  readonly loads: LoadWindows;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
   heartbeat(request: SessionReference, caller: Caller): Promise<HeartbeatResponse>;
   describe(request: DescribeRequest, caller: Caller): Promise<Empty>;
@@ -79,20 +85,22 @@ export interface Dispatcher {
   requireSession(nodeId: string, sessionId: string): void;
 }
 
-/** Creates the dispatcher. Callers must already be authenticated. */
+/** Callers must already be authenticated. */
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { store, clock, random } = options;
   const sessions = createOpenSessions();
   const networkStates = createNetworkStates();
   const reports = createReportQueue(store, clock);
-  const board = createDrainTracker(networkStates, () => rounds.request());
-  const streamsToWake = followChanges(sessions, networkStates, board);
+  const drains = createDrainTracker(networkStates, () => rounds.request());
+  const streamsToWake = followChanges(sessions, networkStates, drains);
   const rounds = createStreamRounds(clock, () => streamsToWake(store.view()));
-  const ownTasks = createOwnTasksOfNodes(board);
+  const ownTasks = createOwnTasksOfNodes(drains);
   const connections = createConnectionWatch();
+  const loads = createLoadRecorder();
   const cleanUp: (() => void)[] = [];
 
   return {
+    loads: loads.windows,
     async start() {
       cleanUp.push(
         store.watch(() => rounds.request()),
@@ -119,7 +127,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     session: (request, caller) => streamSession(sessions, options, request, caller),
     async *assignments(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
-      const sources = { networkStates, board, ownTasks, noteMessage: rounds.noteMessage };
+      const sources = { networkStates, drains, ownTasks, noteMessage: rounds.noteMessage };
       yield* streamAssignments(store, sources, session, caller);
     },
     async heartbeat(request, caller) {
@@ -129,7 +137,15 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       recordHeartbeat(sessions.table, caller.nodeId, request.sessionId, { seenAtMs, periodMs });
       const untilMs = seenAtMs + periodMs * HEARTBEATS_BEFORE_DOWN;
       connections.note(caller.nodeId, request.serviceRates ?? [], untilMs);
-      return { periodMs, countedServices: connections.services() };
+      if (request.load !== undefined) loads.record(store.view(), caller.nodeId, request.load, seenAtMs);
+      if (request.neededServices?.length) wakeServices(store, request.neededServices, seenAtMs);
+      const measuredServices = loads.services(store.view(), seenAtMs);
+      return {
+        periodMs,
+        countedServices: connections.services(),
+        measuredServices,
+        ...(measuredServices.length === 0 ? {} : { loadPeriodMs: LOAD_PERIOD_MS }),
+      };
     },
     async *serviceConnections(serviceId, signal) {
       const end = connections.begin(serviceId);
@@ -152,7 +168,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     },
     async confirm(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
-      board.confirm(caller.nodeId, answeredVersion(session, Number(request.sequence)));
+      drains.confirm(caller.nodeId, takeConfirmedVersion(session, Number(request.sequence)));
       return {};
     },
     async updateTaskStatus(request, caller) {
@@ -160,18 +176,28 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       await reports.add(request.updates.map((update) => ({ nodeId: caller.nodeId, ...update })));
       return {};
     },
-    isAnswered: board.isAnswered,
+    isAnswered: drains.isAnswered,
     requireSession: (nodeId, sessionId) => void requireOpenSession(sessions, nodeId, sessionId),
   };
 }
 
-/** The connections per second reported by a node, and the end of their validity. */
+/** Starts a task of each service that was scaled to zero. Nodes repeat the request, so a failure does not matter. */
+function wakeServices(store: Store, serviceIds: readonly string[], nowMs: number): void {
+  const wake = ({ services }: StoreView): readonly Change[] =>
+    serviceIds.flatMap((id) => {
+      const service = services.get(id);
+      const object = service && woken(service, nowMs);
+      return object === undefined ? [] : [{ kind: 'put', object }];
+    });
+  store.update(wake).catch(() => undefined);
+}
+
 interface ReportedRates {
   readonly perSecond: number;
   readonly untilMs: number;
 }
 
-/** The connection rates of services that somebody watches, as reported with the heartbeats. */
+/** The connection rates of services that users watch, as reported with the heartbeats. */
 interface ConnectionWatch {
   /** Returns the IDs of watched services. */
   services(): readonly string[];
@@ -184,11 +210,11 @@ interface ConnectionWatch {
 }
 
 function createConnectionWatch(): ConnectionWatch {
-  const watched = new Map<string, { viewers: number; readonly told: Map<string, ReportedRates> }>();
+  const watched = new Map<string, { viewers: number; readonly rates: Map<string, ReportedRates> }>();
   return {
     services: () => [...watched.keys()],
     begin(serviceId) {
-      const service = watched.get(serviceId) ?? { viewers: 0, told: new Map() };
+      const service = watched.get(serviceId) ?? { viewers: 0, rates: new Map() };
       watched.set(serviceId, service);
       service.viewers++;
       return () => {
@@ -198,58 +224,57 @@ function createConnectionWatch(): ConnectionWatch {
     },
     note(nodeId, rates, untilMs) {
       for (const { serviceId, perSecond } of rates)
-        watched.get(serviceId)?.told.set(nodeId, { perSecond, untilMs });
+        watched.get(serviceId)?.rates.set(nodeId, { perSecond, untilMs });
     },
     perSecond(serviceId, nowMs) {
-      const told = [...(watched.get(serviceId)?.told.values() ?? [])].filter(
+      const rates = [...(watched.get(serviceId)?.rates.values() ?? [])].filter(
         ({ untilMs }) => untilMs >= nowMs,
       );
-      return told.length === 0 ? undefined : told.reduce((sum, { perSecond }) => sum + perSecond, 0);
+      return rates.length === 0 ? undefined : rates.reduce((sum, { perSecond }) => sum + perSecond, 0);
     },
   };
 }
 
-/** Wakes the streams affected by a change, and ends the sessions of removed nodes. */
+/** Returns a function that finds the streams affected by the last changes, and ends the sessions of removed nodes. */
 function followChanges(
   sessions: OpenSessions,
   networkStates: NetworkStates,
-  board: DrainTracker,
+  drains: DrainTracker,
 ): (view: StoreView) => Iterable<Wakeup> {
   let mark: Bookmark | undefined;
-  let told = '';
+  let lastCommon = '';
   return (view) => {
-    board.look(view);
-    networkStates.at(view);
-    const common = [networkStates.version(), board.version(), board.awaited()].join('/');
+    drains.update(view);
+    networkStates.update(view);
+    const common = [networkStates.version(), drains.version(), drains.awaited()].join('/');
     const changed = changedSince(view.journal, mark);
     mark = bookmark(view.journal);
-    const isOfNodes = changed === undefined || changed.isClusterChanged || changed.nodes.size > 0;
-    if (!isOfNodes && common === told) return assignmentsOf(sessions, changed.nodesOfTasks);
-    told = common;
-    if (isOfNodes) endSessionsOfOthers(sessions, view);
+    const areNodesChanged = changed === undefined || changed.isClusterChanged || changed.nodes.size > 0;
+    if (!areNodesChanged && common === lastCommon) return assignmentStreams(sessions, changed.nodesOfTasks);
+    lastCommon = common;
+    if (areNodesChanged) endSessionsOfRemovedNodes(sessions, view);
     return [...sessions.byNode.values()].flatMap(({ streams }) => [...streams]);
   };
 }
 
-function assignmentsOf({ byNode }: OpenSessions, nodeIds: ReadonlySet<string>): readonly Wakeup[] {
+function assignmentStreams({ byNode }: OpenSessions, nodeIds: ReadonlySet<string>): readonly Wakeup[] {
   return [...nodeIds].flatMap((nodeId) => byNode.get(nodeId)?.assignments ?? []);
 }
 
-/** Ends the sessions of removed nodes. */
-function endSessionsOfOthers(sessions: OpenSessions, view: StoreView): void {
+function endSessionsOfRemovedNodes(sessions: OpenSessions, view: StoreView): void {
   for (const session of [...sessions.byNode.values()]) {
     if (view.nodes.has(session.nodeId)) continue;
     const message = `node ${session.nodeId} was removed from the cluster`;
     endSession(sessions, session, new SkepError('PERMISSION_DENIED', message));
   }
-  for (const nodeId of [...sessions.table.sightings.keys()]) {
+  for (const nodeId of [...sessions.table.heartbeats.keys()]) {
     if (!view.nodes.has(nodeId)) forgetNode(sessions.table, nodeId);
   }
 }
 
 /**
- * Stores the descriptions of nodes again as soon as all managers can read them: the store left parts out before. Returns
- * the function that stops this.
+ * Stores the descriptions of all nodes again after the last manager was upgraded, because the store omits
+ * parts that some managers cannot read.
  */
 function completeDescriptions({ byNode }: OpenSessions, store: Store): () => void {
   let format = commonFormat(store.view());
@@ -260,7 +285,7 @@ function completeDescriptions({ byNode }: OpenSessions, store: Store): () => voi
     if (format <= before) return;
     const complete = (view: StoreView) =>
       [...byNode.values()].flatMap((session) => describeCompletely(view, session));
-    // Without a leader, the nodes describe themselves to the next one.
+    // If this manager is no longer the leader, the nodes send their descriptions to the next leader.
     store.update(complete).catch(() => undefined);
   });
 }
@@ -273,7 +298,21 @@ function describeCompletely(
   return describeNode(view, nodeId, description);
 }
 
-/** Checks at least once per heartbeat period for lost and returned nodes. Returns the function that stops it. */
+/** Tries to connect to a node's machine; records and returns whether it answers. */
+async function probeMachine(
+  sessions: OpenSessions,
+  options: DispatcherOptions,
+  nodeId: string,
+): Promise<boolean> {
+  const node = options.store.view().nodes.get(nodeId);
+  if (node === undefined || options.isMachineAnswering === undefined) return true;
+  const triedAtMs = options.clock.nowMs();
+  const isAnswering = await options.isMachineAnswering(node);
+  recordProbe(sessions.table, nodeId, { isAnswering, triedAtMs });
+  return isAnswering;
+}
+
+/** Checks at least once per heartbeat period for lost and returned nodes. */
 function startLivenessCheck(
   sessions: OpenSessions,
   options: DispatcherOptions,
@@ -281,11 +320,22 @@ function startLivenessCheck(
 ): () => void {
   const { store, clock, log } = options;
   let cancel: () => void = () => undefined;
+  const probing = new Set<string>();
+
+  const probeSuspect = async (nodeId: string): Promise<void> => {
+    if (probing.has(nodeId)) return;
+    probing.add(nodeId);
+    const isAnswering = await probeMachine(sessions, options, nodeId);
+    probing.delete(nodeId);
+    if (isAnswering || sessions.stopped !== undefined) return;
+    cancel();
+    check();
+  };
 
   const check = (): void => {
     const nowMs = clock.nowMs();
-    const verdict = judgeNodes(store.view(), sessions.table, startedAtMs, nowMs);
-    for (const nodeId of verdict.expired) {
+    const decision = checkNodes(store.view(), sessions.table, startedAtMs, nowMs);
+    for (const nodeId of decision.expired) {
       log('warn', 'A node missed its heartbeats.', { nodeId });
       const session = sessions.byNode.get(nodeId);
       if (session === undefined) continue;
@@ -295,14 +345,15 @@ function startLivenessCheck(
         new SkepError('DEADLINE_EXCEEDED', `node ${nodeId} missed its heartbeats`),
       );
     }
-    if (verdict.changes.length > 0) {
+    if (decision.changes.length > 0) {
       store
-        .update((view) => judgeNodes(view, sessions.table, startedAtMs, nowMs).changes)
+        .update((view) => checkNodes(view, sessions.table, startedAtMs, nowMs).changes)
         .catch((thrown: unknown) => {
           log('warn', 'Cannot store the state of nodes.', { reason: describeError(thrown) });
         });
     }
-    schedule(verdict.nextAtMs);
+    for (const nodeId of decision.suspects) void probeSuspect(nodeId);
+    schedule(decision.nextAtMs);
   };
 
   const schedule = (nextAtMs: number | undefined): void => {
@@ -334,14 +385,13 @@ const GAP_PER_MESSAGE_MS = 1;
 
 /** Sends changes to agents in rounds, a few agents at a time. */
 export interface StreamRounds {
-  /** Requests a round after a change. */
   request(): void;
   /** Called when a stream sends a message. */
   noteMessage(): void;
   stop(): void;
 }
 
-/** Creates the rounds. `begin` selects the streams for a new round. */
+/** `begin` selects the streams for a new round. */
 export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>): StreamRounds {
   /** In the order of their requests. */
   const due = new Set<Wakeup>();
@@ -390,12 +440,12 @@ async function* streamSession(
   const { nodeId, signal } = caller;
   const address = hostOfPeer(caller.address);
   const reports = request.updates.map((update) => ({ nodeId, ...update }));
-  // At once, so that a node that lost its containers is never shown as ready with them.
+  // In one transaction, so that a node that lost its containers never appears as ready with running tasks.
   await options.store.update((view) => [
     ...registerNode(view, nodeId, request.description, address),
     ...applyReports(view, reports, options.clock.nowMs()),
   ]);
-  // The first manager reports only with this which parts of a description can be stored.
+  // The registration of the first manager determines which parts of a description the store accepts, so try again.
   await options.store.update((view) => describeCompletely(view, { nodeId, ...request }));
   requireRunning(sessions);
   if (signal.aborted) return;
@@ -403,13 +453,14 @@ async function* streamSession(
   const stream = createWakeup(signal);
   session.streams.add(stream);
   options.log('info', 'A node opened a session.', { nodeId, address });
+  void probeMachine(sessions, options, nodeId);
   try {
-    let told: SessionMessage | undefined;
+    let last: SessionMessage | undefined;
     while (!signal.aborted) {
       if (session.ended !== undefined) throw session.ended;
       const message = sessionMessage(options, session);
-      if (told === undefined || isNews(told, message)) yield message;
-      told = message;
+      if (last === undefined || hasRelevantChange(last, message)) yield message;
+      last = message;
       await stream.next();
     }
   } finally {
@@ -432,14 +483,14 @@ function sessionMessage(options: DispatcherOptions, session: OpenSession): Sessi
   };
 }
 
-/** Reports whether the message contains anything that an agent acts on, other than its own description and status. */
-function isNews(told: SessionMessage, message: SessionMessage): boolean {
+/** Reports whether the message contains a change that matters to the agent. */
+function hasRelevantChange(last: SessionMessage, message: SessionMessage): boolean {
   return (
-    told.heartbeatPeriodMs !== message.heartbeatPeriodMs ||
-    told.node.routerAddress !== message.node.routerAddress ||
-    !isSameData(told.node.spec, message.node.spec) ||
-    !isSameData(told.managers, message.managers) ||
-    told.roots?.certificatesPem !== message.roots?.certificatesPem ||
-    told.roots?.signingRoot !== message.roots?.signingRoot
+    last.heartbeatPeriodMs !== message.heartbeatPeriodMs ||
+    last.node.routerAddress !== message.node.routerAddress ||
+    !isSameData(last.node.spec, message.node.spec) ||
+    !isSameData(last.managers, message.managers) ||
+    last.roots?.certificatesPem !== message.roots?.certificatesPem ||
+    last.roots?.signingRoot !== message.roots?.signingRoot
   );
 }

@@ -9,8 +9,8 @@ import type { NetworkStates } from './core/network-state.ts';
  */
 export interface DrainTracker {
   /** Updates the tracker after a change of the store; must be called before the other methods. */
-  look(view: StoreView): void;
-  /** Increases when more tasks are withdrawn. */
+  update(view: StoreView): void;
+  /** Increases when more tasks may be withdrawn. */
   version(): number;
   /** Reports whether every active node has a network state without the task. */
   isWithdrawn(taskId: string): boolean;
@@ -22,51 +22,53 @@ export interface DrainTracker {
   confirm(nodeId: string, version: number): void;
 }
 
-/** Creates a tracker. `changed` is called when more tasks are withdrawn. */
-export function createDrainTracker(networkStates: NetworkStates, changed: () => void): DrainTracker {
+/** `onChange` is called when more tasks are withdrawn. */
+export function createDrainTracker(networkStates: NetworkStates, onChange: () => void): DrainTracker {
   const confirmed = new Map<string, number>();
-  let departures: AwaitedVersions = new Map();
+  let stoppingTasks: AwaitedVersions = new Map();
   let challenges: AwaitedVersions = new Map();
   let lastIndex = -1;
   let lastView: StoreView | undefined;
-  let reached = Number.POSITIVE_INFINITY;
+  let confirmedVersion = Number.POSITIVE_INFINITY;
   let mark: Bookmark | undefined;
-  let changes = 0;
+  let changeCount = 0;
 
-  const isReached = (version: number | undefined): boolean => version !== undefined && version <= reached;
+  const isConfirmed = (version: number | undefined): boolean =>
+    version !== undefined && version <= confirmedVersion;
 
   return {
-    version: () => changes,
-    look(view) {
+    version: () => changeCount,
+    update(view) {
       if (view.index === lastIndex && view === lastView) return;
-      networkStates.at(view);
-      const since = changedSince(view.journal, mark);
+      networkStates.update(view);
+      const changedObjects = changedSince(view.journal, mark);
       mark = bookmark(view.journal);
-      const before = departures;
-      departures = nextDepartures(before, view, networkStates.version(), since?.tasks);
-      if (since === undefined || since.isOtherChanged) {
+      const before = stoppingTasks;
+      stoppingTasks = nextStoppingTasks(before, view, networkStates.version(), changedObjects?.tasks);
+      if (changedObjects === undefined || changedObjects.isOtherChanged) {
         challenges = nextChallenges(challenges, view, networkStates.version());
       }
-      if (before.size > 0 || departures.size > 0) changes += 1;
-      const isAwaiting = departures.size + challenges.size > 0;
-      reached = isAwaiting ? versionOfAll(view, confirmed) : Number.POSITIVE_INFINITY;
-      if (since === undefined || since.nodes.size > 0) {
+      if (before.size > 0 || stoppingTasks.size > 0) changeCount += 1;
+      const isAwaiting = stoppingTasks.size + challenges.size > 0;
+      confirmedVersion = isAwaiting ? versionOfAllNodes(view, confirmed) : Number.POSITIVE_INFINITY;
+      if (changedObjects === undefined || changedObjects.nodes.size > 0) {
         for (const nodeId of [...confirmed.keys()]) if (!view.nodes.has(nodeId)) confirmed.delete(nodeId);
       }
       lastIndex = view.index;
       lastView = view;
     },
-    isWithdrawn: (taskId) => isReached(departures.get(taskId)),
-    isAnswered: (token) => isReached(challenges.get(token)),
-    awaited: () => Math.max(versionAwaited(departures, reached), versionAwaited(challenges, reached)),
+    isWithdrawn: (taskId) => isConfirmed(stoppingTasks.get(taskId)),
+    isAnswered: (token) => isConfirmed(challenges.get(token)),
+    awaited: () =>
+      Math.max(versionAwaited(stoppingTasks, confirmedVersion), versionAwaited(challenges, confirmedVersion)),
     confirm(nodeId, version) {
       confirmed.set(nodeId, Math.max(version, confirmed.get(nodeId) ?? 0));
-      if (lastView === undefined || departures.size + challenges.size === 0) return;
-      const before = reached;
-      reached = versionOfAll(lastView, confirmed);
-      if (reached === before) return;
-      changes += 1;
-      changed();
+      if (lastView === undefined || stoppingTasks.size + challenges.size === 0) return;
+      const before = confirmedVersion;
+      confirmedVersion = versionOfAllNodes(lastView, confirmed);
+      if (confirmedVersion === before) return;
+      changeCount += 1;
+      onChange();
     },
   };
 }
@@ -78,31 +80,31 @@ type AwaitedVersions = ReadonlyMap<string, number>;
 type Confirmations = ReadonlyMap<string, number>;
 
 /** Reports whether others may still connect to a stopping task. */
-function isLeaving({ status, desiredState, attachments }: Task): boolean {
+function isStopping({ status, desiredState, attachments }: Task): boolean {
   return status.state === 'RUNNING' && hasReached(desiredState, 'SHUTDOWN') && attachments.length > 0;
 }
 
 /**
- * Returns the stopping tasks at this version of the network state. A new leader does not know when a task was excluded,
- * so it uses the current version, which is never too early. `changed` are tasks that may have changed or been removed
- * since `previous`.
+ * Returns the stopping tasks, each with the version of the network state that excludes it. A new leader does not know
+ * when a task was excluded, so it uses the current version, which is never too early. `changedIds` are the tasks that
+ * may have changed or been removed since `previous`.
  */
-function nextDepartures(
+function nextStoppingTasks(
   previous: AwaitedVersions,
   view: StoreView,
   version: number,
-  changed: Iterable<string> = [...previous.keys(), ...view.tasks.keys()],
+  changedIds: Iterable<string> = [...previous.keys(), ...view.tasks.keys()],
 ): AwaitedVersions {
   const next = new Map(previous);
-  for (const taskId of changed) {
+  for (const taskId of changedIds) {
     const task = view.tasks.get(taskId);
-    if (task === undefined || !isLeaving(task)) next.delete(taskId);
+    if (task === undefined || !isStopping(task)) next.delete(taskId);
     else if (!next.has(taskId)) next.set(taskId, version);
   }
   return next.size === 0 && previous.size === 0 ? previous : next;
 }
 
-/** Returns the challenges at this version of the network state, which is never too early. */
+/** Returns the challenges, each with a version of the network state that contains its answer. */
 function nextChallenges(previous: AwaitedVersions, view: StoreView, version: number): AwaitedVersions {
   const orders = [...view.certificates.values()].flatMap(({ order }) => order?.challenges ?? []);
   return new Map(orders.map(({ token }) => [token, previous.get(token) ?? version]));
@@ -112,18 +114,18 @@ function nextChallenges(previous: AwaitedVersions, view: StoreView, version: num
  * Returns the version that all nodes have applied. Nodes that are down do not count; others do even without a session,
  * because they continue with their last network state.
  */
-function versionOfAll(view: StoreView, confirmed: Confirmations): number {
-  let least = Number.POSITIVE_INFINITY;
+function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
+  let lowest = Number.POSITIVE_INFINITY;
   for (const { id, status, description } of view.nodes.values()) {
     if (status.state === 'down' || description === undefined) continue;
-    least = Math.min(least, confirmed.get(id) ?? 0);
+    lowest = Math.min(lowest, confirmed.get(id) ?? 0);
   }
-  return least;
+  return lowest;
 }
 
 /** Returns the newest version that something waits for; 0 for none. */
-function versionAwaited(awaited: AwaitedVersions, reached: number): number {
+function versionAwaited(awaited: AwaitedVersions, confirmedVersion: number): number {
   let newest = 0;
-  for (const version of awaited.values()) if (version > reached) newest = Math.max(newest, version);
+  for (const version of awaited.values()) if (version > confirmedVersion) newest = Math.max(newest, version);
   return newest;
 }

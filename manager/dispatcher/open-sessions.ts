@@ -1,5 +1,5 @@
-import type { NodeDescription } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import type { Node, NodeDescription } from '../../lib/domain/objects.ts';
+import { notFound, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
@@ -9,7 +9,6 @@ import type { Store } from '../store/store.ts';
 import { heartbeatPeriodMs } from './core/liveness.ts';
 import { closeSession, createSessionTable, openSession, type SessionTable } from './core/session-table.ts';
 
-/** The calling node, identified by its certificate. */
 export interface Caller {
   readonly nodeId: string;
   /** `address:port` of the connection. */
@@ -25,21 +24,22 @@ export interface DispatcherOptions {
   readonly log: Log;
   /** The addresses of all managers, including this one. */
   readonly managers: () => readonly ManagerAddress[];
+  /** Reports whether a node's machine answers, even when its programs do not. Absent = only heartbeats count. */
+  readonly isMachineAnswering?: (node: Node) => Promise<boolean>;
   /** The roots that agents must trust; absent for those known from joining. */
   readonly roots?: () => ClusterRoots | undefined;
 }
 
-/** An open session with its streams. */
 export interface OpenSession {
   readonly id: string;
   readonly nodeId: string;
-  /** As the node sent it last. */
+  /** The last description that the node sent. */
   description: NodeDescription;
   readonly streams: Set<Wakeup>;
   /** The newest assignment stream; it replaces an older one. */
   assignments: Wakeup | undefined;
   /** The network state versions to confirm, by the sequence number of the message. */
-  readonly questions: Map<number, number>;
+  readonly unconfirmed: Map<number, number>;
   /** The reason for the end, thrown by its streams. */
   ended: SkepError | undefined;
 }
@@ -74,12 +74,12 @@ export function requireRunning(sessions: OpenSessions): void {
   if (sessions.stopped !== undefined) throw sessions.stopped;
 }
 
-/** Returns the node's current session. Throws NOT_FOUND when it is a different one or missing. */
+/** Throws NOT_FOUND when the current session of the node is a different one or missing. */
 export function requireOpenSession(sessions: OpenSessions, nodeId: string, sessionId: string): OpenSession {
   requireRunning(sessions);
   const session = sessions.byNode.get(nodeId);
   if (session?.id === sessionId) return session;
-  throw new SkepError('NOT_FOUND', `node ${nodeId} has no session "${sessionId}" with this manager`, {
+  throw notFound(`node ${nodeId} has no session "${sessionId}" with this manager`, {
     help: 'the agent opens a new one automatically',
   });
 }
@@ -109,7 +109,7 @@ export function admitNode(
     description,
     streams: new Set(),
     assignments: undefined,
-    questions: new Map(),
+    unconfirmed: new Map(),
     ended: undefined,
   };
   sessions.byNode.set(nodeId, session);
@@ -117,12 +117,12 @@ export function admitNode(
 }
 
 /** Removes and returns the network state version confirmed by a sequence number; 0 for none. */
-export function answeredVersion(session: OpenSession, sequence: number): number {
+export function takeConfirmedVersion(session: OpenSession, sequence: number): number {
   let version = 0;
-  for (const [asked, askedVersion] of session.questions) {
-    if (asked > sequence) continue;
-    version = Math.max(version, askedVersion);
-    session.questions.delete(asked);
+  for (const [messageSequence, messageVersion] of session.unconfirmed) {
+    if (messageSequence > sequence) continue;
+    version = Math.max(version, messageVersion);
+    session.unconfirmed.delete(messageSequence);
   }
   return version;
 }

@@ -1,126 +1,69 @@
-import type { AssignmentItem, AssignmentKey } from '../../lib/domain/assignment.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import type { StoreView } from '../store/store.ts';
 import {
   type AssignmentDelta,
   type AssignmentSet,
   diffAssignments,
-  isSameAssignment,
-  itemKey,
   NO_DELTA,
-  taskItem,
   taskItems,
 } from './core/assignment-set.ts';
 import type { DrainTracker } from './drain-tracker.ts';
 
 /** The tasks of a node as last sent by its stream. */
-export interface OwnTasks {
+interface OwnTasks {
+  /** The tasks for the first message. */
   readonly items: AssignmentSet;
   /** Returns the changes since the last call. */
   next(view: StoreView): AssignmentDelta;
   close(): void;
 }
 
-/** Selects the tasks that each node's stream must check, using a single look at the changes. */
+/** Finds the nodes whose tasks changed. Reads each change of the store once for the streams of all nodes. */
 export interface OwnTasksOfNodes {
   open(view: StoreView, nodeId: string): OwnTasks;
 }
 
-/** The task IDs that a stream must check, or all of its node. */
-interface Due {
-  readonly tasks: Set<string>;
-  isWhole: boolean;
+interface NodeStream {
+  /** True when tasks of the node may have changed since the last message. */
+  isChanged: boolean;
 }
 
-export function createOwnTasksOfNodes(board: DrainTracker): OwnTasksOfNodes {
-  const streams = new Map<string, Set<Due>>();
-  /** The node of each task known to a stream, needed after the task was removed. */
-  const nodes = new Map<string, string>();
+export function createOwnTasksOfNodes(drains: DrainTracker): OwnTasksOfNodes {
+  const streams = new Map<string, Set<NodeStream>>();
   let mark: Bookmark | undefined;
-  let index = -1;
 
-  const note = (nodeId: string, taskId: string): void => {
-    for (const { tasks } of streams.get(nodeId) ?? []) tasks.add(taskId);
-  };
-
-  const itemsOf = (view: StoreView, nodeId: string): AssignmentSet => {
-    const items = taskItems(view, nodeId, board.isWithdrawn);
-    for (const { id } of items.values()) nodes.set(id, nodeId);
-    return items;
-  };
-
-  const look = (view: StoreView): void => {
-    if (view.index === index && mark?.journal === view.journal) return;
+  const update = (view: StoreView): void => {
     const changed = changedSince(view.journal, mark);
     mark = bookmark(view.journal);
-    index = view.index;
-    if (changed === undefined) {
-      for (const existing of streams.values()) for (const due of existing) due.isWhole = true;
-      return;
-    }
-    for (const id of changed.tasks) {
-      const before = nodes.get(id);
-      const nodeId = view.tasks.get(id)?.nodeId ?? '';
-      if (before !== undefined && before !== nodeId) note(before, id);
-      if (nodeId === '') {
-        nodes.delete(id);
-        continue;
-      }
-      nodes.set(id, nodeId);
-      note(nodeId, id);
+    for (const nodeId of changed?.nodesOfTasks ?? streams.keys()) {
+      for (const stream of streams.get(nodeId) ?? []) stream.isChanged = true;
     }
   };
 
   return {
     open(view, nodeId) {
-      look(view);
-      const due: Due = { tasks: new Set(), isWhole: false };
-      const existing = streams.get(nodeId) ?? new Set();
-      streams.set(nodeId, existing.add(due));
-      const items = new Map(itemsOf(view, nodeId));
-      let version = board.version();
-
-      const nextWhole = (view: StoreView): AssignmentDelta => {
-        const next = itemsOf(view, nodeId);
-        const delta = diffAssignments(items, next);
-        items.clear();
-        for (const [key, item] of next) items.set(key, item);
-        return delta;
-      };
-
-      const nextOf = (view: StoreView): AssignmentDelta => {
-        const updates: AssignmentItem[] = [];
-        const removals: AssignmentKey[] = [];
-        for (const id of due.tasks) {
-          const task = view.tasks.get(id);
-          const key = itemKey({ kind: 'task', id });
-          const known = items.get(key);
-          const item = task?.nodeId === nodeId ? taskItem(task, board.isWithdrawn) : undefined;
-          if (item === undefined) {
-            if (items.delete(key)) removals.push({ kind: 'task', id });
-            continue;
-          }
-          items.set(key, item);
-          if (known === undefined || !isSameAssignment(known, item)) updates.push(item);
-        }
-        return { updates, removals };
-      };
-
+      update(view);
+      const stream: NodeStream = { isChanged: false };
+      const nodeStreams = streams.get(nodeId) ?? new Set();
+      streams.set(nodeId, nodeStreams.add(stream));
+      const items = taskItems(view, nodeId, drains.isWithdrawn);
+      let sent = items;
+      let version = drains.version();
       return {
         items,
         next(view) {
-          look(view);
-          const isWhole = due.isWhole || board.version() !== version;
-          if (!isWhole && due.tasks.size === 0) return NO_DELTA;
-          version = board.version();
-          const delta = isWhole ? nextWhole(view) : nextOf(view);
-          due.isWhole = false;
-          due.tasks.clear();
+          update(view);
+          if (!stream.isChanged && drains.version() === version) return NO_DELTA;
+          const current = taskItems(view, nodeId, drains.isWithdrawn);
+          const delta = diffAssignments(sent, current);
+          sent = current;
+          version = drains.version();
+          stream.isChanged = false;
           return delta;
         },
         close() {
-          existing.delete(due);
-          if (existing.size === 0 && streams.get(nodeId) === existing) streams.delete(nodeId);
+          nodeStreams.delete(stream);
+          if (nodeStreams.size === 0 && streams.get(nodeId) === nodeStreams) streams.delete(nodeId);
         },
       };
     },

@@ -5,7 +5,7 @@ import type { Store } from '../store/store.ts';
 import { applyReports, type ReportedStatus } from './core/task-status.ts';
 
 /** Reports that arrive within this time share a transaction. */
-const MIN_GAP_MS = 50;
+const MIN_GAP_MS = 15;
 const MAX_GAP_MS = 1_000;
 /** The additional interval per call in the last transaction, so that many agents report less often. */
 const GAP_PER_CALL_MS = 1;
@@ -19,8 +19,7 @@ export interface ReportQueue {
   stop(reason: SkepError): void;
 }
 
-/** One call of an agent. */
-interface Waiting {
+interface AgentCall {
   readonly reports: readonly ReportedStatus[];
   readonly resolve: () => void;
   readonly reject: (reason: unknown) => void;
@@ -28,33 +27,33 @@ interface Waiting {
 
 /** Collects the task statuses of all nodes, so that many reports share a log entry. */
 export function createReportQueue(store: Store, clock: Clock): ReportQueue {
-  let waiting: Waiting[] = [];
-  let count = 0;
+  let waiting: AgentCall[] = [];
+  let waitingReports = 0;
   let isWriting = false;
   let stopReason: SkepError | undefined;
-  let answered = 0;
-  const gapMs = (): number => Math.min(MAX_GAP_MS, Math.max(MIN_GAP_MS, answered * GAP_PER_CALL_MS));
+  let answeredCalls = 0;
+  const gapMs = (): number => Math.min(MAX_GAP_MS, Math.max(MIN_GAP_MS, answeredCalls * GAP_PER_CALL_MS));
   const pacer = createPacer(clock, gapMs, () => void write());
 
   /** Takes the oldest calls that fit in a transaction, at least one. */
-  function takeBatch(): readonly Waiting[] {
+  function takeBatch(): readonly AgentCall[] {
     const { tasks } = store.view();
     const budget = emptyBudget();
-    const end = waiting.findIndex(({ reports }, place) => {
+    const end = waiting.findIndex(({ reports }, index) => {
       for (const { taskId } of reports) {
         const task = tasks.get(taskId);
         if (task !== undefined) putWithin(budget, task);
       }
-      return place > 0 && isBudgetSpent(budget);
+      return index > 0 && isBudgetSpent(budget);
     });
     const batch = waiting.splice(0, end < 0 ? waiting.length : end);
-    for (const { reports } of batch) count -= reports.length;
+    for (const { reports } of batch) waitingReports -= reports.length;
     return batch;
   }
 
-  async function writeBatch(batch: readonly Waiting[]): Promise<void> {
+  async function writeBatch(batch: readonly AgentCall[]): Promise<void> {
     try {
-      const reports = batch.flatMap((one) => one.reports);
+      const reports = batch.flatMap((call) => call.reports);
       await store.update((view) => applyReports(view, reports, clock.nowMs()));
       for (const { resolve } of batch) resolve();
     } catch (thrown) {
@@ -65,13 +64,13 @@ export function createReportQueue(store: Store, clock: Clock): ReportQueue {
   async function write(): Promise<void> {
     if (isWriting) return;
     isWriting = true;
-    answered = 0;
-    let isLeft = true;
-    while (isLeft && waiting.length > 0) {
+    answeredCalls = 0;
+    let hasMore = waiting.length > 0;
+    while (hasMore) {
       const batch = takeBatch();
-      // Write the remaining reports without another delay.
-      isLeft = waiting.length > 0;
-      answered += batch.length;
+      // Reports that did not fit are written at once; those that arrive during the write wait for the next run.
+      hasMore = waiting.length > 0;
+      answeredCalls += batch.length;
       await writeBatch(batch);
     }
     isWriting = false;
@@ -82,12 +81,12 @@ export function createReportQueue(store: Store, clock: Clock): ReportQueue {
     add: (reports) =>
       new Promise((resolve, reject) => {
         if (stopReason !== undefined) throw stopReason;
-        if (count + reports.length > MAX_REPORTS_WAITING) {
-          throw new SkepError('RESOURCE_EXHAUSTED', `${count} task statuses are already waiting`, {
+        if (waitingReports + reports.length > MAX_REPORTS_WAITING) {
+          throw new SkepError('RESOURCE_EXHAUSTED', `${waitingReports} task statuses are already waiting`, {
             help: 'the agent sends them again',
           });
         }
-        count += reports.length;
+        waitingReports += reports.length;
         waiting.push({ reports, resolve, reject });
         if (!isWriting) pacer.request();
       }),
@@ -96,7 +95,7 @@ export function createReportQueue(store: Store, clock: Clock): ReportQueue {
       pacer.stop();
       for (const { reject } of waiting) reject(reason);
       waiting = [];
-      count = 0;
+      waitingReports = 0;
     },
   };
 }
@@ -114,8 +113,8 @@ export function createPacer(clock: Clock, gapMs: () => number, run: () => void):
 
   const wait = (delayMs: number, knownGapMs: number): void => {
     cancel = clock.schedule(delayMs, () => {
-      const grownGapMs = gapMs();
-      if (grownGapMs > knownGapMs) return wait(grownGapMs - knownGapMs, grownGapMs);
+      const newGapMs = gapMs();
+      if (newGapMs > knownGapMs) return wait(newGapMs - knownGapMs, newGapMs);
       cancel = undefined;
       lastRunMs = clock.nowMs();
       run();
@@ -125,10 +124,10 @@ export function createPacer(clock: Clock, gapMs: () => number, run: () => void):
   return {
     request() {
       if (cancel !== undefined) return;
-      const presentGapMs = gapMs();
-      const delayMs = Math.max(0, lastRunMs + presentGapMs - clock.nowMs());
+      const currentGapMs = gapMs();
+      const delayMs = Math.max(0, lastRunMs + currentGapMs - clock.nowMs());
       // A clock that was set back must not delay the next run.
-      wait(Math.min(presentGapMs, delayMs), presentGapMs);
+      wait(Math.min(currentGapMs, delayMs), currentGapMs);
     },
     stop() {
       cancel?.();

@@ -1,42 +1,26 @@
 import { describeError } from '../../lib/errors.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import {
-  compare,
-  type Difference,
-  type KeyValue,
-  type ListedKey,
-  type Listing,
-  repairFor,
-} from './core/etcd-request.ts';
-import type { KeyLayout } from './core/records.ts';
-import type { EtcdClient } from './etcd-client.ts';
+import type { EtcdContext } from './context.ts';
+import { compare, type Difference, type ListedKey, type Listing, repairFor } from './core/etcd-request.ts';
 import type { Follower } from './follower.ts';
-import type { Journal } from './journal.ts';
 import type { Campaign } from './leader-term.ts';
-import { PAGE_BARE_KEYS, rangeOf, readOutline } from './loader.ts';
+import { KEYS_PER_PAGE, rangeOf, readOutline } from './loader.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** The minimum interval between comparisons. */
 const MIN_PAUSE_MS = 1_000;
 
-export interface AuditOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
+interface AuditOptions extends EtcdContext {
   readonly campaign: Campaign;
   readonly follower: Follower;
   readonly snapshots: Snapshots;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly signal: AbortSignal;
   readonly everyMs: number;
 }
 
 export interface Audit {
-  /** Requests a comparison soon, after a suspicious change. */
-  suspect(): void;
+  /** Requests a comparison soon, because someone else may have changed the data. */
+  requestSoon(): void;
 }
 
 /** Regularly compares the data in etcd with the state in memory, and repairs differences. */
@@ -52,7 +36,7 @@ export function startAudit(options: AuditOptions): Audit {
       if (signal.aborted) return;
       await audit(options).catch((thrown: unknown) => {
         if (signal.aborted) return;
-        log('warn', 'Cannot compare the contents of etcd with the memory.', {
+        log('warn', 'Cannot compare the contents of etcd with the state in memory.', {
           error: describeError(thrown),
         });
       });
@@ -60,7 +44,7 @@ export function startAudit(options: AuditOptions): Audit {
     }
   };
   void run();
-  return { suspect: wakeup.wake };
+  return { requestSoon: wakeup.wake };
 }
 
 async function audit(options: AuditOptions): Promise<void> {
@@ -68,9 +52,9 @@ async function audit(options: AuditOptions): Promise<void> {
   const index = journal.index();
   const leaderTerm = campaign.leaderTerm();
   const { isLeader } = campaign.leadership();
-  const listing = await list(options);
+  const listing = await listKeys(options);
   const differences = compare(listing, { index, revisionOf: journal.revisionOf });
-  // A manager that takes over repairs the data itself, and others would only see its unfinished work.
+  // While this manager takes over as leader, it repairs the data anyway.
   const isTakingOver = leaderTerm !== undefined && !isLeader;
   if (differences.length === 0 || isTakingOver || campaign.leaderTerm() !== leaderTerm) return;
   const repair = repairFor(differences, listing, isLeader);
@@ -92,30 +76,28 @@ function describe(difference: Difference | undefined): string {
   return index === undefined ? kind : `${kind} ${index}`;
 }
 
-async function list({ client, keys }: AuditOptions): Promise<Listing> {
+async function listKeys({ client, keys }: EtcdContext): Promise<Listing> {
   const outline = await readOutline(client, keys);
-  const { revision, latest, lastIndex, isHeadSound, isLatestSound, leader, headTerm } = outline;
-  const options = { revision, limit: PAGE_BARE_KEYS, isKeysOnly: true };
+  const { revision, latest, lastIndex, isHeadValid, isLatestValid, leader, headTerm } = outline;
+  const options = { revision, limit: KEYS_PER_PAGE, isKeysOnly: true };
   const entries: ListedKey[] = [];
-  for await (const key of rangeOf(client, keys.log, options))
-    entries.push(listed(key, keys.indexOf(key.key)));
-  const found: ListedKey[] = [];
+  for await (const { key, modRevision, version } of rangeOf(client, keys.log, options)) {
+    entries.push({ number: keys.indexOf(key), modRevision, version });
+  }
+  const foundChunks: ListedKey[] = [];
   if (latest !== undefined) {
-    for await (const key of rangeOf(client, keys.chunks(latest.id), options)) {
-      const digits = key.key.slice(keys.chunks(latest.id).key.length);
-      found.push(listed(key, Number(digits)));
+    const chunks = keys.chunks(latest.id);
+    for await (const { key, modRevision, version } of rangeOf(client, chunks, options)) {
+      foundChunks.push({ number: Number(key.slice(chunks.key.length)), modRevision, version });
     }
   }
   return {
     lastIndex,
-    isHeadSound,
-    isLatestSound,
+    isHeadValid,
+    isLatestValid,
     isLeaderSettled: leader !== undefined && leader.createRevision === headTerm,
     entries,
-    snapshot: latest === undefined ? undefined : { index: latest.index, chunks: latest.chunks, found },
+    snapshot:
+      latest === undefined ? undefined : { index: latest.index, chunks: latest.chunks, found: foundChunks },
   };
-}
-
-function listed({ modRevision, version }: KeyValue, number: number | undefined): ListedKey {
-  return { number, modRevision, version };
 }

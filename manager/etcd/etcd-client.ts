@@ -13,9 +13,9 @@ import type {
   Watcher,
 } from './core/etcd-request.ts';
 
-/** The default deadline of a call. etcd's own limit for a write is 5 s plus two elections. */
+/** The deadline of a call. etcd's own limit for a write is 5 s plus two elections. */
 const CALL_TIMEOUT_MS = 3_000;
-/** etcd checks passwords slowly on purpose. Calls that time out find the token on the next attempt. */
+/** etcd checks passwords slowly on purpose. A call that times out meanwhile finds the token when it is repeated. */
 const LOGIN_TIMEOUT_MS = 15_000;
 /** The largest response is a page of entries: at most 64 MiB plus framing. */
 const MAX_ANSWER_BYTES = 72 * 1024 * 1024;
@@ -24,7 +24,7 @@ const PING_EVERY_MS = 10_000;
 const PING_TIMEOUT_MS = 3_000;
 const MAX_RECONNECT_BACKOFF_MS = 1_000;
 
-/** The roots for etcd's certificate, and this manager's certificate if it has one. */
+/** The root certificates that etcd's certificate must have, and the certificate of this manager if it has one. */
 export interface EtcdTls {
   readonly rootCertificatePem: string;
   readonly own?: { readonly certificatePem: string; readonly keyPem: string };
@@ -37,13 +37,13 @@ export interface EtcdAccess {
 }
 
 /**
- * An etcd cluster. Calls go to one member and are never repeated here, because only the caller knows whether that is
- * safe. They reject with UNAVAILABLE when the result is unknown, and with another code when etcd refused.
+ * Calls go to one member and are never repeated here, because only the caller knows whether that is safe.
+ * They reject with UNAVAILABLE when the result is unknown, and with another code when etcd refused.
  */
 export interface EtcdClient {
-  transact(request: TransactionRequest, timeoutMs?: number): Promise<TransactionAnswer>;
+  transact(request: TransactionRequest): Promise<TransactionAnswer>;
   range(request: RangeRequest): Promise<RangeAnswer>;
-  /** Watches from `revision` on, inclusive. Returns the function that cancels it. */
+  /** Watches from `revision` on, inclusive. */
   watch(
     range: { readonly key: string; readonly end: string },
     revision: number,
@@ -78,29 +78,31 @@ export async function createEtcdClient(
   const { Etcd3: Client } = await import('etcd3');
   const scheme = options.tls === undefined ? 'http' : 'https';
   const members = options.endpoints.map((endpoint) => {
-    // Tokens are specific to a member; the first call requests one.
+    // A token is only valid at one member of etcd. The first call requests one.
     const etcd: Etcd3 = new Client(clientOptions(`${scheme}://${endpoint}`, options, () => etcd));
     return { endpoint, etcd };
   });
-  // The library would select a random member for each call, even one that is down.
-  let current = 0;
+  // Each member has a separate client, because a common one would select a random member for each call, even a failed
+  // one.
+  let currentMember = 0;
   const call = async <Answer>(run: (etcd: Etcd3) => Promise<Answer>): Promise<Answer> => {
-    const place = current;
-    const member = members[place];
+    const usedMember = currentMember;
+    const member = members[usedMember];
     if (member === undefined) throw new SkepError('INVALID_ARGUMENT', 'no etcd endpoint was given');
     try {
       return await run(member.etcd);
     } catch (thrown) {
       const error = toCallError(ensureError(thrown), member.endpoint);
-      if (error.code === 'UNAVAILABLE' && current === place) current = (place + 1) % members.length;
+      if (error.code === 'UNAVAILABLE' && currentMember === usedMember) {
+        currentMember = (usedMember + 1) % members.length;
+      }
       throw error;
     }
   };
   return {
-    transact: (request, timeoutMs = CALL_TIMEOUT_MS) =>
-      call((etcd) => transact(etcd, request, deadlineAfter(timeoutMs))),
+    transact: (request) => call((etcd) => transact(etcd, request, deadlineAfter(CALL_TIMEOUT_MS))),
     range: (request) => call((etcd) => range(etcd, request, deadlineAfter(CALL_TIMEOUT_MS))),
-    watch: (keys, revision, watcher) => openWatch((run) => call(run), keys, revision, watcher),
+    watch: (keys, revision, watcher) => openWatch(call, keys, revision, watcher),
     grantLease: (ttlSeconds) =>
       call(async ({ leaseClient }) => {
         const answer = await leaseClient.leaseGrant({ TTL: ttlSeconds }, deadlineAfter(CALL_TIMEOUT_MS));
@@ -127,12 +129,12 @@ async function tokenOf(etcd: Etcd3, { user, password }: EtcdLogin): Promise<stri
 }
 
 function clientOptions(host: string, { tls, login }: EtcdAccess, client: () => Etcd3): IOptions {
-  const never = (): { dispose(): void } => ({ dispose: () => undefined });
+  const noListener = (): { dispose(): void } => ({ dispose: () => undefined });
   // Neither repeat calls nor block members after an error.
-  const plain: NonNullable<NonNullable<IOptions['faultHandling']>['global']> = {
+  const noPolicy: NonNullable<NonNullable<IOptions['faultHandling']>['global']> = {
     _altReturn: undefined as never,
-    onSuccess: never,
-    onFailure: never,
+    onSuccess: noListener,
+    onFailure: noListener,
     execute: async (run) => run({ signal: new AbortController().signal }),
   };
   return {
@@ -150,7 +152,7 @@ function clientOptions(host: string, { tls, login }: EtcdAccess, client: () => E
                 }),
           },
         }),
-    faultHandling: { global: plain, host: () => plain },
+    faultHandling: { global: noPolicy, host: () => noPolicy },
     grpcOptions: {
       'grpc.max_receive_message_length': MAX_ANSWER_BYTES,
       'grpc.keepalive_time_ms': PING_EVERY_MS,
@@ -276,7 +278,7 @@ async function range(
   };
 }
 
-/** A separate stream for each renewal allows a deadline, and another member after an error. */
+/** Opens a separate stream for each renewal, so that it has a deadline and can use another member after an error. */
 async function renewLease({ leaseClient }: Etcd3, id: string, timeoutMs: number): Promise<number> {
   const stream = await leaseClient.leaseKeepAlive(deadlineAfter(timeoutMs));
   try {
@@ -308,7 +310,7 @@ function openWatch(
   const run = async ({ watchClient }: Etcd3): Promise<void> => {
     const stream = await watchClient.watch();
     cancel = () => {
-      // If ended first, the stream does not count as a failure of the member, which would close all its connections.
+      // Without `end`, the library considers the member failed and closes all its connections.
       stream.end();
       stream.cancel();
     };
@@ -352,27 +354,26 @@ interface EtcdLogin {
 
 const AUTHENTICATE = '/etcdserverpb.Auth/Authenticate';
 /**
- * etcd drops tokens after some minutes, and all of them when its users change; signed tokens expire then too. Without a
- * token the user is empty, which fails once authentication is enabled again.
+ * The errors for an outdated token. etcd forgets tokens after some minutes, and all of them when its users change. The
+ * last text is the error for a call without a token, after authentication was enabled.
  */
-const STALE = /invalid auth token|revision (?:in header|of auth store) is old|user name is empty/;
-/** Authentication is disabled. */
-const IS_OPEN = /authentication is not enabled/;
+const OUTDATED_TOKEN = /invalid auth token|revision (?:in header|of auth store) is old|user name is empty/;
+const AUTHENTICATION_DISABLED = /authentication is not enabled/;
 
 /** The library's errors only contain the status in their text: `14 UNAVAILABLE: No connection established`. */
-function endOf(message: string): { readonly code: status; readonly details: string } {
+function statusOf(message: string): { readonly code: status; readonly details: string } {
   const [, code = String(status.UNAVAILABLE), details = message] =
     /^(\d+) [A-Z_]+: (.*)$/s.exec(message) ?? [];
   return { code: Number(code), details };
 }
 
-/** Adds the user's token to every call. The library's own version uses the proxy and leaks connections. */
+/** Adds the token of the user to every call. The login of the library would use a proxy, and leave connections open. */
 function createLogin(authenticate: () => Promise<string>): Interceptor {
   /** Undefined when etcd requires none. */
   let token: Promise<string | undefined> | undefined;
   const login = (): Promise<string | undefined> =>
     authenticate().catch((thrown: unknown) => {
-      if (IS_OPEN.test(describeError(thrown))) return undefined;
+      if (AUTHENTICATION_DISABLED.test(describeError(thrown))) return undefined;
       throw thrown;
     });
   return (options, nextCall) => {
@@ -389,7 +390,7 @@ function createLogin(authenticate: () => Promise<string>): Interceptor {
             if (text !== undefined) metadata.set('token', text);
             next(metadata, {
               onReceiveStatus: (end, pass) => {
-                if (!STALE.test(end.details)) return pass(end);
+                if (!OUTDATED_TOKEN.test(end.details)) return pass(end);
                 forget();
                 // The next attempt uses a new token.
                 pass({ ...end, code: status.UNAVAILABLE, details: 'the token of the user is out of date' });
@@ -398,7 +399,7 @@ function createLogin(authenticate: () => Promise<string>): Interceptor {
           },
           (thrown: unknown) => {
             forget();
-            listener.onReceiveStatus({ ...endOf(describeError(thrown)), metadata: new Metadata() });
+            listener.onReceiveStatus({ ...statusOf(describeError(thrown)), metadata: new Metadata() });
           },
         );
       },

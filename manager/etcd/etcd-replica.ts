@@ -2,16 +2,17 @@ import { describeError, ensureError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { createStore } from '../store/memory-store.ts';
-import { type Replica, replaced } from '../store/replica.ts';
+import { leaderReplaced, type Replica } from '../store/replica.ts';
 import { type Audit, startAudit } from './audit.ts';
+import type { EtcdContext } from './context.ts';
 import { stopping, tooMany } from './core/etcd-request.ts';
-import { createKeyLayout, DEFAULT_PREFIX, decodeHead, encodeHead, type KeyLayout } from './core/records.ts';
-import { createEtcdClient, type EtcdAccess, type EtcdClient } from './etcd-client.ts';
+import { createKeyLayout, DEFAULT_PREFIX, decodeHead, encodeHead } from './core/records.ts';
+import { createEtcdClient, type EtcdAccess } from './etcd-client.ts';
 import { loadNow, startFollower } from './follower.ts';
-import { createJournal, type Journal } from './journal.ts';
+import { createJournal } from './journal.ts';
 import { type Campaign, type LeaderTerm, startCampaign } from './leader-term.ts';
 import { load, type Outline, readOutline } from './loader.ts';
-import { createProposals, type HeadPlace } from './proposals.ts';
+import { createProposals, type HeadPosition } from './proposals.ts';
 import { createSnapshots, type Snapshots } from './snapshots.ts';
 
 /** A failed leader is replaced when its lease ends: after 4 s, plus up to half a second until etcd notices. */
@@ -58,40 +59,37 @@ export interface EtcdReplicaOptions {
 export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Replica> {
   const { endpoints, access, clock, log } = options;
   const keys = createKeyLayout(options.prefix ?? DEFAULT_PREFIX);
-  const client = await (options.connect ?? createEtcdClient)({
-    endpoints,
-    ...access,
-  });
+  const client = await (options.connect ?? createEtcdClient)({ endpoints, ...access });
   const store = createStore({ nowMs: clock.nowMs, log });
   const journal = createJournal(store, clock);
   const controller = new AbortController();
   const { signal } = controller;
   const monotonicMs = options.monotonicMs ?? (() => performance.now());
-  const shared = { client, keys, journal, clock, monotonicMs, log, signal };
+  const context: EtcdContext = { client, keys, journal, clock, monotonicMs, log, signal };
   let loaded: Outline;
   try {
-    loaded = await loadFirst(shared, options.isFirst);
+    loaded = await loadAtStart(context, options.isFirst);
   } catch (thrown) {
     client.close();
     throw thrown;
   }
 
-  const proposals = createProposals(shared);
+  const proposals = createProposals(context);
   const snapshots = createSnapshots({
-    ...shared,
+    ...context,
     store,
     everyEntries: options.snapshotEveryEntries ?? DEFAULT_SNAPSHOT_EVERY_ENTRIES,
     everyBytes: options.snapshotEveryBytes ?? DEFAULT_SNAPSHOT_EVERY_BYTES,
   });
   const campaign: Campaign = startCampaign({
-    ...shared,
+    ...context,
     nodeId: options.nodeId,
     random: options.random,
     leaseSeconds: options.leaseSeconds ?? LEASE_SECONDS,
     takeOver: async (leaderTerm) => {
-      // Wait for the results of an earlier term before relying on the end of the log.
+      // While a write of an earlier term is in progress, the end of the log may still change.
       await proposals.settled();
-      proposals.begin(leaderTerm, await takeOver({ ...shared, snapshots }, leaderTerm));
+      proposals.begin(leaderTerm, await takeOver({ ...context, snapshots }, leaderTerm));
     },
     stepDown: proposals.end,
   });
@@ -99,17 +97,17 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
   let audit: Audit | undefined;
   const follower = startFollower(
     {
-      ...shared,
+      ...context,
       onLeader: campaign.noteLeader,
       onForeignChange: (what) => {
         log('error', 'Someone else writes below the prefix of this cluster in etcd.', { what });
-        audit?.suspect();
+        audit?.requestSoon();
       },
     },
     loaded,
   );
   audit = startAudit({
-    ...shared,
+    ...context,
     campaign,
     follower,
     snapshots,
@@ -119,7 +117,7 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
     const leaderTerm = campaign.leaderTerm();
     if (leaderTerm !== undefined) snapshots.writeWhenDue(leaderTerm);
   });
-  startCompaction({ ...shared, campaign, everyMs: options.compactEveryMs ?? DEFAULT_COMPACT_EVERY_MS });
+  startCompaction(context, campaign, options.compactEveryMs ?? DEFAULT_COMPACT_EVERY_MS);
   const isLeader = (): boolean => campaign.leadership().isLeader;
   store.connect({ propose: proposals.propose, version: journal.index, isLeader });
 
@@ -127,7 +125,7 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
     store,
     leadership: campaign.leadership,
     onLeadership: campaign.onLeadership,
-    readBarrier: createReadBarrier(shared),
+    readBarrier: createReadBarrier(context),
     close: async () => {
       if (signal.aborted) return;
       controller.abort();
@@ -140,18 +138,11 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
   };
 }
 
-interface FirstLoad {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
-  readonly clock: Clock;
-  readonly monotonicMs: () => number;
-  readonly log: Log;
-  readonly signal: AbortSignal;
-}
-
-/** Only accepts an empty log on the first manager: on others, etcd was emptied or the address is wrong. */
-async function loadFirst(options: FirstLoad, isFirst: boolean): Promise<Outline> {
+/**
+ * The log must be empty on the first manager of a cluster, and only there: otherwise, somebody has emptied
+ * etcd, or the address is wrong.
+ */
+async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outline> {
   const { clock, monotonicMs, log, signal } = options;
   const untilMs = monotonicMs() + START_TIMEOUT_MS;
   for (;;) {
@@ -161,19 +152,19 @@ async function loadFirst(options: FirstLoad, isFirst: boolean): Promise<Outline>
       if (isEmpty === isFirst) return outline;
       if (isFirst) throw otherCluster();
       // A running manager may be restoring the data.
-      if (monotonicMs() >= untilMs) throw nothingThere();
+      if (monotonicMs() >= untilMs) throw missingData();
     } catch (thrown) {
       const error = ensureError(thrown);
-      const isPassing = error instanceof SkepError && PASSING.has(error.code);
-      if (!isPassing || monotonicMs() >= untilMs) throw error;
+      const isTemporary = error instanceof SkepError && TEMPORARY_ERRORS.has(error.code);
+      if (!isTemporary || monotonicMs() >= untilMs) throw error;
       log('warn', 'Cannot read the state from etcd yet.', { error: describeError(error) });
     }
     await pause(clock, START_RETRY_MS, signal);
   }
 }
 
-/** Temporary errors: no response, or a compacted revision. */
-const PASSING: ReadonlySet<string> = new Set(['UNAVAILABLE', 'FAILED_PRECONDITION']);
+/** The errors when etcd does not respond, and when it no longer has the revision that was being read. */
+const TEMPORARY_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'FAILED_PRECONDITION']);
 
 function otherCluster(): SkepError {
   return new SkepError('ALREADY_EXISTS', 'etcd already contains a cluster below the prefix of the new one', {
@@ -181,36 +172,24 @@ function otherCluster(): SkepError {
   });
 }
 
-function nothingThere(): SkepError {
+function missingData(): SkepError {
   return new SkepError('DATA_LOSS', 'etcd contains no data of this cluster', {
     help: 'check the store address; if etcd was emptied, restore it from a backup',
   });
 }
 
-interface CompactionOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly campaign: Campaign;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Aborted when the replica closes. */
-  readonly signal: AbortSignal;
-  /** 0 for never. */
-  readonly everyMs: number;
-}
-
-/** Regularly compacts etcd's history, so that it does not run out of space. */
-function startCompaction(options: CompactionOptions): void {
-  const { client, keys, campaign, clock, log, signal, everyMs } = options;
+/** Lets etcd delete its old history regularly, so that it does not run out of space. `everyMs` is 0 for never. */
+function startCompaction(context: EtcdContext, campaign: Campaign, everyMs: number): void {
+  const { client, keys, clock, log, signal } = context;
   const run = async (): Promise<void> => {
-    let before = 0;
+    let previousRevision = 0;
     while (!signal.aborted) {
       await pause(clock, everyMs, signal);
       if (signal.aborted) return;
       try {
         const { revision } = await readOutline(client, keys);
-        if (before > 0 && campaign.leadership().isLeader) await client.compact(before);
-        before = revision;
+        if (previousRevision > 0 && campaign.leadership().isLeader) await client.compact(previousRevision);
+        previousRevision = revision;
       } catch (thrown) {
         log('debug', 'Cannot compact the history of etcd.', { error: describeError(thrown) });
       }
@@ -223,59 +202,45 @@ const MAX_WAITING = 4_096;
 const TIMEOUT_MS = 10_000;
 const RETRY_MS = 100;
 
-interface ReadBarrierOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
-  readonly clock: Clock;
-  readonly monotonicMs: () => number;
-  readonly signal: AbortSignal;
-}
-
-/** Returns a function that waits until everything acknowledged before is applied here, in shared requests. */
-function createReadBarrier(options: ReadBarrierOptions): () => Promise<void> {
+/**
+ * Returns a function that waits until everything acknowledged before is applied here. Only one request to etcd runs at
+ * a time; the callers that arrive during it share the next one.
+ */
+function createReadBarrier(context: EtcdContext): () => Promise<void> {
   let waiting = 0;
-  let isAsking = false;
-  let gathering: Promise<void> | undefined;
-  let current: Promise<unknown> = Promise.resolve();
+  let running: Promise<unknown> = Promise.resolve();
+  let next: Promise<void> | undefined;
 
-  const nextRound = async (): Promise<void> => {
-    await current;
-    gathering = undefined;
-    isAsking = true;
-    const round = confirm(options);
-    current = round
-      .catch(() => undefined)
-      .finally(() => {
-        isAsking = false;
-      });
-    return round;
+  const startNext = async (): Promise<void> => {
+    await running;
+    next = undefined;
+    const confirmation = waitForEndOfLog(context);
+    running = confirmation.catch(() => undefined);
+    return confirmation;
   };
 
   return async () => {
-    if (options.signal.aborted) throw stopping();
+    if (context.signal.aborted) throw stopping();
     if (waiting >= MAX_WAITING) throw tooMany('reads', waiting);
     waiting++;
     try {
-      // Without a pending request, only wait for this turn.
-      if (!isAsking) current = Promise.resolve();
-      gathering ??= nextRound();
-      await gathering;
+      next ??= startNext();
+      await next;
     } finally {
       waiting--;
     }
   };
 }
 
-/** Throws UNAVAILABLE when etcd does not report the end of the log in time, or the memory does not reach it. */
-async function confirm(options: ReadBarrierOptions): Promise<void> {
+/** Waits until all entries are applied that the log has now. Throws UNAVAILABLE on a timeout. */
+async function waitForEndOfLog(options: EtcdContext): Promise<void> {
   const { journal, monotonicMs } = options;
   const untilMs = monotonicMs() + TIMEOUT_MS;
   const index = await readHeadIndex(options, untilMs);
   await journal.reached(index, Math.max(1, untilMs - monotonicMs()));
 }
 
-async function readHeadIndex(options: ReadBarrierOptions, untilMs: number): Promise<number> {
+async function readHeadIndex(options: EtcdContext, untilMs: number): Promise<number> {
   const { client, keys, clock, monotonicMs, signal } = options;
   for (;;) {
     try {
@@ -295,30 +260,25 @@ async function readHeadIndex(options: ReadBarrierOptions, untilMs: number): Prom
   }
 }
 
-/** A manager that cannot read the whole log waits, so that one with the data in memory can lead. */
+/**
+ * A leader that cannot read the whole log gives up and waits this long, so that a manager with all data becomes leader.
+ */
 const PAUSE_AFTER_DATA_LOSS_MS = 3_000;
 
-interface TakeOverOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
+interface TakeOverOptions extends EtcdContext {
   readonly snapshots: Snapshots;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Aborted when the replica closes. */
-  readonly signal: AbortSignal;
 }
 
 /**
- * Prepares the new leader: reads all earlier entries, after which nobody else can write, and writes its term to the
- * head. Resolves with the head. Throws when the term ends, and DATA_LOSS when this manager cannot know all acknowledged
- * entries.
+ * Prepares a new leader: reads all entries of earlier leaders, which can no longer write, and writes its term to
+ * `head`. Resolves with `head`. Throws when the term ends, and DATA_LOSS when entries are missing that may have been
+ * acknowledged.
  */
-async function takeOver(options: TakeOverOptions, leaderTerm: LeaderTerm): Promise<HeadPlace> {
+async function takeOver(options: TakeOverOptions, leaderTerm: LeaderTerm): Promise<HeadPosition> {
   const { clock, log, signal } = options;
   for (;;) {
     try {
-      const head = await attempt(options, leaderTerm);
+      const head = await tryTakeOver(options, leaderTerm);
       if (head !== undefined) return head;
     } catch (thrown) {
       const code = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
@@ -326,27 +286,28 @@ async function takeOver(options: TakeOverOptions, leaderTerm: LeaderTerm): Promi
         leaderTerm.lose('it cannot read the whole log');
         await pause(clock, PAUSE_AFTER_DATA_LOSS_MS, signal);
       }
-      // Also retry after a compaction of the revision.
+      // FAILED_PRECONDITION: etcd no longer has the revision that was being read.
       if (code !== 'UNAVAILABLE' && code !== 'FAILED_PRECONDITION') throw thrown;
       log('warn', 'Cannot read the log yet.', { error: describeError(thrown) });
     }
-    if (!leaderTerm.isLeading()) throw replaced();
+    if (!leaderTerm.isLeading()) throw leaderReplaced();
     await pause(clock, RETRY_MS, leaderTerm.over);
   }
 }
 
-/** Returns undefined after a concurrent change. */
-async function attempt(options: TakeOverOptions, leaderTerm: LeaderTerm): Promise<HeadPlace | undefined> {
+/** Returns undefined if the keys have changed in the meantime. */
+async function tryTakeOver(
+  options: TakeOverOptions,
+  leaderTerm: LeaderTerm,
+): Promise<HeadPosition | undefined> {
   const { client, keys, journal } = options;
   const outline = await readOutline(client, keys);
-  if (outline.leader?.createRevision !== leaderTerm.term) throw replaced();
+  if (outline.leader?.createRevision !== leaderTerm.term) throw leaderReplaced();
   const isBehind = outline.lastIndex < journal.index();
   if (!isBehind) await load(client, keys, journal, outline);
-  const index = isBehind ? await writeBack(options, leaderTerm, outline) : outline.lastIndex;
-  if (!outline.isHeadSound) {
-    options.log('error', 'The head of the log in etcd is invalid; writing it again.', {
-      index,
-    });
+  const index = isBehind ? await restoreFromMemory(options, leaderTerm, outline) : outline.lastIndex;
+  if (!outline.isHeadValid) {
+    options.log('error', 'The head of the log in etcd is invalid; writing it again.', { index });
   }
   const { isDone, revision } = await client.transact({
     conditions: [
@@ -355,15 +316,15 @@ async function attempt(options: TakeOverOptions, leaderTerm: LeaderTerm): Promis
     ],
     steps: [
       { kind: 'put', key: keys.head, value: encodeHead({ index, term: leaderTerm.term }) },
-      // Only someone else could have written entries after it.
+      // No leader has written entries beyond the end of the log, so these come from someone else.
       { kind: 'delete', key: keys.entry(index + 1), end: keys.log.end },
     ],
   });
   return isDone ? { index, revision } : undefined;
 }
 
-/** Restores entries that etcd lost but this manager has in memory. Resolves with the index written. */
-async function writeBack(
+/** Writes the state in memory to etcd as a snapshot, because etcd has lost entries. Resolves with its index. */
+async function restoreFromMemory(
   { journal, log, snapshots }: TakeOverOptions,
   leaderTerm: LeaderTerm,
   outline: Outline,

@@ -1,25 +1,17 @@
 import { describeError, ensureError, SkepError } from '../../lib/errors.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
+import type { Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
+import type { EtcdContext } from './context.ts';
 import type { KeyValue, WatchEnd, WatchEvent } from './core/etcd-request.ts';
-import { decodeEntry, decodeReference, type KeyLayout } from './core/records.ts';
-import type { EtcdClient } from './etcd-client.ts';
-import type { Journal } from './journal.ts';
+import { decodeEntry, decodeReference } from './core/records.ts';
 import { load, type Outline, readOutline } from './loader.ts';
 
-/** The interval at which etcd is polled for missed changes and the current leader. */
+/** How often etcd is asked for the end of the log and the leader, in case the watch has missed changes. */
 const POLL_EVERY_MS = 2_000;
 const MIN_RETRY_MS = 100;
 const MAX_RETRY_MS = 2_000;
 
-export interface FollowerOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
-  readonly clock: Clock;
-  readonly log: Log;
-  /** Aborted when the replica closes. */
-  readonly signal: AbortSignal;
+interface FollowerOptions extends EtcdContext {
   readonly onLeader: (key: KeyValue | undefined, revision: number) => void;
   /** Called when etcd has a change that no manager could have made. */
   readonly onForeignChange: (what: string) => void;
@@ -30,17 +22,20 @@ export interface Follower {
   reload(): void;
 }
 
-/** How a watch ended. */
-type Ending = WatchEnd | { readonly kind: 'restart'; readonly isWhole: boolean; readonly because: string };
+/** Why a watch ended. `restart`: this manager ended it to load the state again, completely if `isFullReload` is set. */
+type Ending =
+  | WatchEnd
+  | { readonly kind: 'restart'; readonly isFullReload: boolean; readonly because: string };
 
 /** Keeps the state in memory up to date with etcd, starting from the `loaded` state. */
 export function startFollower(options: FollowerOptions, loaded: Outline): Follower {
   const { clock, log, signal } = options;
-  /** A reload requested while no watch was open. */
+  /** A restart that was requested while no watch was open. */
   let pendingRestart: Ending | undefined;
   const keepForLater = (ending: Ending): void => {
     pendingRestart = ending;
   };
+  /** Ends the open watch, or the next one if none is open. */
   let restart = keepForLater;
   const openWatch = (revision: number): ReturnType<typeof watchUntilEnd> =>
     watchUntilEnd(options, revision, (callback) => {
@@ -64,8 +59,8 @@ export function startFollower(options: FollowerOptions, loaded: Outline): Follow
       await pause(clock, retryMs, signal);
       retryMs = Math.min(MAX_RETRY_MS, retryMs * 2);
       if (ending.kind === 'broken') continue;
-      const isWhole = ending.kind === 'restart' && ending.isWhole;
-      const outline = await loadUntilDone(options, isWhole);
+      const isFullReload = ending.kind === 'restart' && ending.isFullReload;
+      const outline = await loadUntilDone(options, isFullReload);
       if (outline !== undefined) nextRevision = outline.revision + 1;
     }
   };
@@ -73,7 +68,7 @@ export function startFollower(options: FollowerOptions, loaded: Outline): Follow
   void poll(options, (ending) => restart(ending));
   return {
     reload: () =>
-      restart({ kind: 'restart', isWhole: true, because: 'the state in memory differs from etcd' }),
+      restart({ kind: 'restart', isFullReload: true, because: 'the state in memory differs from etcd' }),
   };
 }
 
@@ -106,11 +101,11 @@ function watchUntilEnd(
     const stop = (): void => finish({ kind: 'broken', error: new Error('this manager is stopping') });
     const cancel = client.watch(keys.watched, fromRevision, {
       onEnd: finish,
-      onEvents: (events, isWhole) => {
+      onEvents: (events, isComplete) => {
         const problem = applyEvents(options, events);
         if (problem !== undefined) return finish(problem);
-        // An incomplete revision is requested again.
-        if (isWhole) revision = Math.max(revision, (events.at(-1)?.key.modRevision ?? 0) + 1);
+        // The next watch begins with the first revision whose events did not all arrive.
+        if (isComplete) revision = Math.max(revision, (events.at(-1)?.key.modRevision ?? 0) + 1);
       },
     });
     signal.addEventListener('abort', stop);
@@ -125,7 +120,7 @@ function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): E
     const { keys, onForeignChange } = options;
     try {
       if (applyEvent(options, event) !== 'gap') continue;
-      return { kind: 'restart', isWhole: false, because: 'entries are missing' };
+      return { kind: 'restart', isFullReload: false, because: 'entries are missing' };
     } catch (thrown) {
       const what = event.key.key === keys.latest ? 'the snapshot reference' : 'an entry';
       onForeignChange(`${what} cannot be read: ${ensureError(thrown).message}`);
@@ -167,12 +162,12 @@ function applyEntry(
 }
 
 /** Retries loading until it succeeds; undefined when the replica closes first. */
-async function loadUntilDone(options: FollowerOptions, isWhole: boolean): Promise<Outline | undefined> {
+async function loadUntilDone(options: FollowerOptions, isFullReload: boolean): Promise<Outline | undefined> {
   const { clock, log, signal } = options;
   let retryMs = MIN_RETRY_MS;
   while (!signal.aborted) {
     try {
-      return await loadNow(options, isWhole);
+      return await loadNow(options, isFullReload);
     } catch (thrown) {
       const isDamaged = thrown instanceof SkepError && thrown.code === 'DATA_LOSS';
       log(isDamaged ? 'error' : 'warn', 'Cannot read the state from etcd; keeping the previous one.', {
@@ -186,18 +181,18 @@ async function loadUntilDone(options: FollowerOptions, isWhole: boolean): Promis
   return undefined;
 }
 
-/** Loads the current contents of etcd. Throws like readOutline and load. */
+/** Throws like readOutline and load. */
 export async function loadNow(
   { client, keys, journal, onLeader }: Pick<FollowerOptions, 'client' | 'keys' | 'journal' | 'onLeader'>,
-  isWhole = false,
+  isFullReload = false,
 ): Promise<Outline> {
   const outline = await readOutline(client, keys);
-  await load(client, keys, journal, outline, isWhole);
+  await load(client, keys, journal, outline, isFullReload);
   onLeader(outline.leader, outline.revision);
   return outline;
 }
 
-/** Detects what a hanging watch does not report. */
+/** Regularly checks whether the watch has missed changes, because a watch can hang without an error. */
 async function poll(options: FollowerOptions, restart: (ending: Ending) => void): Promise<void> {
   const { client, keys, journal, clock, signal, onLeader, onForeignChange } = options;
   let expectedIndex = 0;
@@ -209,14 +204,14 @@ async function poll(options: FollowerOptions, restart: (ending: Ending) => void)
       const outline = await readOutline(client, keys);
       if (outline.revision < revision) {
         onForeignChange('etcd went back to an older revision');
-        restart({ kind: 'restart', isWhole: false, because: 'etcd went back to an older revision' });
+        restart({ kind: 'restart', isFullReload: false, because: 'etcd went back to an older revision' });
       } else if (journal.index() < expectedIndex) {
-        restart({ kind: 'restart', isWhole: false, because: 'the previous watch missed changes' });
+        restart({ kind: 'restart', isFullReload: false, because: 'the previous watch missed changes' });
       }
       onLeader(outline.leader, outline.revision);
       ({ revision, lastIndex: expectedIndex } = outline);
     } catch {
-      // Ignored: the next poll follows, and callers that need a response use a deadline.
+      // The next attempt follows soon, and the watch reports a lasting error.
     }
   }
 }

@@ -2,30 +2,33 @@ import { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { ReplicatedStore } from '../store/memory-store.ts';
 import type { Restoration } from '../store/replica.ts';
+import { stopping, tooMany } from './core/etcd-request.ts';
 import type { LogEntry, SnapshotReference } from './core/records.ts';
 
 /** The limit of callers that wait for an entry. */
 const MAX_WAITING = 4_096;
 
-/** The entries from which this manager's memory was built, for comparison with etcd. */
+/**
+ * Applies log entries and snapshots to the store of this manager. Remembers at which revision of etcd each entry was
+ * written, so that changes by others can be found.
+ */
 export interface Journal {
   /** Returns the index of the last applied entry. */
   index(): number;
-  /** Returns the index of the newest known snapshot; earlier entries may be deleted. */
+  /** Returns the index of the newest snapshot in etcd, before which entries may be deleted there. */
   snapshotIndex(): number;
-  /** Returns the entries applied after it. */
+  /** Returns number and size of the entries applied after that snapshot. */
   sinceSnapshot(): { readonly entries: number; readonly bytes: number };
-  /** Returns the revision of an entry since the last snapshot; undefined when unknown. */
+  /** Returns the revision of an entry; undefined when it is before the newest snapshot or not applied. */
   revisionOf(index: number): number | undefined;
-  /** Applies the next entry. `known`: already applied; `gap`: earlier entries are missing. */
+  /** Applies an entry, unless it was already applied (`known`) or an earlier one is missing (`gap`). */
   apply(entry: LogEntry, revision: number): 'applied' | 'known' | 'gap';
-  /** Starts to replace the whole memory by a snapshot taken at `index`. */
+  /** Begins to replace the state by the snapshot of entry `index`. */
   restore(index: number): Restoration;
-  /** Records a newer snapshot; entries before it are no longer compared. */
+  /** Records a new snapshot in etcd. The entries before it are no longer needed here. */
   noteSnapshot(reference: SnapshotReference): void;
   /** Resolves once entry `index` is applied. Rejects with UNAVAILABLE on a timeout, or RESOURCE_EXHAUSTED. */
   reached(index: number, timeoutMs: number): Promise<void>;
-  /** Adds a listener that is called after each entry. */
   onApplied(listener: () => void): void;
   close(): void;
 }
@@ -45,14 +48,14 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
   const waiters = new Set<Waiter>();
   const listeners: (() => void)[] = [];
 
-  const settle = (waiter: Waiter): void => {
+  const removeWaiter = (waiter: Waiter): void => {
     waiters.delete(waiter);
     waiter.cancelTimer();
   };
   const wake = (): void => {
     for (const waiter of waiters) {
       if (waiter.index > index) continue;
-      settle(waiter);
+      removeWaiter(waiter);
       waiter.resolve();
     }
   };
@@ -61,7 +64,7 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
     index: () => index,
     snapshotIndex: () => snapshotIndex,
     sinceSnapshot: () => ({ entries: applied.size, bytes }),
-    revisionOf: (of) => applied.get(of)?.revision,
+    revisionOf: (entryIndex) => applied.get(entryIndex)?.revision,
     apply(entry, revision) {
       if (entry.index <= index) return 'known';
       if (entry.index > index + 1) return 'gap';
@@ -74,14 +77,14 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
       for (const listener of listeners) listener();
       return 'applied';
     },
-    restore(at) {
-      const restoration = store.restore(at);
+    restore(restoredIndex) {
+      const restoration = store.restore(restoredIndex);
       return {
         add: restoration.add,
         finish: () => {
           restoration.finish();
-          index = at;
-          snapshotIndex = at;
+          index = restoredIndex;
+          snapshotIndex = restoredIndex;
           applied.clear();
           bytes = 0;
           wake();
@@ -91,20 +94,16 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
     noteSnapshot(reference) {
       if (reference.index <= snapshotIndex) return;
       snapshotIndex = reference.index;
-      for (const [known, { byteLength }] of applied) {
-        if (known > snapshotIndex) break;
-        applied.delete(known);
+      for (const [entryIndex, { byteLength }] of applied) {
+        if (entryIndex > snapshotIndex) break;
+        applied.delete(entryIndex);
         bytes -= byteLength;
       }
     },
     reached: (wanted, timeoutMs) =>
       new Promise((resolve, reject) => {
         if (wanted <= index) return resolve();
-        if (waiters.size >= MAX_WAITING) {
-          throw new SkepError('RESOURCE_EXHAUSTED', `${waiters.size} reads are already waiting for the log`, {
-            help: 'try again in a moment',
-          });
-        }
+        if (waiters.size >= MAX_WAITING) throw tooMany('reads', waiters.size);
         const cancelTimer = clock.schedule(timeoutMs, () => {
           waiters.delete(waiter);
           reject(behind(wanted, index));
@@ -115,15 +114,17 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
     onApplied: (listener) => void listeners.push(listener),
     close() {
       for (const waiter of [...waiters]) {
-        settle(waiter);
-        waiter.reject(new SkepError('UNAVAILABLE', 'this manager is stopping'));
+        removeWaiter(waiter);
+        waiter.reject(stopping());
       }
     },
   };
 }
 
 function behind(wanted: number, index: number): SkepError {
-  return new SkepError('UNAVAILABLE', `this manager is still at log entry ${index}, not ${wanted}`, {
-    help: 'check that etcd is reachable from here',
-  });
+  return new SkepError(
+    'UNAVAILABLE',
+    `this manager has not received log entry ${wanted} yet, only ${index}`,
+    { help: 'check that etcd is reachable from here' },
+  );
 }

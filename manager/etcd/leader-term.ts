@@ -1,25 +1,25 @@
 import { describeError, SkepError } from '../../lib/errors.ts';
-import type { Clock, Log, Random } from '../../lib/seams.ts';
+import type { Random } from '../../lib/seams.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import type { ReplicaLeadership } from '../store/replica.ts';
+import type { EtcdContext } from './context.ts';
 import type { KeyValue } from './core/etcd-request.ts';
-import type { KeyLayout } from './core/records.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
 /** The renewal interval of a lease, which allows several failures before it ends. */
 const RENEW_EVERY_MS = 1_000;
 const RENEW_TIMEOUT_MS = 1_000;
 const RENEW_RETRY_MS = 200;
-/** The time by which this manager considers its lease ended earlier than etcd does. */
+/** This manager stops leading this long before its lease ends in etcd, so that there are never two leaders. */
 const LEASE_MARGIN_MS = 500;
-/** The time limit for revoking a lease, so that another manager need not wait for its end. */
+/** The time limit for returning a lease, after which another manager can become leader at once. */
 const REVOKE_TIMEOUT_MS = 1_000;
 
-/** A term of leadership, from the acquisition to the loss of the leader's key. */
+/** The time in which this manager holds the key `leader` in etcd. */
 export interface LeaderTerm {
-  /** The creation revision of the leader's key: unique and increasing. */
+  /** The revision at which the key was created. Each term has a higher one than all before. */
   readonly term: number;
-  /** Returns false as soon as the lease may have ended by the local clock, without any message. */
+  /** Returns false as soon as the lease may have ended according to the local clock, even if etcd does not respond. */
   isLeading(): boolean;
   /** Ends the term. Only the first call counts. */
   lose(reason: string): void;
@@ -29,36 +29,25 @@ export interface LeaderTerm {
   reason(): string;
 }
 
-export interface Lease {
+interface Lease {
   readonly id: string;
-  /** In monotonic time, counted from before the request was sent. */
+  /** When this manager stops leading, in monotonic time. Counted from before the request for the lease was sent. */
   readonly untilMs: number;
 }
 
-interface LeaderTermOptions {
-  readonly client: EtcdClient;
-  readonly clock: Clock;
-  readonly monotonicMs: () => number;
-  readonly log: Log;
-}
-
-async function grantLease(
-  { client, monotonicMs }: Pick<LeaderTermOptions, 'client' | 'monotonicMs'>,
-  ttlSeconds: number,
-): Promise<Lease> {
+async function grantLease({ client, monotonicMs }: EtcdContext, ttlSeconds: number): Promise<Lease> {
   const sentAtMs = monotonicMs();
   const { id, ttlMs } = await client.grantLease(ttlSeconds);
   return { id, untilMs: sentAtMs + ttlMs - LEASE_MARGIN_MS };
 }
 
-/** Revokes a lease if etcd is available. */
+/** Returns a lease to etcd, which removes the key. If that fails, the lease expires. */
 async function revokeLease(client: EtcdClient, id: string): Promise<void> {
-  // Otherwise it expires.
   await client.revokeLease(id, REVOKE_TIMEOUT_MS).catch(() => undefined);
 }
 
 /** Starts a term that lasts as long as its lease is renewed, until `lose` is called. */
-function beginLeaderTerm(options: LeaderTermOptions, lease: Lease, term: number): LeaderTerm {
+function beginLeaderTerm(options: EtcdContext, lease: Lease, term: number): LeaderTerm {
   const controller = new AbortController();
   const over = controller.signal;
   let { untilMs } = lease;
@@ -103,31 +92,31 @@ function beginLeaderTerm(options: LeaderTermOptions, lease: Lease, term: number)
 const MIN_RETRY_MS = 100;
 const MAX_RETRY_MS = 2_000;
 
-interface CampaignOptions extends LeaderTermOptions {
-  readonly keys: KeyLayout;
+interface CampaignOptions extends EtcdContext {
   readonly nodeId: string;
   readonly random: Random;
   readonly leaseSeconds: number;
-  /** Aborted when the replica closes. */
-  readonly signal: AbortSignal;
-  /** Prepares the new leader; if it rejects, the term ends before it is announced. */
+  /** Prepares this manager as the leader. If the promise rejects, the term ends, and no listener learns of it. */
   readonly takeOver: (leaderTerm: LeaderTerm) => Promise<void>;
-  /** Stops all writes; called before the end of the term is announced. */
+  /** Stops all writes. Called at the end of a term, before the listeners. */
   readonly stepDown: () => void;
 }
+
+/** The key that the leader holds; its value is the node ID. */
+type LeaderKey = Pick<KeyValue, 'value' | 'createRevision'>;
 
 export interface Campaign {
   leadership(): ReplicaLeadership;
   onLeadership(listener: (leadership: ReplicaLeadership) => void): () => void;
-  /** Returns this manager's current term, announced or not. */
+  /** Returns the current term of this manager, also while it still prepares; undefined when it has none. */
   leaderTerm(): LeaderTerm | undefined;
-  /** Updates the leader's key as of `revision`; undefined when it does not exist. */
-  noteLeader(key: KeyValue | undefined, revision: number): void;
-  /** Resolves when the term has ended and its lease is revoked, after `signal` was aborted. */
+  /** Records who held the key `leader` at a revision; undefined for nobody. */
+  noteLeader(key: LeaderKey | undefined, revision: number): void;
+  /** Resolves when `signal` was aborted, the term has ended, and the lease was returned. */
   stopped(): Promise<void>;
 }
 
-/** Campaigns for the leader's key whenever it is free. */
+/** Tries to become leader whenever nobody holds the key `leader`. */
 export function startCampaign(options: CampaignOptions): Campaign {
   const { client, keys, nodeId, clock, random, log, signal } = options;
   const listeners = new Set<(leadership: ReplicaLeadership) => void>();
@@ -147,21 +136,22 @@ export function startCampaign(options: CampaignOptions): Campaign {
       term: lastTerm,
     };
   };
-  let told = leadership();
-  const tell = (): void => {
-    const now = leadership();
-    if (now.isLeader === told.isLeader && now.leaderId === told.leaderId && now.term === told.term) return;
-    told = now;
+  let lastLeadership = leadership();
+  const notifyListeners = (): void => {
+    const { isLeader, leaderId, term } = lastLeadership;
+    const current = leadership();
+    if (current.isLeader === isLeader && current.leaderId === leaderId && current.term === term) return;
+    lastLeadership = current;
     for (const listener of [...listeners]) {
       try {
-        listener(now);
+        listener(current);
       } catch (thrown) {
         log('error', 'A leadership listener failed.', { error: describeError(thrown) });
       }
     }
   };
 
-  const noteLeader = (key: KeyValue | undefined, revision: number): void => {
+  const noteLeader = (key: LeaderKey | undefined, revision: number): void => {
     if (revision < knownRevision) return;
     knownRevision = revision;
     holder =
@@ -170,12 +160,12 @@ export function startCampaign(options: CampaignOptions): Campaign {
     if (leaderTerm !== undefined && revision >= leaderTerm.term && holder?.term !== leaderTerm.term) {
       leaderTerm.lose('it no longer holds the leader key');
     }
-    tell();
+    notifyListeners();
     if (holder === undefined) wake();
   };
 
-  /** Pending until the key is free, as far as known. */
-  const vacancy = (): Promise<void> =>
+  /** Resolves when nobody holds the key, as far as this manager knows. */
+  const untilKeyIsFree = (): Promise<void> =>
     new Promise((resolve) => {
       if (signal.aborted || (holder === undefined && knownRevision >= 0)) resolve();
       else wake = resolve;
@@ -188,7 +178,7 @@ export function startCampaign(options: CampaignOptions): Campaign {
   const run = async (): Promise<void> => {
     let retryMs = MIN_RETRY_MS;
     for (;;) {
-      await vacancy();
+      await untilKeyIsFree();
       if (signal.aborted) return;
       try {
         const hasLed = await campaign();
@@ -222,33 +212,36 @@ export function startCampaign(options: CampaignOptions): Campaign {
       await lead(beginLeaderTerm(options, lease, answer.revision));
       return true;
     } finally {
-      // Also when the result is unknown: without the lease the key is removed.
+      // If the answer was lost, this manager may hold the key. etcd removes the key together with the lease.
       await revokeLease(client, lease.id);
     }
   };
 
-  const lead = async (own: LeaderTerm): Promise<void> => {
-    leaderTerm = own;
-    if (signal.aborted) own.lose('this manager stops');
-    const over = untilAborted(own.over);
-    own.over.addEventListener('abort', () => {
+  const lead = async (currentTerm: LeaderTerm): Promise<void> => {
+    leaderTerm = currentTerm;
+    if (signal.aborted) currentTerm.lose('this manager stops');
+    const over = untilAborted(currentTerm.over);
+    currentTerm.over.addEventListener('abort', () => {
       options.stepDown();
       if (isAnnounced)
-        log('info', 'This manager is no longer the leader.', { term: own.term, because: own.reason() });
+        log('info', 'This manager is no longer the leader.', {
+          term: currentTerm.term,
+          because: currentTerm.reason(),
+        });
       isAnnounced = false;
-      tell();
+      notifyListeners();
     });
     try {
-      noteLeader({ ...WON, value: Buffer.from(nodeId), createRevision: own.term }, own.term);
-      await options.takeOver(own);
-      if (own.isLeading()) {
+      noteLeader({ value: Buffer.from(nodeId), createRevision: currentTerm.term }, currentTerm.term);
+      await options.takeOver(currentTerm);
+      if (currentTerm.isLeading()) {
         isAnnounced = true;
-        log('info', 'This manager is the leader.', { term: own.term });
-        tell();
+        log('info', 'This manager is the leader.', { term: currentTerm.term });
+        notifyListeners();
       }
       await over;
     } finally {
-      own.lose('it could not take over');
+      currentTerm.lose('it could not take over');
       leaderTerm = undefined;
     }
   };
@@ -257,21 +250,11 @@ export function startCampaign(options: CampaignOptions): Campaign {
   return {
     leadership,
     onLeadership: (listener) => {
-      const own = (now: ReplicaLeadership): void => listener(now);
-      listeners.add(own);
-      return () => void listeners.delete(own);
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
     },
     leaderTerm: () => leaderTerm,
     noteLeader,
     stopped: () => running,
   };
 }
-
-const WON: KeyValue = {
-  key: '',
-  value: new Uint8Array(),
-  createRevision: 0,
-  modRevision: 0,
-  version: 1,
-  lease: '',
-};

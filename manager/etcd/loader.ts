@@ -15,53 +15,56 @@ import {
 import type { EtcdClient } from './etcd-client.ts';
 import type { Journal } from './journal.ts';
 
-/** Entries have at most 1 MiB each. */
-const PAGE_KEYS = 64;
-/** Snapshot chunks have about 256 KiB each; a page is decoded at once. */
-const PAGE_PIECES = 4;
-export const PAGE_BARE_KEYS = 2_000;
+/** The number of keys in one answer of etcd, for entries of at most 1 MiB. */
+const ENTRIES_PER_PAGE = 64;
+/** The same for chunks of snapshots, which have about 256 KiB. All chunks of a page are decoded at once. */
+const CHUNKS_PER_PAGE = 4;
+/** The same for keys without values. */
+export const KEYS_PER_PAGE = 2_000;
 const MAX_PAGES = 100_000;
 
-/** The main keys of etcd at one revision. */
+/** The keys `leader`, `head` and `latest` at one revision, and the end of the log. */
 export interface Outline {
   readonly revision: number;
-  /** Index of the last entry: that of the head, or of a valid entry after it. */
+  /** The index of the last entry. It may be beyond that in `head` if someone else has changed `head`. */
   readonly lastIndex: number;
-  /** The term in the head; 0 when the head is invalid. */
+  /** The term in `head`; 0 when `head` is invalid. */
   readonly headTerm: number;
   readonly headRevision: number;
-  /** False when the head is missing despite a log, invalid, or before the end of the log. */
-  readonly isHeadSound: boolean;
+  /** False when `head` does not name the last entry, is invalid, or is missing although there is a log. */
+  readonly isHeadValid: boolean;
   readonly latest: SnapshotReference | undefined;
-  /** False when the snapshot reference is invalid. */
-  readonly isLatestSound: boolean;
+  readonly isLatestValid: boolean;
   readonly leader: KeyValue | undefined;
 }
 
-/** Reads leader, head and snapshot reference. An invalid head is reconstructed from the end of the log. */
+/** Reads the main keys. If `head` is invalid, reads the log to find its end. */
 export async function readOutline(client: EtcdClient, keys: KeyLayout): Promise<Outline> {
   const { revision, found } = await client.transact({
     conditions: [],
     steps: [keys.leader, keys.head, keys.latest].map((key) => ({ kind: 'get', key })),
   });
   const [leader, headKey, latestKey] = found;
-  const latest = decoded(latestKey, decodeReference);
-  const head = decoded(headKey, decodeHead);
+  const latest = tryDecode(latestKey, decodeReference);
+  const head = tryDecode(headKey, decodeHead);
   const headIndex = Math.max(head?.index ?? 0, latest?.index ?? 0);
-  const lastIndex = await lastEntry(client, keys, headIndex, revision);
+  const lastIndex = await findLastIndex(client, keys, headIndex, revision);
   return {
     revision,
     lastIndex,
     headTerm: head?.term ?? 0,
     headRevision: headKey?.modRevision ?? 0,
-    isHeadSound: lastIndex === (head?.index ?? 0) && (headKey === undefined) === (head === undefined),
+    isHeadValid: lastIndex === (head?.index ?? 0) && (headKey === undefined) === (head === undefined),
     latest,
-    isLatestSound: (latestKey === undefined) === (latest === undefined),
+    isLatestValid: (latestKey === undefined) === (latest === undefined),
     leader,
   };
 }
 
-function decoded<Value>(key: KeyValue | undefined, decode: (value: Uint8Array) => Value): Value | undefined {
+function tryDecode<Value>(
+  key: KeyValue | undefined,
+  decode: (value: Uint8Array) => Value,
+): Value | undefined {
   try {
     return key === undefined ? undefined : decode(key.value);
   } catch {
@@ -69,23 +72,23 @@ function decoded<Value>(key: KeyValue | undefined, decode: (value: Uint8Array) =
   }
 }
 
-/** Follows the log from `index` on, as long as consecutive entries are valid. */
-async function lastEntry(
+/** Returns the index of the last valid entry that follows entry `index` without a gap. */
+async function findLastIndex(
   client: EtcdClient,
   keys: KeyLayout,
   index: number,
   revision: number,
 ): Promise<number> {
-  let last = index;
-  const behind = { key: keys.entry(index + 1), end: keys.log.end };
-  for await (const { key, value } of rangeOf(client, behind, { revision, limit: PAGE_KEYS })) {
-    if (keys.indexOf(key) !== last + 1 || !isSound(value, last + 1)) return last;
-    last++;
+  let lastIndex = index;
+  const laterEntries = { key: keys.entry(index + 1), end: keys.log.end };
+  for await (const { key, value } of rangeOf(client, laterEntries, { revision, limit: ENTRIES_PER_PAGE })) {
+    if (keys.indexOf(key) !== lastIndex + 1 || !isValidEntry(value, lastIndex + 1)) return lastIndex;
+    lastIndex++;
   }
-  return last;
+  return lastIndex;
 }
 
-function isSound(value: Uint8Array, index: number): boolean {
+function isValidEntry(value: Uint8Array, index: number): boolean {
   try {
     return decodeEntry(value, index).index === index;
   } catch {
@@ -94,35 +97,33 @@ function isSound(value: Uint8Array, index: number): boolean {
 }
 
 /**
- * Updates the memory to the revision of `outline`, from the snapshot if that is newer or `isWhole` is set, then from
- * the entries. Everything is validated before the memory changes. Throws DATA_LOSS for missing or damaged data, and
- * FAILED_PRECONDITION when the revision is compacted or the memory changed during a full reload.
+ * Updates the state in memory to the revision of `outline`. Reads the snapshot if it is newer than the state, or if
+ * `isFullReload` is set, and then the entries after it. Changes the state only when all data is valid. Throws DATA_LOSS
+ * for missing or damaged data, and FAILED_PRECONDITION when etcd no longer has the revision, or when entries were
+ * applied during a full reload.
  */
 export async function load(
   client: EtcdClient,
   keys: KeyLayout,
   journal: Journal,
   outline: Outline,
-  isWhole = false,
+  isFullReload = false,
 ): Promise<void> {
   const { lastIndex, latest, revision } = outline;
   const indexBefore = journal.index();
-  const isFromSnapshot = isWhole || (latest !== undefined && journal.index() < latest.index);
+  const isFromSnapshot = isFullReload || (latest !== undefined && journal.index() < latest.index);
   const restoration = isFromSnapshot ? journal.restore(latest?.index ?? 0) : undefined;
   if (restoration !== undefined && latest !== undefined) {
     await readSnapshot(client, keys, latest, revision, restoration);
   }
   const first = (isFromSnapshot ? (latest?.index ?? 0) : journal.index()) + 1;
   const entries = await readEntries(client, keys, first, lastIndex, revision);
-  // Entries applied during the read are newer than the snapshot.
-  if (isWhole && journal.index() !== indexBefore) throw moved();
-  if (isWhole || journal.index() < (latest?.index ?? 0)) restoration?.finish();
+  // The data that was read is older than entries that were applied in the meantime.
+  if (isFullReload && journal.index() !== indexBefore)
+    throw new SkepError('FAILED_PRECONDITION', 'entries were applied while the state was read');
+  if (isFullReload || journal.index() < (latest?.index ?? 0)) restoration?.finish();
   for (const { entry, modRevision } of entries) journal.apply(entry, modRevision);
   if (latest !== undefined) journal.noteSnapshot(latest);
-}
-
-function moved(): SkepError {
-  return new SkepError('FAILED_PRECONDITION', 'entries were applied while the state was read');
 }
 
 async function readSnapshot(
@@ -134,8 +135,8 @@ async function readSnapshot(
 ): Promise<void> {
   const hash = createHash('sha256');
   let chunks = 0;
-  const pieces = rangeOf(client, keys.chunks(reference.id), { revision, limit: PAGE_PIECES });
-  for await (const { value } of pieces) {
+  const values = rangeOf(client, keys.chunks(reference.id), { revision, limit: CHUNKS_PER_PAGE });
+  for await (const { value } of values) {
     hash.update(value);
     restoration.add(value);
     chunks++;
@@ -161,7 +162,10 @@ async function readEntries(
   if (first > last) return entries;
   const range = keys.entries(first, last);
   let next = first;
-  for await (const { key, value, modRevision } of rangeOf(client, range, { revision, limit: PAGE_KEYS })) {
+  for await (const { key, value, modRevision } of rangeOf(client, range, {
+    revision,
+    limit: ENTRIES_PER_PAGE,
+  })) {
     if (keys.indexOf(key) !== next) throw damaged(`log entry ${next} is missing in etcd`);
     entries.push({ entry: decodeEntry(value, next), modRevision });
     next++;

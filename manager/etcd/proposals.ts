@@ -1,7 +1,7 @@
 import { ensureError, SkepError } from '../../lib/errors.ts';
-import type { Clock } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { notLeading, replaced } from '../store/replica.ts';
+import { leaderReplaced, notLeading } from '../store/replica.ts';
+import type { EtcdContext } from './context.ts';
 import { stopping, tooMany, unknownOutcome } from './core/etcd-request.ts';
 import {
   type BatchOutcome,
@@ -10,10 +10,7 @@ import {
   batchSize,
   type EntryBatch,
   evidenceRequest,
-  type KeyLayout,
 } from './core/records.ts';
-import type { EtcdClient } from './etcd-client.ts';
-import type { Journal } from './journal.ts';
 import type { LeaderTerm } from './leader-term.ts';
 
 /** The limit of waiting proposals; more are refused instead of held in memory. */
@@ -22,44 +19,35 @@ const MAX_WAITING = 4_096;
 const OUTCOME_TIMEOUT_MS = 15_000;
 const RETRY_MS = 100;
 
-export interface ProposalsOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
-  readonly clock: Clock;
-  readonly monotonicMs: () => number;
-  /** Aborted when the replica closes. */
-  readonly signal: AbortSignal;
-}
-
-/** The head as written by a leader. */
-export interface HeadPlace {
+/** The key `head` in etcd, which contains the end of the log, as this leader has last written it. */
+export interface HeadPosition {
   readonly index: number;
   readonly revision: number;
 }
 
 export interface Proposals {
+  /** Resolves with the index of the entry once it is written and applied here. */
   propose(entry: Uint8Array): Promise<number>;
   /** Resolves once no write of an earlier term is pending. */
   settled(): Promise<void>;
-  /** Starts accepting proposals, which are written after that head. */
-  begin(leaderTerm: LeaderTerm, head: HeadPlace): void;
+  /** Accepts proposals from now on. They are written after the entry that `head` names. */
+  begin(leaderTerm: LeaderTerm, head: HeadPosition): void;
   /** Refuses waiting and future proposals. */
   end(): void;
 }
 
-interface Waiting {
+interface WaitingProposal {
   readonly entry: Uint8Array;
   readonly resolve: (index: number) => void;
   readonly reject: (error: Error) => void;
 }
 
-/** Writes proposals in order, one etcd transaction at a time; all waiting ones share the next. */
-export function createProposals(options: ProposalsOptions): Proposals {
+/** Writes proposals in order with one transaction at a time, which contains all waiting proposals if possible. */
+export function createProposals(options: EtcdContext): Proposals {
   const { journal } = options;
   let leaderTerm: LeaderTerm | undefined;
-  let head: HeadPlace = { index: 0, revision: 0 };
-  let waiting: Waiting[] = [];
+  let head: HeadPosition = { index: 0, revision: 0 };
+  let waiting: WaitingProposal[] = [];
   let running: Promise<void> | undefined;
 
   const end = (): void => {
@@ -78,28 +66,29 @@ export function createProposals(options: ProposalsOptions): Proposals {
     running = undefined;
   };
 
-  const write = async (own: LeaderTerm, taken: readonly Waiting[]): Promise<void> => {
+  const write = async (currentTerm: LeaderTerm, taken: readonly WaitingProposal[]): Promise<void> => {
+    const { term } = currentTerm;
     const payloads = taken.map(({ entry }) => entry);
-    const batch = { first: head.index + 1, payloads, term: own.term, headRevision: head.revision };
+    const batch = { first: head.index + 1, payloads, term, headRevision: head.revision };
     try {
-      const outcome = await pursue(options, own, batch);
+      const outcome = await writeBatch(options, currentTerm, batch);
       if (outcome.kind === 'not-written') {
-        own.lose(
-          outcome.because === 'deposed' ? 'another manager is the leader' : 'someone else wrote the head',
-        );
-        throw replaced();
+        const isDeposed = outcome.because === 'deposed';
+        currentTerm.lose(isDeposed ? 'another manager is the leader' : 'someone else wrote the head');
+        throw leaderReplaced();
       }
       head = { index: head.index + payloads.length, revision: outcome.revision };
-      for (const [place, payload] of payloads.entries()) {
-        journal.apply({ index: batch.first + place, term: own.term, payload }, outcome.revision);
+      for (const [index, payload] of payloads.entries()) {
+        journal.apply({ index: batch.first + index, term, payload }, outcome.revision);
       }
-      // Immediate, unless the memory is being reloaded.
+      // The entries are usually applied at once, except while the state is being loaded again.
       await journal.reached(head.index, OUTCOME_TIMEOUT_MS);
-      for (const [place, { resolve }] of taken.entries()) resolve(batch.first + place);
+      for (const [index, { resolve }] of taken.entries()) resolve(batch.first + index);
     } catch (thrown) {
       const error = ensureError(thrown);
-      // The end of the log is unknown until the next election.
-      if (error instanceof SkepError && error.code === 'UNAVAILABLE') own.lose('etcd does not respond');
+      // Whether the batch was written is unknown. A new leader reads the log to its end.
+      if (error instanceof SkepError && error.code === 'UNAVAILABLE')
+        currentTerm.lose('etcd does not respond');
       for (const { reject } of taken) reject(error);
     }
   };
@@ -116,21 +105,25 @@ export function createProposals(options: ProposalsOptions): Proposals {
     settled: async () => {
       await running;
     },
-    begin: (own, place) => {
-      leaderTerm = own;
-      head = place;
+    begin: (newTerm, newHead) => {
+      leaderTerm = newTerm;
+      head = newHead;
     },
     end,
   };
 }
 
-type Known = Extract<BatchOutcome, { kind: 'written' | 'not-written' }>;
+type FinalOutcome = Extract<BatchOutcome, { kind: 'written' | 'not-written' }>;
 
 /**
- * Writes the batch and retries after a missing response; the conditions prevent a second write. After the end of the
- * term it only determines the result. Throws UNAVAILABLE when that stays unknown, or etcd's refusal.
+ * If etcd does not respond, sends the batch again, which cannot write it twice. After the end of the term,
+ * only determines whether it was written. Throws UNAVAILABLE if that stays unknown.
  */
-async function pursue(options: ProposalsOptions, leaderTerm: LeaderTerm, batch: EntryBatch): Promise<Known> {
+async function writeBatch(
+  options: EtcdContext,
+  leaderTerm: LeaderTerm,
+  batch: EntryBatch,
+): Promise<FinalOutcome> {
   const { client, keys, clock, monotonicMs, signal } = options;
   const untilMs = monotonicMs() + OUTCOME_TIMEOUT_MS;
   let isUncertain = false;

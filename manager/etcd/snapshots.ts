@@ -1,31 +1,22 @@
 import { createHash } from 'node:crypto';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { ReplicatedStore } from '../store/memory-store.ts';
-import { replaced } from '../store/replica.ts';
+import { leaderReplaced } from '../store/replica.ts';
+import type { EtcdContext } from './context.ts';
 import type { Operation } from './core/etcd-request.ts';
-import { encodeReference, type KeyLayout, numberInKey, type SnapshotReference } from './core/records.ts';
-import type { EtcdClient } from './etcd-client.ts';
-import type { Journal } from './journal.ts';
+import { encodeReference, numberInKey, type SnapshotReference } from './core/records.ts';
 import type { LeaderTerm } from './leader-term.ts';
 
-/** etcd deletes a range in one step, which blocks other writes. */
-const TRIM_ENTRIES = 1_000;
+/** The number of entries that are deleted at once. In the meantime, etcd accepts no other writes. */
+const DELETED_ENTRIES = 1_000;
 /** The number of attempts for each chunk of a snapshot. */
 const MAX_ATTEMPTS = 10;
 const RETRY_MS = 500;
-/** The pause after a failed snapshot. */
 const PAUSE_AFTER_FAILURE_MS = 30_000;
 
-export interface SnapshotsOptions {
-  readonly client: EtcdClient;
-  readonly keys: KeyLayout;
-  readonly journal: Journal;
+interface SnapshotsOptions extends Omit<EtcdContext, 'signal'> {
   readonly store: Pick<ReplicatedStore, 'snapshot'>;
-  readonly clock: Clock;
-  readonly monotonicMs: () => number;
-  readonly log: Log;
   readonly everyEntries: number;
   readonly everyBytes: number;
 }
@@ -33,11 +24,14 @@ export interface SnapshotsOptions {
 export interface Snapshots {
   /** Writes a snapshot in the background when enough entries were applied. */
   writeWhenDue(leaderTerm: LeaderTerm): void;
-  /** Writes a snapshot and resolves with its index. Throws NOT_LEADER after the term, UNAVAILABLE without etcd. */
+  /**
+   * Writes a snapshot and resolves with its index. Rejects with NOT_LEADER after the end of the term, and with
+   * UNAVAILABLE if etcd does not respond.
+   */
   write(leaderTerm: LeaderTerm): Promise<number>;
 }
 
-/** Creates the leader's snapshots. Every step requires the leader's key, which excludes previous leaders. */
+/** Writes the snapshots of the leader. Each write requires that this manager still holds the key `leader`. */
 export function createSnapshots(options: SnapshotsOptions): Snapshots {
   const { journal, monotonicMs, log } = options;
   let nextId = 1;
@@ -55,7 +49,7 @@ export function createSnapshots(options: SnapshotsOptions): Snapshots {
     });
     return reference.index;
   };
-  const writeOne = (leaderTerm: LeaderTerm): Promise<number> => {
+  const writeNext = (leaderTerm: LeaderTerm): Promise<number> => {
     writing = (writing ?? Promise.resolve(0))
       .catch(() => 0)
       .then(() => write(leaderTerm))
@@ -66,12 +60,12 @@ export function createSnapshots(options: SnapshotsOptions): Snapshots {
   };
 
   return {
-    write: writeOne,
+    write: writeNext,
     writeWhenDue: (leaderTerm) => {
       if (writing !== undefined || !leaderTerm.isLeading() || monotonicMs() < notBeforeMs) return;
       const { entries, bytes } = journal.sinceSnapshot();
       if (entries < options.everyEntries && bytes < options.everyBytes) return;
-      writeOne(leaderTerm).catch((thrown: unknown) => {
+      writeNext(leaderTerm).catch((thrown: unknown) => {
         if (leaderTerm.over.aborted) return;
         notBeforeMs = monotonicMs() + PAUSE_AFTER_FAILURE_MS;
         log('warn', 'Cannot write a snapshot to etcd; the log keeps growing.', {
@@ -88,13 +82,14 @@ async function writeSnapshot(
   id: string,
 ): Promise<SnapshotReference> {
   const { keys, journal } = options;
-  const trimFrom = journal.snapshotIndex();
+  const previousIndex = journal.snapshotIndex();
   const index = journal.index();
   const parts = options.store.snapshot();
   const hash = createHash('sha256');
   let chunks = 0;
   let bytes = 0;
-  // Each part is encoded while the previous one is sent: 256 KiB plus an object, below etcd's limit of 1.5 MiB.
+  // Each part is encoded when it is needed. It has 256 KiB plus at most one object, below the 1.5 MiB that etcd
+  // accepts.
   for (const value of parts) {
     hash.update(value);
     bytes += value.byteLength;
@@ -102,20 +97,28 @@ async function writeSnapshot(
   }
   const reference = { index, id, chunks, bytes, sha256: hash.digest('hex') };
   await change(options, leaderTerm, [{ kind: 'put', key: keys.latest, value: encodeReference(reference) }]);
-  await trim(options, leaderTerm, trimFrom, reference);
+  await deleteReplaced(options, leaderTerm, previousIndex, reference);
   return reference;
 }
 
-/** Deletes the data that the snapshot replaces, oldest first. Slow watchers still get it from the history. */
-async function trim(
+/**
+ * Deletes the entries and snapshots that the new snapshot replaces, oldest first. Slow managers still get the entries
+ * from the history of etcd.
+ */
+async function deleteReplaced(
   options: SnapshotsOptions,
   leaderTerm: LeaderTerm,
-  from: number,
+  previousIndex: number,
   { index, id }: SnapshotReference,
 ): Promise<void> {
   const { keys } = options;
+  // Entries before the previous snapshot only exist if an earlier deletion was interrupted.
   let first = 0;
-  for (let last = Math.min(from + TRIM_ENTRIES, index); ; last = Math.min(last + TRIM_ENTRIES, index)) {
+  for (
+    let last = Math.min(previousIndex + DELETED_ENTRIES, index);
+    ;
+    last = Math.min(last + DELETED_ENTRIES, index)
+  ) {
     await change(options, leaderTerm, [{ kind: 'delete', ...keys.entries(first, last) }]);
     if (last >= index) break;
     first = last + 1;
@@ -123,7 +126,7 @@ async function trim(
   await change(options, leaderTerm, [{ kind: 'delete', ...keys.snapshotsBefore(id) }]);
 }
 
-/** Runs an idempotent step of the leader. */
+/** Makes a change as the leader. The change may run twice, because it is repeated when etcd does not respond. */
 async function change(
   options: SnapshotsOptions,
   leaderTerm: LeaderTerm,
@@ -131,15 +134,15 @@ async function change(
 ): Promise<void> {
   const { client, keys, clock } = options;
   for (let attempt = 1; ; attempt++) {
-    if (!leaderTerm.isLeading()) throw replaced();
+    if (!leaderTerm.isLeading()) throw leaderReplaced();
     try {
       const conditions = [{ what: 'created', key: keys.leader, revision: leaderTerm.term }] as const;
       const { isDone } = await client.transact({ conditions, steps });
-      if (!isDone) throw replaced();
+      if (!isDone) throw leaderReplaced();
       return;
     } catch (thrown) {
-      const isPassing = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
-      if (!isPassing || attempt >= MAX_ATTEMPTS) throw thrown;
+      const isTemporary = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+      if (!isTemporary || attempt >= MAX_ATTEMPTS) throw thrown;
     }
     await pause(clock, RETRY_MS, leaderTerm.over);
   }

@@ -3,7 +3,7 @@ import { isTerminal } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** Returns the registry login for a task's node, if any. PERMISSION_DENIED for other nodes and ended tasks. */
+/** Throws PERMISSION_DENIED for other nodes and ended tasks. */
 export function loginOfTask(view: StoreView, nodeId: string, taskId: string): RegistryLogin | null {
   const task = view.tasks.get(taskId);
   if (task === undefined || task.nodeId !== nodeId || isTerminal(task.status.state)) {

@@ -8,8 +8,8 @@ export const TRACKING_PERIOD_MS = 5 * 60_000;
 /** The lookups of services created together are spread over this time. */
 const TRACKING_SPREAD_MS = 60_000;
 
-/** A question for a registry with the services that wait for the response. */
-export interface Look {
+/** A lookup of a tag at its registry, with the services that follow the tag. */
+export interface TagLookup {
   readonly key: string;
   readonly reference: string;
   readonly login: RegistryLogin | null;
@@ -17,7 +17,7 @@ export interface Look {
 }
 
 /** Returns a number from 0 to 1 that depends only on the text. */
-function shareOf(text: string): number {
+function fractionOf(text: string): number {
   let hash = 0;
   for (let at = 0; at < text.length; at++) hash = (Math.imul(hash, 31) + text.charCodeAt(at)) >>> 0;
   // The finalizer of MurmurHash3: even similar texts get very different numbers.
@@ -28,24 +28,24 @@ function shareOf(text: string): number {
 
 function dueAtMs({ id, createdAtMs, imageTracking }: Service): number {
   const sinceMs = imageTracking?.lookedAtMs ?? createdAtMs;
-  return sinceMs + TRACKING_PERIOD_MS + (shareOf(id) - 0.5) * TRACKING_SPREAD_MS;
+  return sinceMs + TRACKING_PERIOD_MS + (fractionOf(id) - 0.5) * TRACKING_SPREAD_MS;
 }
 
 /** Returns the due lookups not in `asked`, oldest first. Services with the same tag and user share one. */
-export function dueLooks(view: StoreView, nowMs: number, asked: ReadonlySet<string>): readonly Look[] {
+export function dueLookups(view: StoreView, nowMs: number, asked: ReadonlySet<string>): readonly TagLookup[] {
   const due = [...view.services.values()]
     .filter(({ spec }) => spec.task.container.imagePolicy === 'track' && !isDigest(spec.task.container.image))
     .map((service) => ({ service, atMs: dueAtMs(service) }))
     .filter(({ atMs }) => atMs <= nowMs)
     .sort((left, right) => left.atMs - right.atMs);
-  const looks = new Map<string, Look>();
+  const lookups = new Map<string, TagLookup>();
   for (const { service } of due) {
     const reference = imageWithoutDigest(service.spec.task.container.image);
     const login = service.registryLogin ?? null;
     const key = JSON.stringify([reference, login?.server ?? '', login?.username ?? '']);
     if (asked.has(key)) continue;
-    const serviceIds = [...(looks.get(key)?.serviceIds ?? []), service.id];
-    looks.set(key, { key, reference, login, serviceIds });
+    const serviceIds = [...(lookups.get(key)?.serviceIds ?? []), service.id];
+    lookups.set(key, { key, reference, login, serviceIds });
   }
-  return [...looks.values()];
+  return [...lookups.values()];
 }

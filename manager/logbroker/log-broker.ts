@@ -20,10 +20,10 @@ import {
 } from '../node-streams/node-streams.ts';
 import type { Store, StoreView } from '../store/store.ts';
 import {
+  createLogQuery,
   type LogPart,
+  type LogQuery,
   losePart,
-  type OpenRequest,
-  openRequest,
   partOptions,
   resumePublishers,
   warn,
@@ -35,7 +35,7 @@ const MAX_LINES_PER_MESSAGE = 256;
 /** The interval at which a request checks for unresponsive nodes. */
 const CHECK_PERIOD_MS = 1_000;
 
-export interface LogBrokerOptions {
+interface LogBrokerOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly newId: () => string;
@@ -46,7 +46,7 @@ export interface LogBrokerOptions {
 export interface LogBroker {
   /** Sends a node its log requests and their ends. Replaces the node's earlier stream. */
   listen(caller: CallingNode): AsyncIterable<LogSubscription>;
-  /** Receives a node's lines as fast as the user reads them. Throws NOT_FOUND when nobody needs them. */
+  /** Receives a node's lines as fast as the user reads them. Throws NOT_FOUND if the request has ended. */
   publish(requests: AsyncIterable<PublishLogsRequest>, caller: CallingNode): Promise<Empty>;
   /** Yields lines as they arrive when following, otherwise sorted by time; ends when every node is done. */
   logs(request: LogsRequest, signal: AbortSignal): AsyncIterable<LogsMessage>;
@@ -57,7 +57,7 @@ export function createLogBroker(options: LogBrokerOptions): LogBroker {
   const state: BrokerState = {
     ...options,
     listeners: new Map(),
-    requests: new Set(),
+    queries: new Set(),
     parts: new Map(),
     stopped: undefined,
   };
@@ -65,8 +65,8 @@ export function createLogBroker(options: LogBrokerOptions): LogBroker {
     listen: (caller) =>
       streamToNode(state, caller, {
         subject: 'log requests',
-        joined: () => askAgain(state),
-        left: ({ nodeId }) => loseParts(state, nodeId),
+        onConnected: () => wakeQueries(state),
+        onDisconnected: ({ nodeId }) => loseParts(state, nodeId),
       }),
     publish: async (requests, caller) => {
       await receiveLines(state, requests, caller);
@@ -83,41 +83,41 @@ async function* streamLogs(
   signal: AbortSignal,
 ): AsyncGenerator<LogsMessage> {
   requireSelection(state.store.view(), request.selector);
-  if (state.requests.size >= MAX_REQUESTS) {
+  if (state.queries.size >= MAX_REQUESTS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${MAX_REQUESTS} log requests are already in progress`, {
       help: 'end one of them first',
     });
   }
-  const open = openRequest(request, state.clock.nowMs(), createWakeup(signal));
-  state.requests.add(open);
-  const unwatch = state.store.watch(() => open.wakeup.wake());
+  const query = createLogQuery(request, state.clock.nowMs(), createWakeup(signal));
+  state.queries.add(query);
+  const unwatch = state.store.watch(() => query.wakeup.wake());
   let cancelCheck: () => void = () => undefined;
   try {
     while (!signal.aborted) {
       if (state.stopped !== undefined) throw state.stopped;
-      coverTasks(state, open);
-      const message = nextMessage(state, open);
+      coverTasks(state, query);
+      const message = nextMessage(state, query);
       if (message !== undefined) {
         yield message;
         continue;
       }
-      if (isComplete(state, open)) return;
+      if (isComplete(state, query)) return;
       cancelCheck();
-      cancelCheck = state.clock.schedule(CHECK_PERIOD_MS, () => open.wakeup.wake());
-      await open.wakeup.next();
+      cancelCheck = state.clock.schedule(CHECK_PERIOD_MS, () => query.wakeup.wake());
+      await query.wakeup.next();
     }
   } finally {
     cancelCheck();
     unwatch();
-    closeRequest(state, open);
+    closeRequest(state, query);
   }
 }
 
-function nextMessage(state: BrokerState, open: OpenRequest): LogsMessage | undefined {
-  const warning = open.warnings.shift();
+function nextMessage(state: BrokerState, query: LogQuery): LogsMessage | undefined {
+  const warning = query.warnings.shift();
   if (warning !== undefined) return { lines: [], warning };
-  const parts = [...open.parts.values()];
-  const lines = open.request.options.follow
+  const parts = [...query.parts.values()];
+  const lines = query.request.options.follow
     ? takeAvailable(parts, MAX_LINES_PER_MESSAGE)
     : takeInOrder(parts, MAX_LINES_PER_MESSAGE, state.clock.nowMs());
   if (lines.length === 0) return undefined;
@@ -129,22 +129,17 @@ function nextMessage(state: BrokerState, open: OpenRequest): LogsMessage | undef
 const MAX_LINES_WAITING = 1_024;
 const MAX_BYTES_WAITING = 4 * 1024 * 1024;
 
-interface Sender {
-  readonly nodeId: string;
-  readonly signal: AbortSignal;
-}
-
-/** Receives the lines of a call. Throws NOT_FOUND once nobody needs them, PERMISSION_DENIED if not requested. */
+/** Throws NOT_FOUND if the request has ended, and PERMISSION_DENIED without a request. */
 async function receiveLines(
   state: BrokerState,
   requests: AsyncIterable<PublishLogsRequest>,
-  sender: Sender,
+  sender: CallingNode,
 ): Promise<void> {
   for await (const request of requests) {
-    const { open, part } = requirePart(state, request.subscriptionId, sender.nodeId);
-    accept(state, open, part, request);
+    const { query, part } = requirePart(state, request.subscriptionId, sender.nodeId);
+    accept(state, query, part, request);
     if (request.done) state.parts.delete(part.id);
-    await roomIn(state, part, sender.signal);
+    await untilPartHasSpace(state, part, sender.signal);
   }
 }
 
@@ -155,30 +150,29 @@ function requirePart(state: BrokerState, id: string, nodeId: string) {
   throw new SkepError('PERMISSION_DENIED', `log subscription "${id}" does not belong to node ${nodeId}`);
 }
 
-function accept(state: BrokerState, open: OpenRequest, part: LogPart, request: PublishLogsRequest): void {
+function accept(state: BrokerState, query: LogQuery, part: LogPart, request: PublishLogsRequest): void {
   const { tasks } = state.store.view();
   for (const line of request.lines) {
     if (!part.taskIds.has(line.taskId)) continue;
     // The service comes from the store, not from the node.
     const serviceId = tasks.get(line.taskId)?.serviceId ?? line.serviceId;
-    const own: LogLine = { ...line, serviceId, nodeId: part.nodeId };
-    part.lines.push(own);
-    open.newestMs.set(line.taskId, Math.max(open.newestMs.get(line.taskId) ?? 0, line.timestampMs));
+    part.lines.push({ ...line, serviceId, nodeId: part.nodeId });
+    query.newestMs.set(line.taskId, Math.max(query.newestMs.get(line.taskId) ?? 0, line.timestampMs));
   }
   for (const taskId of request.unkeptTaskIds ?? []) {
     const task = part.taskIds.has(taskId) ? tasks.get(taskId) : undefined;
-    if (task !== undefined) warn(open, `service ${task.serviceName} has no logs: its log driver is none`);
+    if (task !== undefined) warn(query, `service ${task.serviceName} has no logs: its log driver is none`);
   }
   part.lastActivityMs = state.clock.nowMs();
   if (request.done) part.done = true;
-  open.wakeup.wake();
+  query.wakeup.wake();
 }
 
 function isFull({ lines }: LogPart): boolean {
   return lines.length >= MAX_LINES_WAITING || bytesOf(lines) >= MAX_BYTES_WAITING;
 }
 
-async function roomIn(state: BrokerState, part: LogPart, signal: AbortSignal): Promise<void> {
+async function untilPartHasSpace(state: BrokerState, part: LogPart, signal: AbortSignal): Promise<void> {
   while (isFull(part) && state.parts.has(part.id) && !signal.aborted) {
     await new Promise<void>((resolve) => {
       const resume = (): void => {
@@ -199,72 +193,69 @@ const PUBLISH_PATIENCE_MS = 20_000;
 
 type Listener = NodeListener<LogSubscription>;
 
-/** The state of the broker. The functions of this file keep its three tables consistent. */
-interface BrokerState extends NodeStreams<LogSubscription> {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly newId: () => string;
-  readonly log: Log;
-  readonly requests: Set<OpenRequest>;
-  readonly parts: Map<string, { readonly open: OpenRequest; readonly part: LogPart }>;
+/** The functions of this file keep its three tables consistent. */
+interface BrokerState extends LogBrokerOptions, NodeStreams<LogSubscription> {
+  readonly queries: Set<LogQuery>;
+  readonly parts: Map<string, { readonly query: LogQuery; readonly part: LogPart }>;
 }
 
 /** Ends every stream and prevents new ones. */
 function stopBroker(state: BrokerState, reason: SkepError): void {
   stopNodeStreams(state, reason);
-  askAgain(state);
+  wakeQueries(state);
 }
 
-/** Makes every request look for new nodes. */
-function askAgain({ requests }: BrokerState): void {
-  for (const open of requests) open.wakeup.wake();
+/** Makes every query check again for nodes that can respond. */
+function wakeQueries({ queries }: BrokerState): void {
+  for (const query of queries) query.wakeup.wake();
 }
 
 /** Ends the parts of a node whose stream has ended. */
 function loseParts(state: BrokerState, nodeId: string): void {
   const hostname = state.store.view().nodes.get(nodeId)?.description?.hostname;
-  for (const { open, part } of [...state.parts.values()]) {
+  for (const { query, part } of [...state.parts.values()]) {
     if (part.nodeId !== nodeId) continue;
-    losePart(open, part, `node ${hostname ?? nodeId} disconnected`);
+    losePart(query, part, `node ${hostname ?? nodeId} disconnected`);
     state.parts.delete(part.id);
   }
 }
 
 /** Sends requests for uncovered tasks, warns about unavailable nodes, and drops unresponsive parts. */
-function coverTasks(state: BrokerState, open: OpenRequest): void {
+function coverTasks(state: BrokerState, query: LogQuery): void {
   const nowMs = state.clock.nowMs();
-  const { options, selector } = open.request;
+  const { options, selector } = query.request;
   const view = state.store.view();
-  for (const part of [...open.parts.values()]) {
+  for (const part of [...query.parts.values()]) {
     const isSilent = part.lines.length === 0 && nowMs - part.lastActivityMs >= PUBLISH_PATIENCE_MS;
     if (isSilent && !options.follow && !part.done) {
-      losePart(open, part, `node ${part.nodeId} does not respond`);
+      losePart(query, part, `node ${part.nodeId} does not respond`);
       state.parts.delete(part.id);
     }
-    if (part.done && part.lines.length === 0) forgetPart(open, part, view);
+    if (part.done && part.lines.length === 0) forgetPart(query, part, view);
   }
-  const uncovered = selectTasks(view, selector).filter((task) => !open.covered.has(task.id));
+  const uncovered = selectTasks(view, selector).filter((task) => !query.covered.has(task.id));
   for (const [nodeId, tasks] of byNode(uncovered)) {
     const listener = state.listeners.get(nodeId);
-    const patienceIsOver = nowMs - open.openedAtMs >= LISTENER_PATIENCE_MS;
-    const reason = whyNotAsked(nodeId, view.nodes.get(nodeId), listener !== undefined, patienceIsOver);
+    const mayStillConnect = nowMs - query.startedAtMs < LISTENER_PATIENCE_MS;
+    const isExpected = listener !== undefined || mayStillConnect;
+    const reason = whyUnavailable(nodeId, view.nodes.get(nodeId), isExpected);
     if (reason !== undefined) {
-      warn(open, `${reason}: cannot read the logs of its tasks`);
-      // When following, they are read once the node returns.
-      if (!options.follow) for (const task of tasks) open.covered.add(task.id);
+      warn(query, `${reason}: cannot read the logs of its tasks`);
+      // With --follow, these lines are read when the node returns.
+      if (!options.follow) for (const task of tasks) query.covered.add(task.id);
     } else if (listener !== undefined) {
-      askNode(state, open, listener, tasks);
+      askNode(state, query, listener, tasks);
     }
   }
 }
 
 /** Removes a completed part and the data of tasks no longer in the store. */
-function forgetPart(open: OpenRequest, part: LogPart, view: StoreView): void {
-  open.parts.delete(part.id);
+function forgetPart(query: LogQuery, part: LogPart, view: StoreView): void {
+  query.parts.delete(part.id);
   for (const taskId of part.taskIds) {
     if (view.tasks.has(taskId)) continue;
-    open.covered.delete(taskId);
-    open.newestMs.delete(taskId);
+    query.covered.delete(taskId);
+    query.newestMs.delete(taskId);
   }
 }
 
@@ -278,9 +269,9 @@ function byNode(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   return groups;
 }
 
-function askNode(state: BrokerState, open: OpenRequest, listener: Listener, tasks: readonly Task[]): void {
+function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks: readonly Task[]): void {
   const taskIds = tasks.map((task) => task.id);
-  const isFirst = state.clock.nowMs() - open.openedAtMs < LISTENER_PATIENCE_MS;
+  const isFirst = state.clock.nowMs() - query.startedAtMs < LISTENER_PATIENCE_MS;
   const part: LogPart = {
     id: state.newId(),
     nodeId: listener.nodeId,
@@ -290,35 +281,35 @@ function askNode(state: BrokerState, open: OpenRequest, listener: Listener, task
     lastActivityMs: state.clock.nowMs(),
     waiting: new Set(),
   };
-  open.parts.set(part.id, part);
-  state.parts.set(part.id, { open, part });
-  for (const taskId of taskIds) open.covered.add(taskId);
-  sendToNode(listener, { id: part.id, taskIds, options: partOptions(open, taskIds, isFirst), close: false });
+  query.parts.set(part.id, part);
+  state.parts.set(part.id, { query, part });
+  for (const taskId of taskIds) query.covered.add(taskId);
+  sendToNode(listener, { id: part.id, taskIds, options: partOptions(query, taskIds, isFirst), close: false });
 }
 
 /** Reports whether no more lines can arrive. When following, that is when the selection no longer exists. */
-function isComplete(state: BrokerState, open: OpenRequest): boolean {
-  for (const part of open.parts.values()) {
+function isComplete(state: BrokerState, query: LogQuery): boolean {
+  for (const part of query.parts.values()) {
     if (part.lines.length > 0 || !part.done) return false;
   }
-  const { options, selector } = open.request;
+  const { options, selector } = query.request;
   const view = state.store.view();
   // No new lines can match after that time.
   const isOver = options.untilMs !== undefined && state.clock.nowMs() > options.untilMs;
   if (options.follow && !isOver) return !selectionExists(view, selector);
-  return selectTasks(view, selector).every((task) => open.covered.has(task.id));
+  return selectTasks(view, selector).every((task) => query.covered.has(task.id));
 }
 
 /** Removes a request and tells its nodes to stop. */
-function closeRequest(state: BrokerState, open: OpenRequest): void {
-  state.requests.delete(open);
-  for (const part of open.parts.values()) {
+function closeRequest(state: BrokerState, query: LogQuery): void {
+  state.queries.delete(query);
+  for (const part of query.parts.values()) {
     state.parts.delete(part.id);
     resumePublishers(part);
     const listener = state.listeners.get(part.nodeId);
     if (part.done || listener === undefined) continue;
     part.done = true;
-    sendToNode(listener, { id: part.id, taskIds: [], options: open.request.options, close: true });
+    sendToNode(listener, { id: part.id, taskIds: [], options: query.request.options, close: true });
   }
 }
 
@@ -346,7 +337,6 @@ function requireSelection(view: StoreView, selector: LogsRequest['selector']): v
   if (task !== undefined) throw new SkepError('NOT_FOUND', `no task "${task}"`);
 }
 
-/** Reports whether anything selected still exists. */
 function selectionExists(view: StoreView, selector: LogsRequest['selector']): boolean {
   return (
     selector.serviceIds.some((id) => view.services.has(id)) ||
@@ -354,28 +344,15 @@ function selectionExists(view: StoreView, selector: LogsRequest['selector']): bo
   );
 }
 
-/** Returns why a node cannot be asked for logs; undefined when it can. */
-function whyNotAsked(
-  nodeId: string,
-  node: Node | undefined,
-  isListening: boolean,
-  patienceIsOver: boolean,
-): string | undefined {
+/** Returns why a node cannot send logs; undefined if it is connected or may still connect (`isExpected`). */
+function whyUnavailable(nodeId: string, node: Node | undefined, isExpected: boolean): string | undefined {
   const name = node?.description?.hostname ?? nodeId;
   if (node === undefined) return `node ${name} was removed from the cluster`;
   if (node.status.state === 'down') return `node ${name} is down`;
-  if (!isListening && patienceIsOver) return `node ${name} is not connected`;
-  return undefined;
+  return isExpected ? undefined : `node ${name} is not connected`;
 }
 
-/** Lines of a node that wait to be sent, oldest first. */
-interface LineQueue {
-  readonly lines: LogLine[];
-  /** True when no more lines can arrive. */
-  readonly done: boolean;
-  /** When the node last sent data for it. */
-  readonly lastActivityMs: number;
-}
+type LineQueue = Pick<LogPart, 'lines' | 'done' | 'lastActivityMs'>;
 
 /** A node without data for this long no longer delays the lines of others. */
 const MERGE_PATIENCE_MS = 2_000;

@@ -1,22 +1,24 @@
 import type { Wakeup } from '../../lib/time/timing.ts';
 import type { LogLine, LogOptions, LogsRequest } from '../../proto/messages.ts';
 
-/** A request to one node, with its own ID. Done once the node has sent everything. */
+/** The part of a query that one node answers, with the lines that wait for the user, oldest first. */
 export interface LogPart {
   readonly id: string;
   readonly nodeId: string;
   readonly taskIds: ReadonlySet<string>;
   readonly lines: LogLine[];
+  /** True when the node will send no more lines. */
   done: boolean;
+  /** When the node last sent data. */
   lastActivityMs: number;
   /** Resumes calls that wait for space. */
   readonly waiting: Set<() => void>;
 }
 
-/** A user's request in progress. */
-export interface OpenRequest {
+/** A user's request for logs while it is in progress. */
+export interface LogQuery {
   readonly request: LogsRequest;
-  readonly openedAtMs: number;
+  readonly startedAtMs: number;
   readonly wakeup: Wakeup;
   readonly parts: Map<string, LogPart>;
   /** Tasks that belong to a part or were given up. */
@@ -27,10 +29,10 @@ export interface OpenRequest {
   readonly warnings: string[];
 }
 
-export function openRequest(request: LogsRequest, openedAtMs: number, wakeup: Wakeup): OpenRequest {
+export function createLogQuery(request: LogsRequest, startedAtMs: number, wakeup: Wakeup): LogQuery {
   return {
     request,
-    openedAtMs,
+    startedAtMs,
     wakeup,
     parts: new Map(),
     covered: new Set(),
@@ -41,31 +43,30 @@ export function openRequest(request: LogsRequest, openedAtMs: number, wakeup: Wa
 }
 
 /** Sends a warning to the user, once. */
-export function warn(open: OpenRequest, warning: string): void {
-  if (open.warned.has(warning)) return;
-  open.warned.add(warning);
-  open.warnings.push(warning);
+export function warn(query: LogQuery, warning: string): void {
+  if (query.warned.has(warning)) return;
+  query.warned.add(warning);
+  query.warnings.push(warning);
 }
 
-/** Resumes calls that wait for space in the part. */
 export function resumePublishers(part: LogPart): void {
   for (const resume of [...part.waiting]) resume();
 }
 
-/** Returns the options of a part. Known tasks continue after their newest line. */
-export function partOptions(open: OpenRequest, taskIds: readonly string[], isFirst: boolean): LogOptions {
-  const { options } = open.request;
-  const seen = taskIds.flatMap((id) => open.newestMs.get(id) ?? []);
+/** Known tasks continue after their newest line. */
+export function partOptions(query: LogQuery, taskIds: readonly string[], isFirst: boolean): LogOptions {
+  const { options } = query.request;
+  const seen = taskIds.flatMap((id) => query.newestMs.get(id) ?? []);
   if (seen.length > 0) return { ...options, tail: -1, sinceMs: Math.min(...seen) + 1 };
   return isFirst ? options : { ...options, tail: -1 };
 }
 
 /** Ends an interrupted part. When following, its tasks are requested again. */
-export function losePart(open: OpenRequest, part: LogPart, reason: string): void {
+export function losePart(query: LogQuery, part: LogPart, reason: string): void {
   if (part.done) return;
   part.done = true;
-  if (open.request.options.follow) for (const taskId of part.taskIds) open.covered.delete(taskId);
-  else warn(open, `${reason}: lines of ${part.taskIds.size} of its tasks may be missing`);
+  if (query.request.options.follow) for (const taskId of part.taskIds) query.covered.delete(taskId);
+  else warn(query, `${reason}: lines of ${part.taskIds.size} of its tasks may be missing`);
   resumePublishers(part);
-  open.wakeup.wake();
+  query.wakeup.wake();
 }

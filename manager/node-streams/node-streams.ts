@@ -4,7 +4,6 @@ import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 /** The limit of waiting messages to a node; above it, the node is disconnected. */
 const MAX_OUTBOX = 1_000;
 
-/** The calling node, identified by its certificate. */
 export interface CallingNode {
   readonly nodeId: string;
   readonly signal: AbortSignal;
@@ -26,30 +25,32 @@ export interface NodeStreams<Message> {
 }
 
 /** The broker's callbacks for connecting and disconnecting nodes. */
-export interface NodeStreamEvents<Message> {
+interface NodeStreamEvents<Message> {
   /** What the nodes listen for, used in messages: `tunnels`. */
   readonly subject: string;
-  readonly joined: (listener: NodeListener<Message>) => void;
-  /** Called once for each joined listener: its requests will not be answered, or not over this connection. */
-  readonly left: (listener: NodeListener<Message>) => void;
+  readonly onConnected: (listener: NodeListener<Message>) => void;
+  /** Called once for each connected listener: responses to its requests can no longer arrive over this connection. */
+  readonly onDisconnected: (listener: NodeListener<Message>) => void;
 }
 
 /** Yields the messages for a node until it disconnects. Replaces the node's earlier stream. */
 export async function* streamToNode<Message>(
   streams: NodeStreams<Message>,
   { nodeId, signal }: CallingNode,
-  { subject, joined, left }: NodeStreamEvents<Message>,
+  { subject, onConnected, onDisconnected }: NodeStreamEvents<Message>,
 ): AsyncGenerator<Message> {
   const { listeners } = streams;
   const leave = (leaving: NodeListener<Message>): void => {
     if (listeners.get(nodeId) !== leaving) return;
     listeners.delete(nodeId);
-    left(leaving);
+    onDisconnected(leaving);
   };
   if (streams.stopped !== undefined) throw streams.stopped;
   const previous = listeners.get(nodeId);
   if (previous !== undefined) {
-    end(previous, new SkepError('CONFLICT', `node ${nodeId} has a newer stream for ${subject}`));
+    const message = `node ${nodeId} opened another connection for ${subject}, which replaces this one`;
+    const help = 'if this repeats, two machines have the identity of the same node';
+    end(previous, new SkepError('CONFLICT', message, { help }));
     leave(previous);
   }
   const listener: NodeListener<Message> = {
@@ -59,7 +60,7 @@ export async function* streamToNode<Message>(
     ended: undefined,
   };
   listeners.set(nodeId, listener);
-  joined(listener);
+  onConnected(listener);
   try {
     while (!signal.aborted) {
       const next = listener.outbox.shift();
@@ -81,13 +82,12 @@ export function sendToNode<Message>(listener: NodeListener<Message>, message: Me
   listener.outbox.push(message);
   if (listener.outbox.length > MAX_OUTBOX) {
     listener.outbox.length = 0;
-    const text = `node ${listener.nodeId} does not read its requests`;
+    const text = `too many requests to node ${listener.nodeId} are waiting: the node does not read them`;
     listener.ended = new SkepError('RESOURCE_EXHAUSTED', text);
   }
   listener.wakeup.wake();
 }
 
-/** Ends the streams to all nodes and prevents new ones. */
 export function stopNodeStreams<Message>(streams: NodeStreams<Message>, reason: SkepError): void {
   streams.stopped = reason;
   for (const listener of streams.listeners.values()) end(listener, reason);

@@ -8,7 +8,7 @@ import {
 } from '../../lib/domain/objects.ts';
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving.ts';
@@ -21,22 +21,22 @@ import { createPass, nodesToCheck, type Pass, put, toDecision } from './pass.ts'
  */
 export const decideConstraints: Decide = (view, _context, focus) => {
   const pass = createPass();
-  const look: Look = {
+  const scope: ConstraintPass = {
     pass,
     view,
     placement: createPlacementCheck(),
     budgets: new Map(),
     isHoldingBack: false,
   };
-  for (const nodeId of nodesToCheck(pass, view, withCrowdedNodes(view, focus))) {
+  for (const nodeId of nodesToCheck(pass, view, withOvercommittedNodes(view, focus))) {
     const node = view.nodes.get(nodeId);
     if (node?.spec.availability !== 'active' || node.status.state === 'down') continue;
-    enforceOnNode(look, node);
+    enforceOnNode(scope, node);
   }
-  return look.isHoldingBack ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
+  return scope.isHoldingBack ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
-interface Look {
+interface ConstraintPass {
   readonly pass: Pass;
   readonly view: StoreView;
   readonly placement: PlacementCheck;
@@ -59,7 +59,7 @@ function capacityOf({ description }: Node): Capacity {
   };
 }
 
-function holdsAll(view: StoreView, node: Node): boolean {
+function hasCapacityForTasks(view: StoreView, node: Node): boolean {
   const use = view.useOfNode(node.id);
   if (use === undefined) return true;
   const { nanoCpus, memoryBytes } = capacityOf(node);
@@ -67,20 +67,20 @@ function holdsAll(view: StoreView, node: Node): boolean {
 }
 
 /** Adds the overcommitted nodes to a wide focus, because their waiting tasks may now be allowed to stop. */
-function withCrowdedNodes(view: StoreView, focus: Focus | undefined): Focus | undefined {
+function withOvercommittedNodes(view: StoreView, focus: Focus | undefined): Focus | undefined {
   if (focus?.isWide !== true) return focus;
-  const crowded = [...view.nodes.values()].filter((node) => !holdsAll(view, node));
-  return crowded.length === 0
+  const overcommitted = [...view.nodes.values()].filter((node) => !hasCapacityForTasks(view, node));
+  return overcommitted.length === 0
     ? focus
-    : { ...focus, nodes: new Set([...focus.nodes, ...crowded.map(({ id }) => id)]) };
+    : { ...focus, nodes: new Set([...focus.nodes, ...overcommitted.map(({ id }) => id)]) };
 }
 
-function enforceOnNode(look: Look, node: Node): void {
-  const { pass, view, placement } = look;
-  let { nanoCpus, memoryBytes } = capacityOf(node);
-  const isEnough = holdsAll(view, node);
+function enforceOnNode(scope: ConstraintPass, node: Node): void {
+  const { pass, view, placement } = scope;
+  let { nanoCpus: freeNanoCpus, memoryBytes: freeBytes } = capacityOf(node);
+  const hasCapacity = hasCapacityForTasks(view, node);
   for (const task of view.tasksOfNode(node.id)) {
-    if (isEnough && task.spec.placement.constraints.length === 0) continue;
+    if (hasCapacity && task.spec.placement.constraints.length === 0) continue;
     const service = view.services.get(task.serviceId);
     if (service === undefined || !isPlaced(task)) continue;
     const broken = brokenConstraint(service, task, node, placement);
@@ -90,23 +90,23 @@ function enforceOnNode(look: Look, node: Node): void {
       if (!isMoved) put(pass, stoppedByManagers(task, constraintReason(broken)));
       continue;
     }
-    // It uses the resources of the task that it replaces, and counts once that has stopped.
-    if (isWaitingForPlace(task)) continue;
+    // Until the replaced task has stopped, its successor shares its resources.
+    if (waitsForPredecessor(task)) continue;
     const { reservations } = task.spec;
-    const needsCpus = reservations.nanoCpus ?? 0;
-    const needsMemory = reservations.memoryBytes ?? 0;
-    if (needsCpus > nanoCpus || needsMemory > memoryBytes) {
-      const what = needsCpus > nanoCpus ? 'CPU' : 'memory';
-      if (!mayStop(look, service, task)) look.isHoldingBack = true;
-      else put(pass, stoppedByManagers(task, `its node no longer has the ${what} that it reserves`));
+    const reservedNanoCpus = reservations.nanoCpus ?? 0;
+    const reservedBytes = reservations.memoryBytes ?? 0;
+    if (reservedNanoCpus > freeNanoCpus || reservedBytes > freeBytes) {
+      const resource = reservedNanoCpus > freeNanoCpus ? 'CPU' : 'memory';
+      if (!mayStop(scope, service, task)) scope.isHoldingBack = true;
+      else put(pass, stoppedByManagers(task, `its node no longer has the ${resource} that it reserves`));
       continue;
     }
-    nanoCpus -= needsCpus;
-    memoryBytes -= needsMemory;
+    freeNanoCpus -= reservedNanoCpus;
+    freeBytes -= reservedBytes;
   }
 }
 
-function mayStop({ view, budgets }: Look, service: Service, task: Task): boolean {
+function mayStop({ view, budgets }: ConstraintPass, service: Service, task: Task): boolean {
   const budget = budgets.get(service.id) ?? stopBudget(service, view.tasksOfService(service.id), view.nodes);
   budgets.set(service.id, budget);
   return budget.take(task);

@@ -3,15 +3,14 @@ import { unmetDependency } from '../../lib/services/dependencies.ts';
 import { oneNodeVolumes } from '../store/core/volume-places.ts';
 import type { Focus, StoreView } from '../store/store.ts';
 
-/** Reports which services may start tasks, as far as their dependencies allow it. */
 export interface DependencyCheck {
   areMet(service: Service): boolean;
   /** Returns a message with the missing dependency; undefined when the service may start tasks. */
   unmet(service: Service): string | undefined;
   /** Reports whether any service had a missing dependency. */
   isWaiting(): boolean;
-  /** Reports whether any service with dependencies was checked, because these may change. */
-  isAsked(): boolean;
+  /** Reports whether any of the checked services has dependencies, so that their changes matter. */
+  hasDependencies(): boolean;
 }
 
 /** Creates the check, which evaluates each service once. */
@@ -29,7 +28,7 @@ export function createDependencyCheck(view: StoreView): DependencyCheck {
     areMet: (service) => unmet(service) === undefined,
     unmet,
     isWaiting: () => isWaiting,
-    isAsked: () => known.size > 0,
+    hasDependencies: () => known.size > 0,
   };
 }
 
@@ -45,6 +44,7 @@ export function withDependents(view: StoreView, focus: Focus | undefined): Focus
   const { isWide, isSliced } = focus;
   return {
     services: new Set([...focus.services, ...more]),
+    // The focus computes its nodes on demand.
     get nodes() {
       return focus.nodes;
     },

@@ -15,7 +15,16 @@ import { hasVersions, isVersionNeeded, newestFiles } from '../store/core/file-us
 import { differsBeyondConstraints } from '../store/core/outdated.ts';
 import { replaceSpec, revisionChanges } from '../store/core/service-revisions.ts';
 import type { Decide, StoreView } from '../store/store.ts';
-import { addChanges, createPass, existingServices, isFull, type Pass, put, toDecision } from './pass.ts';
+import {
+  addChanges,
+  createPass,
+  existingServices,
+  isFull,
+  type Pass,
+  put,
+  remove,
+  toDecision,
+} from './pass.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
@@ -26,12 +35,12 @@ export const decideFiles: Decide = (view, { nowMs }, focus) => {
     if (!hasVersions(files)) continue;
     const newest = newestFiles(files);
     for (const file of newest.values()) {
-      if (file.spreading === true && !isFull(pass)) spread(pass, view, nowMs, file);
+      if (file.spreading === true && !isFull(pass)) applyVersion(pass, view, nowMs, file);
     }
-    if (newest.size < files.size) clearVersions(pass, view, files, newest);
+    if (newest.size < files.size) removeOldVersions(pass, view, files, newest);
   }
   for (const service of existingServices(pass, view, focus)) {
-    if (isSignalled(service)) tellTasks(pass, view, service);
+    if (hasSignalledFiles(service)) updateTaskFiles(pass, view, service);
   }
   return toDecision(pass);
 };
@@ -43,14 +52,14 @@ function withNewest(container: ContainerSpec, file: Secret | Config): ContainerS
     reference.fixed !== true && fileIdOf(reference.id ?? '') === fileId
       ? { ...reference, id: file.id, version: versionOf(file) }
       : reference;
-  const own = filesOfSpec(container, file.kind);
-  const items = own.map(follow);
-  if (items.every((reference, at) => reference.id === own[at]?.id)) return container;
+  const references = filesOfSpec(container, file.kind);
+  const items = references.map(follow);
+  if (items.every((reference, index) => reference.id === references[index]?.id)) return container;
   return file.kind === 'secret' ? { ...container, secrets: { items } } : { ...container, configs: { items } };
 }
 
-/** Changes the container without a new update, because the tasks continue. */
-function followed(service: Service, container: ContainerSpec): Service {
+/** When no task is replaced, the status of the last update stays. */
+function withContainer(service: Service, container: ContainerSpec): Service {
   const { spec, updateStatus, unproven } = service;
   const next = replaceSpec(service, { ...spec, task: { ...spec.task, container } });
   if (next.specVersion !== service.specVersion) return next;
@@ -62,8 +71,8 @@ function followed(service: Service, container: ContainerSpec): Service {
   };
 }
 
-/** Each version is applied only once, so services that are rolled back later stay so. */
-function spread(pass: Pass, view: StoreView, nowMs: number, file: Secret | Config): void {
+/** Updates all services that follow the file. This happens once per version, so that a later rollback stays in effect. */
+function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret | Config): void {
   const { kind, spec } = file;
   const author = `${kind} ${spec.name}, version ${versionOf(file)}`;
   let isDone = true;
@@ -72,24 +81,24 @@ function spread(pass: Pass, view: StoreView, nowMs: number, file: Secret | Confi
     if (container === service.spec.task.container) continue;
     isDone = false;
     if (isFull(pass)) break;
-    const next = followed(service, container);
+    const next = withContainer(service, container);
     put(pass, next);
     addChanges(pass, revisionChanges(view, service, next, { nowMs, author }));
   }
-  // In a separate pass, because one of the largest files fills a log entry.
+  // The file is written in a separate pass, because a large one fills a log entry.
   if (!isDone || pass.budget.changes.length > 0) return;
   const { spreading: _done, ...rest } = file;
   put(pass, rest);
 }
 
-function clearVersions(pass: Pass, view: StoreView, files: Files, newest: Files): void {
+function removeOldVersions(pass: Pass, view: StoreView, files: Files, newest: Files): void {
   for (const file of files.values()) {
     if (newest.get(fileIdOf(file.id)) === file || isVersionNeeded(view, file)) continue;
-    addChanges(pass, [{ kind: 'remove', objectKind: file.kind, id: file.id }]);
+    remove(pass, file);
   }
 }
 
-function isSignalled({ spec }: Service): boolean {
+function hasSignalledFiles({ spec }: Service): boolean {
   const { container } = spec.task;
   const files = [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')];
   return files.some(({ onChange }) => onChange === 'signal');
@@ -98,14 +107,14 @@ function isSignalled({ spec }: Service): boolean {
 /** Returns the service's files for a running task, which only gets changes announced by a signal. */
 function filesFor(task: Task, service: Service, kind: FileKind): readonly FileReference[] {
   const wanted = filesOfSpec(service.spec.task.container, kind);
-  return filesOfTask(task, kind).map((current, at) => {
-    const next = wanted[at];
+  return filesOfTask(task, kind).map((current, index) => {
+    const next = wanted[index];
     return next?.onChange === 'signal' ? next : current;
   });
 }
 
 /** Updates the files that are reloaded by a signal in a service's tasks. */
-function tellTasks(pass: Pass, view: StoreView, service: Service): void {
+function updateTaskFiles(pass: Pass, view: StoreView, service: Service): void {
   for (const task of view.tasksOfService(service.id)) {
     if (isFull(pass)) return;
     if (isTerminal(task.status.state) || hasReached(task.desiredState, 'SHUTDOWN')) continue;
@@ -113,8 +122,8 @@ function tellTasks(pass: Pass, view: StoreView, service: Service): void {
     if (differsBeyondConstraints(service, task)) continue;
     const secrets = filesFor(task, service, 'secret');
     const configs = filesFor(task, service, 'config');
-    const isKnown =
+    const isUpToDate =
       isSameData(secrets, filesOfTask(task, 'secret')) && isSameData(configs, filesOfTask(task, 'config'));
-    if (!isKnown) put(pass, { ...task, files: { secrets, configs } });
+    if (!isUpToDate) put(pass, { ...task, files: { secrets, configs } });
   }
 }

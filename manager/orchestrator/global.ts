@@ -1,4 +1,5 @@
 import type { Node, Service } from '../../lib/domain/objects.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { createDirtyCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
@@ -15,7 +16,7 @@ import {
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
 import { isOverdue, reportBudgetWait } from './rebalance.ts';
-import { createTask, groupSlots, type Slot, shutDown, slotPhase } from './slots.ts';
+import { createTask, groupSlots, type Slot, shutDown, slotPhase, versionToStart } from './slots.ts';
 import { stopSurplus } from './surplus.ts';
 import { isPaused } from './update-progress.ts';
 
@@ -39,13 +40,14 @@ export const decideGlobal: Decide = (view, context, focus) => {
   const pass = createPass();
   const placement = createPlacementCheck();
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
-    if (service.spec.mode.kind === 'global') keepOnNodes({ pass, view, context, service }, placement);
+    if (service.spec.mode.kind !== 'global' || jobOf(service.spec) !== undefined) continue;
+    keepOnNodes({ pass, view, context, service }, placement);
   }
   return toDecision(pass);
 };
 
-function keepOnNodes(look: ServicePass, placement: PlacementCheck): void {
-  const { pass, view, context, service } = look;
+function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
+  const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const slots = groupSlots(tasks);
   const isDirty = createDirtyCheck(view, service, placement);
@@ -55,7 +57,7 @@ function keepOnNodes(look: ServicePass, placement: PlacementCheck): void {
   for (const slot of slots.values()) {
     if (isFull(pass)) return;
     const node = view.nodes.get(String(slot.key));
-    const mayReturn = node?.status.state === 'down' && isAwaited(look, node);
+    const mayReturn = node?.status.state === 'down' && isAwaited(scope, node);
     if (mayReturn || mayKeepGlobal(service, node, placement)) {
       kept.push(slot);
       continue;
@@ -68,16 +70,15 @@ function keepOnNodes(look: ServicePass, placement: PlacementCheck): void {
     }
   }
   stopSurplus({ pass, service, budget }, kept, rules);
+  const taskVersion = versionToStart(view, service);
+  if (taskVersion === undefined) return;
   for (const node of view.nodes.values()) {
     if (isFull(pass)) return;
     const slot = slots.get(node.id);
-    if ((slot !== undefined && slotPhase(slot) !== 'vacant') || !takesGlobal(service, node, placement))
-      continue;
-    put(pass, taskForNode(look, node, slot));
+    const isTaken = slot !== undefined && slotPhase(slot) !== 'vacant';
+    if (isTaken || !takesGlobal(service, node, placement)) continue;
+    const desiredState = firstDesiredState(view, slot?.all ?? []);
+    const message = 'created';
+    put(pass, createTask({ service, slot: 0, nodeId: node.id, desiredState, message, taskVersion }, context));
   }
-}
-
-function taskForNode({ view, context, service }: ServicePass, node: Node, slot: Slot | undefined) {
-  const desiredState = firstDesiredState(view, slot?.all ?? []);
-  return createTask({ service, slot: 0, nodeId: node.id, desiredState, message: 'created' }, context);
 }

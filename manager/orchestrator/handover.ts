@@ -1,15 +1,15 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../lib/domain/objects.ts';
 import type { StopBudget } from '../../lib/services/disruption-budget.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import type { DirtyCheck } from '../store/core/outdated.ts';
 import type { StoreView } from '../store/store.ts';
 import { type Pass, put, wakeAt } from './pass.ts';
-import { holdBack } from './rebalance.ts';
-import { type Slot, shutDown } from './slots.ts';
+import { holdBack, type Turns } from './rebalance.ts';
+import { isRunning, type Slot, shutDown } from './slots.ts';
 import { canStart, startsBeside } from './succession.ts';
 import type { SlotProgress } from './update-progress.ts';
 
-/** The context for updating slots that have an old and a new task. */
+/** The context for the slots of an update that have an old and a new task. */
 export interface HandoverContext {
   readonly service: Service;
   readonly isDirty: DirtyCheck;
@@ -17,6 +17,7 @@ export interface HandoverContext {
   /** The number of additional slots that may change. */
   readonly room: number;
   readonly budget: StopBudget;
+  readonly turns: Turns;
   readonly view: StoreView;
   /** Returns false while the service waits for a dependency; its running tasks continue. */
   readonly mayStart: () => boolean;
@@ -25,8 +26,8 @@ export interface HandoverContext {
 }
 
 /**
- * Stops old tasks whose replacement is prepared and waits for their resources. Withdraws unplaced new tasks that need
- * not run beside the old one, so that the next ones replace it instead.
+ * Stops old tasks whose successor is prepared and waits for their resources. Also stops unplaced successors that would
+ * start beside the old task but may not any more, so that the next ones replace it in place.
  */
 export function replaceOldTasks(
   pass: Pass,
@@ -34,44 +35,49 @@ export function replaceOldTasks(
   context: HandoverContext,
 ): void {
   let { room } = context;
-  for (const { slot, standing } of progress) {
-    if (standing !== 'changing' && standing !== 'retrying') continue;
-    const next = slot.wanted.findLast((task) => !context.isDirty(task));
-    const others = slot.wanted.filter((task) => task !== next);
-    if (next === undefined || others.length === 0) continue;
-    if (isMisplaced(context, next, others)) put(pass, shutDown(next));
-    if (!isWaitingForPlace(next)) continue;
-    const isStuck = next.status.state === 'PENDING' && context.mustGiveWay();
-    if (!canStart(context.view.nodes, next) && !isStuck) continue;
-    const notBeforeMs = next.startNotBeforeMs ?? 0;
+  for (const { slot, state } of progress) {
+    if (state !== 'changing' && state !== 'retrying') continue;
+    const successor = slot.wanted.findLast((task) => !context.isDirty(task));
+    const others = slot.wanted.filter((task) => task !== successor);
+    if (successor === undefined || others.length === 0) continue;
+    if (isMisplaced(context, successor, others)) put(pass, shutDown(successor));
+    if (!waitsForPredecessor(successor)) continue;
+    const isStuck = successor.status.state === 'PENDING' && context.mustGiveWay();
+    if (!canStart(context.view.nodes, successor) && !isStuck) continue;
+    const notBeforeMs = successor.startNotBeforeMs ?? 0;
     if (context.nowMs < notBeforeMs) {
       wakeAt(pass, notBeforeMs);
       continue;
     }
     if (!context.mayStart()) continue;
-    // A retried slot does not count towards the parallelism until now.
-    if (standing === 'retrying' && room <= 0) continue;
-    if (!others.every(context.budget.take)) {
-      holdBack({ ...context, pass }, next, others);
+    // A retried slot only counts towards the parallelism from this moment.
+    if (state === 'retrying' && room <= 0) continue;
+    const stopsRunningTask = others.some(isRunning);
+    if (stopsRunningTask && !context.turns.hasRoom()) {
+      context.turns.report(successor);
       continue;
     }
-    if (standing === 'retrying') room -= 1;
+    if (!others.every(context.budget.take)) {
+      holdBack({ ...context, pass }, successor, others);
+      continue;
+    }
+    if (stopsRunningTask) context.turns.take();
+    if (state === 'retrying') room -= 1;
     for (const task of others) put(pass, shutDown(task));
   }
 }
 
-function isMisplaced({ view, service }: HandoverContext, next: Task, others: readonly Task[]): boolean {
+function isMisplaced({ view, service }: HandoverContext, successor: Task, others: readonly Task[]): boolean {
   return (
-    next.inPlace !== true &&
-    !hasReached(next.status.state, 'ASSIGNED') &&
+    successor.inPlace !== true &&
+    !hasReached(successor.status.state, 'ASSIGNED') &&
     !startsBeside(view, service, others)
   );
 }
 
 /** Counts the retried slots whose new task is now starting. */
 export function countLateStarts(progress: readonly SlotProgress[], isDirty: DirtyCheck): number {
-  return progress.filter(({ slot, standing }) => standing !== 'changing' && isLateStart(slot, isDirty))
-    .length;
+  return progress.filter(({ slot, state }) => state !== 'changing' && isLateStart(slot, isDirty)).length;
 }
 
 function isLateStart({ wanted }: Slot, isDirty: DirtyCheck): boolean {

@@ -1,86 +1,112 @@
-import { isWanted } from '../../lib/domain/objects.ts';
-import { isJob } from '../../lib/services/service-mode.ts';
+import { isWanted, type Task } from '../../lib/domain/objects.ts';
+import { versionsAtWork } from '../../lib/schedules/runs.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { mayKeepGlobal, takesGlobal } from './global.ts';
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, stoppingTasks, stopsByMs } from './promotion.ts';
-import { createTask, groupSlots, type Slot, type SlotKey, shutDown, slotPhase } from './slots.ts';
+import { freeNumbers } from './replicated.ts';
+import {
+  createTask,
+  groupSlots,
+  hasCompleted,
+  type Slot,
+  type SlotKey,
+  shutDown,
+  slotKeyOf,
+  slotPhase,
+} from './slots.ts';
 import { slotsToGiveUp } from './surplus.ts';
 
-/** A run of a job with its current specification. Tasks of earlier runs do not count. */
+/** A run of a job. Tasks of earlier runs do not count. */
 interface Run extends ServicePass {
+  /** The `specVersion` of its tasks. */
+  readonly version: number;
   readonly slots: ReadonlyMap<SlotKey, Slot>;
   /** Includes the tasks of earlier runs, which must stop before new ones start. */
   readonly allSlots: ReadonlyMap<SlotKey, Slot>;
+  /** Slots that other runs use at the same time. */
+  readonly otherSlots: Set<SlotKey>;
 }
 
 /**
  * Starts the tasks of jobs: each slot of a replicated job and each node of a global job runs to completion once. A new
- * specification stops the run and starts the next. Failed tasks are left to decideRestart.
+ * specification stops the run and starts the next. With a schedule, only decideSchedules starts runs, and a run keeps
+ * the specification with which it began. Failed tasks are left to decideRestart.
  */
 export const decideJobs: Decide = (view, context, focus) => {
   const pass = createPass();
   const placement = createPlacementCheck();
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
-    if (!isJob(service.spec.mode)) continue;
+    const job = jobOf(service.spec);
+    if (job === undefined) continue;
     const tasks = view.tasksOfService(service.id);
-    const current = tasks.filter(({ specVersion }) => specVersion === service.specVersion);
+    const versions = versionsAtWork(service);
     for (const task of tasks) {
-      if (isWanted(task) && task.specVersion !== service.specVersion) put(pass, shutDown(task));
+      if (isWanted(task) && !versions.includes(task.specVersion)) put(pass, shutDown(task));
     }
-    const run = { pass, view, context, service, slots: groupSlots(current), allSlots: groupSlots(tasks) };
-    stopSecondRuns(run);
-    const { mode } = service.spec;
-    if (mode.kind === 'replicated-job') fillSlots(run, mode.replicas, mode.maxConcurrent);
-    else fillNodes(run, placement);
+    const started = new Set<SlotKey>();
+    for (const version of versions) {
+      const isOther = ({ specVersion }: Task) => specVersion !== version && versions.includes(specVersion);
+      const run: Run = {
+        pass,
+        view,
+        context,
+        service,
+        version,
+        slots: groupSlots(tasks.filter(({ specVersion }) => specVersion === version)),
+        allSlots: groupSlots(tasks.filter((task) => !isOther(task))),
+        otherSlots: new Set([...tasks.filter(isOther).map(slotKeyOf), ...started]),
+      };
+      stopUnneededReplacements(run);
+      const countBefore = pass.budget.changes.length;
+      if (job.kind === 'replicated-job') fillSlots(run, job.replicas, job.maxConcurrent);
+      else fillNodes(run, placement);
+      for (const change of pass.budget.changes.slice(countBefore)) {
+        if (change.kind === 'put' && change.object.kind === 'task') started.add(slotKeyOf(change.object));
+      }
+    }
   }
   return toDecision(pass);
 };
 
-function isDone({ tasks }: Slot): boolean {
-  return tasks.some(({ status }) => status.state === 'COMPLETE');
-}
-
 /** Stops replacements of tasks that completed after all. */
-function stopSecondRuns({ pass, slots }: Run): void {
+function stopUnneededReplacements({ pass, slots }: Run): void {
   for (const slot of slots.values()) {
-    if (isDone(slot)) for (const task of slot.wanted) put(pass, shutDown(task));
+    if (hasCompleted(slot)) for (const task of slot.wanted) put(pass, shutDown(task));
   }
 }
 
+/** Starts tasks in the slots that are still missing, or gives up slots when the job needs fewer. */
 function fillSlots(run: Run, replicas: number, maxConcurrent: number | undefined): void {
-  const { pass, slots } = run;
-  const open = [...slots.values()].filter((slot) => !isDone(slot) && slotPhase(slot) !== 'spent');
-  const active = open.filter((slot) => slot.wanted.length > 0);
-  const settled = slots.size - open.length;
-  for (const slot of slotsToGiveUp(active, active.length + settled - replicas)) {
+  const { pass, slots, otherSlots } = run;
+  const isFinished = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) === 'spent';
+  const finished = [...slots.values()].filter(isFinished);
+  const active = [...slots.values()].filter((slot) => !isFinished(slot) && slot.wanted.length > 0);
+  const missing = replicas - finished.length - active.length;
+  for (const slot of slotsToGiveUp(active, -missing)) {
     for (const task of slot.wanted) put(pass, shutDown(task));
   }
-  const missing = replicas - settled - active.length;
-  const taken = new Set([...slots.values()].filter((slot) => !open.includes(slot) || active.includes(slot)));
-  const isFree = (number: number): boolean => {
-    const slot = slots.get(number);
-    return slot === undefined || !taken.has(slot);
-  };
+  const taken = new Set<SlotKey>([...otherSlots, ...[...finished, ...active].map(({ key }) => key)]);
+  const free = (maxConcurrent ?? replicas) - active.length;
   const stopping = maxConcurrent === undefined ? [] : stoppingSlots(run, new Set(active));
-  const most = (maxConcurrent ?? replicas) - active.length;
-  // In a busy slot the new task waits for the old one, so the concurrency does not increase.
-  const inTurn = stopping
-    .filter((number) => number <= replicas + taken.size && isFree(number))
-    .slice(0, Math.max(0, Math.min(missing, most)));
-  for (const number of inTurn) start(run, number, '');
-  const room = most - stopping.length;
-  let left = Math.min(missing - inTurn.length, room);
-  for (let number = 1; left > 0 && !isFull(pass); number++) {
-    if (!isFree(number) || inTurn.includes(number)) continue;
+  // A new task in a slot that is stopping waits for the old task, so no more tasks run at the same time. After a lost
+  // node has returned, more slots than allowed may be stopping.
+  const highest = replicas + finished.length + active.length;
+  const reused = (stopping.length > free ? [] : stopping)
+    .filter((number) => number <= highest && !taken.has(number))
+    .slice(0, Math.max(0, missing));
+  for (const number of reused) taken.add(number);
+  const added = freeNumbers(taken, Math.min(missing - reused.length, free - stopping.length));
+  for (const number of [...reused, ...added]) {
+    if (isFull(pass)) return;
     start(run, number, '');
-    left -= 1;
   }
 }
 
-/** Returns the other slots whose tasks are still stopping, up to a time limit. */
+/** Returns the slots outside `active` whose tasks are still stopping, up to a time limit. */
 function stoppingSlots(
   { pass, view, context, allSlots, slots }: Run,
   active: ReadonlySet<Slot>,
@@ -91,8 +117,8 @@ function stoppingSlots(
     const current = slots.get(key);
     if (typeof key === 'string' || (current !== undefined && active.has(current))) continue;
     // Tasks of an earlier run were stopped in this pass.
-    const told = all.map((task) => (isWanted(task) ? { ...shutDown(task), updatedAtMs: nowMs } : task));
-    const untilMs = Math.max(0, ...stoppingTasks(view, told).map(stopsByMs));
+    const stopped = all.map((task) => (isWanted(task) ? { ...shutDown(task), updatedAtMs: nowMs } : task));
+    const untilMs = Math.max(0, ...stoppingTasks(view, stopped).map(stopsByMs));
     if (untilMs <= nowMs) continue;
     wakeAt(pass, untilMs);
     stopping.push(key);
@@ -109,15 +135,20 @@ function fillNodes(run: Run, placement: PlacementCheck): void {
   for (const node of view.nodes.values()) {
     if (isFull(pass)) return;
     const slot = slots.get(node.id);
-    const isTaken = slot !== undefined && (isDone(slot) || slotPhase(slot) !== 'vacant');
+    const isTaken = slot !== undefined && (hasCompleted(slot) || slotPhase(slot) !== 'vacant');
     if (!isTaken && takesGlobal(service, node, placement)) start(run, 0, node.id);
   }
 }
 
-function start({ pass, view, context, service, allSlots }: Run, slot: number, nodeId: string): void {
+function start(run: Run, slot: number, nodeId: string): void {
+  const { pass, view, context, service, version, allSlots, slots } = run;
   const former = allSlots.get(slot === 0 ? nodeId : slot)?.all ?? [];
   // Tasks of an earlier run were stopped in this pass.
   const stopping = former.map((task) => (isWanted(task) ? shutDown(task) : task));
   const desiredState = firstDesiredState(view, stopping);
-  put(pass, createTask({ service, slot, nodeId, desiredState, message: 'created' }, context));
+  const [first] = slots.values();
+  // After an update of the service, an earlier run continues with the specification of its first task.
+  const firstTask = version === service.specVersion ? undefined : first?.all[0];
+  const taskVersion = firstTask ?? { spec: service.spec.task, specVersion: version };
+  put(pass, createTask({ service, slot, nodeId, desiredState, message: 'created', taskVersion }, context));
 }

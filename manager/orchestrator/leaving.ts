@@ -6,8 +6,8 @@ import { volumeElsewhere } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
 /**
- * Why a running task must move: its node is drained or violates the constraint, its volume moves to another node, or the
- * service is rebalanced.
+ * Why a running task must move: its node is drained or no longer satisfies a constraint, its volume moves to another
+ * node, or the service is rebalanced.
  */
 export type Departure =
   | { readonly cause: 'drain' | 'rebalance' | 'volume' }
@@ -20,7 +20,7 @@ const DRAIN: Departure = { cause: 'drain' };
 const REBALANCE: Departure = { cause: 'rebalance' };
 const VOLUME: Departure = { cause: 'volume' };
 
-/** Returns the check for running tasks that must move. Each runs until its replacement does. */
+/** Returns the check for running tasks that must move. Each task continues until its replacement runs. */
 export function departuresOf(view: StoreView, service: Service, placement: PlacementCheck): DepartureOf {
   if (isPerNode(service.spec.mode)) return () => undefined;
   const moving = service.rebalancing?.taskIds ?? [];
@@ -36,7 +36,10 @@ export function departuresOf(view: StoreView, service: Service, placement: Place
   };
 }
 
-/** Returns the violated constraint. Paused nodes keep their tasks, and updates replace tasks at their own pace. */
+/**
+ * Returns the constraint of a task that its node no longer satisfies. Paused nodes keep their tasks. If an update only
+ * changed the constraints, satisfying the new ones is enough.
+ */
 export function brokenConstraint(
   service: Service,
   task: Task,
@@ -47,15 +50,14 @@ export function brokenConstraint(
   if (constraints.length === 0 || node.spec.availability !== 'active') return undefined;
   const broken = placement(constraints, node);
   if (broken === undefined) return undefined;
-  const isForgiven =
+  const isAllowedNow =
     !differsBeyondConstraints(service, task) &&
     placement(service.spec.task.placement.constraints, node) === undefined;
-  return isForgiven ? undefined : broken;
+  return isAllowedNow ? undefined : broken;
 }
 
-/** Returns the task with desired state SHUTDOWN and the reason. */
-export function stoppedByManagers(task: Task, why: string): Task {
-  const status = { ...task.status, message: `stopped by the managers: ${why}` };
+export function stoppedByManagers(task: Task, reason: string): Task {
+  const status = { ...task.status, message: `stopped by the managers: ${reason}` };
   return { ...task, desiredState: 'SHUTDOWN', status };
 }
 

@@ -1,5 +1,5 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
-import { downSinceMs } from '../../lib/cluster/node-loss.ts';
+import { downSinceMs } from '../../lib/cluster/nodes.ts';
 import type { Change, Node, Service, StoreObject } from '../../lib/domain/objects.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { wholeFocus } from '../store/core/draft.ts';
@@ -16,14 +16,13 @@ const TASKS_IN_SLICE = 4_000;
  */
 export interface Pass {
   readonly budget: ChangeBudget;
-  /** The ID of the current service or node. */
-  place: string;
+  /** The ID of the service or node that is being checked. */
+  currentId: string;
   /** Wake-up times by ID of the service or node. */
   readonly wakes: Map<string, number>;
   readonly unfinished: string[];
 }
 
-/** The context for one service in a pass. */
 export interface ServicePass {
   readonly pass: Pass;
   readonly view: StoreView;
@@ -32,14 +31,13 @@ export interface ServicePass {
 }
 
 export function createPass(): Pass {
-  return { budget: emptyBudget(), place: '', wakes: new Map(), unfinished: [] };
+  return { budget: emptyBudget(), currentId: '', wakes: new Map(), unfinished: [] };
 }
 
 export function put(pass: Pass, object: StoreObject): void {
   putWithin(pass.budget, object);
 }
 
-/** Adds changes that belong to another one. */
 export function addChanges(pass: Pass, changes: readonly Change[]): void {
   for (const change of changes) {
     if (change.kind === 'put') put(pass, change.object);
@@ -47,14 +45,14 @@ export function addChanges(pass: Pass, changes: readonly Change[]): void {
   }
 }
 
-export function removeTask(pass: Pass, taskId: string): void {
-  pass.budget.changes.push({ kind: 'remove', objectKind: 'task', id: taskId });
+export function remove(pass: Pass, { kind, id }: Pick<StoreObject, 'kind' | 'id'>): void {
+  pass.budget.changes.push({ kind: 'remove', objectKind: kind, id });
 }
 
 /** Requests another pass at `atMs`; the earliest time counts. */
 export function wakeAt(pass: Pass, atMs: number): void {
-  const known = pass.wakes.get(pass.place);
-  if (known === undefined || atMs < known) pass.wakes.set(pass.place, atMs);
+  const known = pass.wakes.get(pass.currentId);
+  if (known === undefined || atMs < known) pass.wakes.set(pass.currentId, atMs);
 }
 
 /** Reports whether the rest must wait for the next pass. */
@@ -62,7 +60,10 @@ export function isFull(pass: Pass): boolean {
   return isBudgetSpent(pass.budget);
 }
 
-/** Yields the IDs of the services to check. Must not be left early, because it records those that do not fit. */
+/**
+ * Yields the IDs of the services to check. Callers must not leave the loop early: it records the services that do not fit
+ * into this pass.
+ */
 export function servicesToCheck(pass: Pass, view: StoreView, focus: Focus | undefined): Iterable<string> {
   const { services, isSliced } = focus ?? wholeFocus(view);
   return withoutHeld(
@@ -102,16 +103,16 @@ function* inSlices(
   pass: Pass,
   ids: Iterable<string>,
   isSliced: boolean,
-  weigh: (id: string) => number,
+  countTasks: (id: string) => number,
 ): Generator<string, void> {
-  let looked = 0;
+  let taskCount = 0;
   for (const id of ids) {
-    if (isFull(pass) || (isSliced && looked >= TASKS_IN_SLICE)) {
+    if (isFull(pass) || (isSliced && taskCount >= TASKS_IN_SLICE)) {
       pass.unfinished.push(id);
       continue;
     }
-    if (isSliced) looked += 1 + weigh(id);
-    pass.place = id;
+    if (isSliced) taskCount += 1 + countTasks(id);
+    pass.currentId = id;
     yield id;
     if (isFull(pass)) pass.unfinished.push(id);
   }
@@ -135,7 +136,7 @@ function givenUpAtMs(view: StoreView, { spec }: Service, node: Node): number {
   return onPartition.action === 'wait' ? downSinceMs(node) + (onPartition.waitMs ?? 0) : 0;
 }
 
-/** Reports whether tasks on a node that is down are kept for its return, and requests a pass for the end of that. */
+/** Reports whether tasks on a node that is down are kept for its return, and requests a pass for the end of this time. */
 export function isAwaited({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
   const atMs = givenUpAtMs(view, service, node);
   if (nowMs < atMs && Number.isFinite(atMs)) wakeAt(pass, atMs);

@@ -14,7 +14,7 @@ export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly
   });
 }
 
-/** Returns the time limit for a stopping task; its last change was the stop or later. */
+/** Returns the time limit for a stopping task, from its last change: the request to stop, or a later report. */
 export function stopsByMs({ spec, updatedAtMs }: Task): number {
   return updatedAtMs + spec.drainMs + spec.container.stopGracePeriodMs + MAX_STOP_WAIT_MS;
 }
@@ -24,11 +24,11 @@ export function firstDesiredState(view: StoreView, tasks: readonly Task[]): 'REA
   return stoppingTasks(view, tasks).length > 0 ? 'READY' : 'RUNNING';
 }
 
-/** Returns the latest time for a task held at READY to run. */
-export function promotionAtMs(view: StoreView, slot: Slot, held: Task): number {
-  const notBeforeMs = held.startNotBeforeMs ?? held.createdAtMs;
+/** Returns the latest time at which a task that waits at READY should run. */
+export function promotionAtMs(view: StoreView, slot: Slot, waiting: Task): number {
+  const notBeforeMs = waiting.startNotBeforeMs ?? waiting.createdAtMs;
   const waits = stoppingTasks(view, slot.all).map((task) =>
-    stopsByMs({ ...task, updatedAtMs: Math.max(held.createdAtMs, task.updatedAtMs) }),
+    stopsByMs({ ...task, updatedAtMs: Math.max(waiting.createdAtMs, task.updatedAtMs) }),
   );
   return Math.max(notBeforeMs, ...waits);
 }

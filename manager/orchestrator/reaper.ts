@@ -1,4 +1,4 @@
-import { downSinceMs } from '../../lib/cluster/node-loss.ts';
+import { downSinceMs } from '../../lib/cluster/nodes.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../lib/defaults.ts';
 import {
   hasReached,
@@ -8,17 +8,18 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { isJob, isPerNode } from '../../lib/services/service-mode.ts';
+import { versionsAtWork } from '../../lib/schedules/runs.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
+import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import {
-  addChanges,
   createPass,
   isAwaited,
   isFull,
   nodesToCheck,
   type Pass,
   put,
-  removeTask,
+  remove,
   servicesToCheck,
   toDecision,
   wakeAt,
@@ -38,7 +39,7 @@ export const decideReaper: Decide = (view, _context, focus) => {
     if (!tasks.some((task) => task.desiredState === 'REMOVE' || hasStopped(task))) continue;
     for (const task of tasks) {
       if (isFull(pass)) break;
-      if (task.desiredState === 'REMOVE' && mayBeRemoved(view, task)) remove(pass, task);
+      if (task.desiredState === 'REMOVE' && canRemove(view, task)) remove(pass, task);
     }
     const service = view.services.get(serviceId);
     if (service !== undefined) trimHistory(pass, view, service, tasks, limit);
@@ -62,11 +63,7 @@ function trimHistory(
   }
 }
 
-function remove(pass: Pass, task: Task): void {
-  removeTask(pass, task.id);
-}
-
-function mayBeRemoved(view: StoreView, task: Task): boolean {
+function canRemove(view: StoreView, task: Task): boolean {
   return (
     isTerminal(task.status.state) ||
     !hasReached(task.status.state, 'ASSIGNED') ||
@@ -74,28 +71,29 @@ function mayBeRemoved(view: StoreView, task: Task): boolean {
   );
 }
 
-/** Returns the stopped tasks of a slot beyond the history limit, oldest first. */
 function overLimit(view: StoreView, service: Service, slot: Slot, limit: number): readonly Task[] {
   const stopped = slot.tasks.filter(hasStopped);
   if (stopped.length === 0) return stopped;
   if (isPerNode(service.spec.mode) && !view.nodes.has(String(slot.key))) return stopped;
   const excess = stopped.slice(0, Math.max(0, stopped.length - limit));
   if (excess.length === 0) return excess;
+  // A running update judges the slot by these tasks.
   const evidence = updateEvidence(service, slot);
   // The last task of an empty slot shows whether the slot may be filled again.
-  const lastWord = slot.wanted.length === 0 ? slot.tasks.at(-1) : undefined;
+  const lastTask = slot.wanted.length === 0 ? slot.tasks.at(-1) : undefined;
   return excess.filter(
     (task) =>
-      task !== lastWord &&
+      task !== lastTask &&
       !evidence.includes(task) &&
       !slot.wanted.includes(task) &&
       !isWorkDone(service, task),
   );
 }
 
-/** Reports whether the task completed a job's current run; without this record, the work would be repeated. */
-function isWorkDone({ spec, specVersion }: Service, task: Task): boolean {
-  return isJob(spec.mode) && task.status.state === 'COMPLETE' && task.specVersion === specVersion;
+/** Reports whether the task completed a current run of a job; without this record, the work would be repeated. */
+function isWorkDone(service: Service, { status, specVersion }: Task): boolean {
+  if (status.state !== 'COMPLETE' || jobOf(service.spec) === undefined) return false;
+  return versionsAtWork(service).includes(specVersion);
 }
 
 /** After this time, a node that is down is not expected back (swarmkit dispatcher: `defaultNodeDownPeriod`). */
@@ -108,21 +106,27 @@ export const decideOrphans: Decide = (view, context, focus) => {
   for (const nodeId of nodesToCheck(pass, view, focus)) {
     const node = view.nodes.get(nodeId);
     if (node !== undefined && node.status.state !== 'down') continue;
-    const atMs = node === undefined ? nowMs : downSinceMs(node) + NODE_DOWN_BEFORE_ORPHANS_MS;
+    const orphanedAtMs = node === undefined ? nowMs : downSinceMs(node) + NODE_DOWN_BEFORE_ORPHANS_MS;
     const why = node === undefined ? 'its node was removed' : 'its node has been down for 24 hours';
     for (const task of view.tasksOfNode(nodeId)) {
       if (isFull(pass)) break;
       if (isTerminal(task.status.state) || !hasReached(task.status.state, 'ASSIGNED')) continue;
-      if (node !== undefined && mayGoOn(pass, view, context, task, node)) continue;
-      if (nowMs >= atMs) put(pass, orphaned(task, nowMs, why));
-      else wakeAt(pass, atMs);
+      if (node !== undefined && isKeptForReturn(pass, view, context, task, node)) continue;
+      if (nowMs >= orphanedAtMs) put(pass, orphaned(task, nowMs, why));
+      else wakeAt(pass, orphanedAtMs);
     }
   }
   return toDecision(pass);
 };
 
-/** Reports whether the service keeps the task for the node's return, which may take longer. */
-function mayGoOn(pass: Pass, view: StoreView, context: DecisionContext, task: Task, node: Node): boolean {
+/** Reports whether the service keeps the task until the node returns, even after more than a day. */
+function isKeptForReturn(
+  pass: Pass,
+  view: StoreView,
+  context: DecisionContext,
+  task: Task,
+  node: Node,
+): boolean {
   const service = view.services.get(task.serviceId);
   return service !== undefined && isWanted(task) && isAwaited({ pass, view, context, service }, node);
 }
@@ -140,11 +144,7 @@ export const decideRevisions: Decide = (view, _context, focus) => {
   const pass = createPass();
   for (const serviceId of servicesToCheck(pass, view, focus)) {
     if (view.services.has(serviceId) || isFull(pass)) continue;
-    const revisions = view.revisionsOfService(serviceId);
-    addChanges(
-      pass,
-      revisions.map(({ id }) => ({ kind: 'remove', objectKind: 'revision', id })),
-    );
+    for (const revision of view.revisionsOfService(serviceId)) remove(pass, revision);
   }
   return toDecision(pass);
 };

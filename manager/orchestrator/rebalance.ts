@@ -10,7 +10,8 @@ import {
   type TaskStatus,
 } from '../../lib/domain/objects.ts';
 import { budgetReason, type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { isReleasing } from '../../lib/services/release.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
@@ -32,12 +33,12 @@ import { isPaused, isUpdating } from './update-progress.ts';
 /** The limit of concurrent moves when the service has no update parallelism. */
 const MAX_MOVES = 100;
 
-/** Finds up to `most` running tasks whose move evens out the number of tasks per node; the scheduler's part. */
+/** The scheduler's search for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. */
 export type PlanRebalance = (
   view: StoreView,
   context: DecisionContext,
   running: readonly Task[],
-  most: number,
+  limit: number,
   isWhole: boolean,
 ) => {
   readonly tasks: readonly Task[];
@@ -56,22 +57,16 @@ interface RebalanceContext {
 
 /**
  * Moves tasks to nodes that joined or returned, if the service has automatic rebalancing or the user requested it once.
- * This only selects the tasks: decideRestart creates a successor for each, and the old task stops when that one runs.
+ * This controller only selects the tasks: decideRestart creates a successor for each, and decideReplicated stops the old
+ * task when the successor runs.
  */
 export function rebalanceBy(planRebalance: PlanRebalance): Decide {
   return (view, context, focus) => {
     const pass = createPass();
     const placement = createPlacementCheck();
-    const scope = {
-      pass,
-      view,
-      context,
-      placement,
-      planRebalance,
-      isWhole: focus === undefined,
-    };
+    const scope = { pass, view, context, placement, planRebalance, isWhole: focus === undefined };
     let waitsForRoom = false;
-    for (const service of existingServices(pass, view, widened(view, focus))) {
+    for (const service of existingServices(pass, view, withMovableServices(view, focus))) {
       if (mayMove(service)) waitsForRoom = rebalance(scope, service) || waitsForRoom;
     }
     return { ...toDecision(pass), ...(waitsForRoom ? { waitsFor: 'nodes' } : {}) };
@@ -83,7 +78,7 @@ function mayMove({ spec, rebalancing }: Service): boolean {
 }
 
 /** Adds all services that may move, because a changed node can be better for services without tasks on it. */
-function widened(view: StoreView, focus: Focus | undefined): Focus {
+function withMovableServices(view: StoreView, focus: Focus | undefined): Focus {
   if (focus === undefined) return wholeFocus(view);
   if (!focus.isWide) return focus;
   const services = new Set(focus.services);
@@ -98,37 +93,41 @@ function rebalance(scope: RebalanceContext, service: Service): boolean {
   const last = service.rebalancing;
   const moving = last?.state === 'moving' ? last.taskIds : [];
   const departureOf = departuresOf(view, service, placement);
-  const left = moving.filter((id) => {
+  const remaining = moving.filter((id) => {
     const task = view.tasks.get(id);
     return task !== undefined && departureOf(task)?.cause === 'rebalance' && !hasComeBack(task, tasks);
   });
-  if (last !== undefined && left.length > 0) {
+  if (last !== undefined && remaining.length > 0) {
     const untilMs = last.startedAtMs + MAX_DRAIN_WAIT_MS;
-    if (context.nowMs >= untilMs) end(scope, service, 0, 'stopped: a task did not start on its new node');
+    if (context.nowMs >= untilMs)
+      endRebalancing(scope, service, 0, 'stopped: a task did not start on its new node');
     else {
       wakeAt(pass, untilMs);
-      if (left.length < moving.length) put(pass, withMoves(service, last, moving, left, last.startedAtMs));
+      if (remaining.length < moving.length)
+        put(pass, withMoves(service, last, moving, remaining, last.startedAtMs));
     }
     return false;
   }
   // Other changes affect the distribution, so wait for them.
-  if (isUpdating(service) || isPaused(service) || tasks.some(isComingUp)) return false;
+  const isChanging = isUpdating(service) || isPaused(service) || isReleasing(service);
+  if (isChanging || tasks.some(isComingUp)) return false;
   const running = tasks.filter(isRunning);
-  if (running.some(({ nodeId }) => isUnheard(view.nodes.get(nodeId)))) return false;
+  if (running.some(({ nodeId }) => isUnconfirmed(view.nodes.get(nodeId)))) return false;
   const { parallelism } = service.spec.update;
-  const most = parallelism === 0 ? MAX_MOVES : Math.min(parallelism, MAX_MOVES);
+  const limit = parallelism === 0 ? MAX_MOVES : Math.min(parallelism, MAX_MOVES);
   const movable = running.filter((task) => isOnOpenNode(view, task) && !isForced(departureOf(task)));
-  const found = scope.planRebalance(view, context, movable, most, scope.isWhole);
+  const found = scope.planRebalance(view, context, movable, limit, scope.isWhole);
   if (found.againAtMs !== undefined) wakeAt(pass, found.againAtMs);
   if (found.tasks.length > 0) {
-    const next = found.tasks.map(({ id }) => id);
-    put(pass, withMoves(service, last, moving, next, context.nowMs));
-  } else if (last?.state === 'moving') end(scope, service, last.taskIds.length, 'no task needs to move');
+    const taskIds = found.tasks.map(({ id }) => id);
+    put(pass, withMoves(service, last, moving, taskIds, context.nowMs));
+  } else if (last?.state === 'moving')
+    endRebalancing(scope, service, last.taskIds.length, 'no task needs to move');
   return found.waitsForRoom;
 }
 
-/** Reports whether a new leader still waits for the node. */
-function isUnheard(node: Node | undefined): boolean {
+/** Reports whether the node has not yet reported to a new leader. */
+function isUnconfirmed(node: Node | undefined): boolean {
   return node?.status.state === 'unknown' || node?.status.state === 'disconnected';
 }
 
@@ -152,31 +151,36 @@ function hasComeBack(task: Task, tasks: readonly Task[]): boolean {
 function withMoves(
   service: Service,
   last: Rebalancing | undefined,
-  before: readonly string[],
+  previousIds: readonly string[],
   taskIds: readonly string[],
   startedAtMs: number,
 ): Service {
-  const done = before.filter((id) => !taskIds.includes(id)).length;
+  const done = previousIds.filter((id) => !taskIds.includes(id)).length;
   const moved = (last?.state === 'moving' ? last.moved : 0) + done;
   return { ...service, rebalancing: { state: 'moving', startedAtMs, taskIds, moved, message: '' } };
 }
 
 /** Ends the rebalancing; `movedNow` is the number of selected tasks that have moved. */
-function end({ pass }: RebalanceContext, service: Service, movedNow: number, message: string): void {
+function endRebalancing(
+  { pass }: RebalanceContext,
+  service: Service,
+  movedNow: number,
+  message: string,
+): void {
   const { rebalancing } = service;
   if (rebalancing === undefined) return;
   const moved = rebalancing.moved + movedNow;
   put(pass, { ...service, rebalancing: { ...rebalancing, state: 'completed', taskIds: [], moved, message } });
 }
 
-/** The longest time that a task on a drained node waits for its successor. */
+/** The longest time that a task which has to leave its node waits for its successor. */
 export const MAX_DRAIN_WAIT_MS = 10 * 60_000;
 
 /** How the running tasks of a service leave their nodes in one pass. */
 export interface Moves {
   readonly departureOf: DepartureOf;
-  /** Reports whether a leaving task must stop now; `gone` are the lost tasks of its slot. */
-  readonly mustStop: (task: Task, slot: Slot, gone: readonly Task[]) => boolean;
+  /** Reports whether a leaving task must stop now; `lost` are the tasks of its slot that ended or lost their node. */
+  readonly mustStop: (task: Task, slot: Slot, lost: readonly Task[]) => boolean;
   /** Reports whether one more slot may get a successor on another node. */
   readonly mayBegin: () => boolean;
 }
@@ -188,43 +192,79 @@ interface MovesContext extends ServicePass {
 
 /** Creates the moves of a service, within its update parallelism and stop budget. */
 export function createMoves(scope: MovesContext): Moves {
-  const { pass, view, service, placement } = scope;
+  const { view, service, placement } = scope;
   const departureOf = departuresOf(view, service, placement);
+  const turns = createTurns(scope, service.spec.update.parallelism);
   let budget: StopBudget | undefined;
   let room: number | undefined;
-  let gaps: number | undefined;
-  /** Successors that could not be placed at first may become ready all at once. */
-  const isItsTurn = (next: Task | undefined): boolean => {
-    if (!isPaced(service) || next === undefined || !isWaitingForPlace(next) || !isPrepared(next)) return true;
-    gaps ??= countGaps(scope);
-    return gaps < service.spec.update.parallelism;
-  };
   return {
     departureOf,
-    mustStop(task, slot, gone) {
+    mustStop(task, slot, lost) {
       const departure = departureOf(task);
       if (departure === undefined) return false;
       if (departure.cause === 'drain' && isOverdue(scope, task)) return true;
-      const next = slot.wanted.findLast(
-        (other) => other !== task && !gone.includes(other) && departureOf(other) === undefined,
+      const successor = slot.wanted.findLast(
+        (other) => other !== task && !lost.includes(other) && departureOf(other) === undefined,
       );
-      if (!isDue(scope, departure, next, gone)) return false;
+      if (!isDue(scope, departure, successor, lost)) return false;
       budget ??= stopBudget(service, view.tasksOfService(service.id), view.nodes);
-      const isTurn = isItsTurn(next);
-      if ((isTurn ? budget : budget.copy()).take(task)) {
-        if (isTurn && gaps !== undefined) gaps += 1;
-        if (!isTurn && next !== undefined) sayOnce(pass, next, 'turn', turnReason(service));
-        return isTurn;
+      const waiting =
+        successor !== undefined && waitsForPredecessor(successor) && isPrepared(successor)
+          ? successor
+          : undefined;
+      const hasTurn = waiting === undefined || turns.hasRoom();
+      // Without a turn, the task continues, so only a copy of the budget is used.
+      const isAllowed = (hasTurn ? budget : budget.copy()).take(task);
+      if (!isAllowed) {
+        if (waiting !== undefined) holdBack(scope, waiting, [task]);
+        return false;
       }
-      if (next !== undefined && isWaitingForPlace(next) && isPrepared(next)) {
-        holdBack(scope, next, [task]);
-      }
-      return false;
+      if (!hasTurn) turns.report(waiting);
+      else if (waiting !== undefined) turns.take();
+      return hasTurn;
     },
     mayBegin() {
       room ??= roomForMoves(scope);
       room -= 1;
       return room >= 0;
+    },
+  };
+}
+
+/** Limits how many slots at a time have no running task because their in-place successor starts. */
+export interface Turns {
+  readonly hasRoom: () => boolean;
+  /** Counts one more slot. */
+  readonly take: () => void;
+  /** Records on a successor that it waits for its turn. */
+  readonly report: (successor: Task) => void;
+}
+
+/**
+ * Successors that had to wait for a node may all become ready at once, and then replace their tasks in turn. Updates,
+ * drains and rebalancing share the turns. Zero is no limit.
+ */
+export function createTurns(scope: ServicePass, parallelism: number): Turns {
+  const { pass, view, service } = scope;
+  let gaps: number | undefined;
+  const countGaps = (): number => {
+    const running = view.tasksOfService(service.id).filter(isRunning);
+    const served = new Set(running.map(({ slot }) => slot));
+    const coming = tasksComingUp(scope).filter(({ inPlace, slot }) => inPlace === true && !served.has(slot));
+    return new Set(coming.map(({ slot }) => slot)).size;
+  };
+  return {
+    hasRoom() {
+      if (!isPaced(service) || parallelism === 0) return true;
+      gaps ??= countGaps();
+      return gaps < parallelism;
+    },
+    take() {
+      if (gaps !== undefined) gaps += 1;
+    },
+    report(successor) {
+      const reason = `waits for its turn: ${parallelism} of ${service.spec.name} at a time (--update-parallelism)`;
+      reportOnce(pass, successor, 'turn', reason);
     },
   };
 }
@@ -241,24 +281,25 @@ export function isOverdue(
 }
 
 /**
- * Reports whether the task should stop: its successor is ready to replace it or cannot be placed, or the wait is over.
- * A task with a successor beside it stops when that runs, and rebalancing never forces a stop.
+ * Reports whether the task should stop: its successor is ready to replace it or cannot be placed, or the time limit has
+ * passed. A successor that starts beside the task replaces it once it runs. Rebalancing never forces a stop.
  */
 function isDue(
   { pass, view, context, service, dependencies }: MovesContext,
   { cause }: Departure,
-  next: Task | undefined,
-  gone: readonly Task[],
+  successor: Task | undefined,
+  lost: readonly Task[],
 ): boolean {
   if (cause === 'rebalance') return false;
-  const isReady = next?.inPlace === true && canStart(view.nodes, next) && dependencies.areMet(service);
-  // The managers give up the move of a volume when its successor cannot start, and the task continues.
+  const isReady =
+    successor?.inPlace === true && canStart(view.nodes, successor) && dependencies.areMet(service);
+  // If the successor cannot start, the volume does not move, and the task continues.
   if (cause === 'volume') return isReady;
-  if (gone.some(({ status }) => isTerminal(status.state))) return true;
-  if (next === undefined) return false;
+  if (lost.some(({ status }) => isTerminal(status.state))) return true;
+  if (successor === undefined) return false;
   if (isReady) return true;
-  if (!hasReached(next.status.state, 'ASSIGNED') && next.status.error !== undefined) return true;
-  const untilMs = next.createdAtMs + MAX_DRAIN_WAIT_MS;
+  if (!hasReached(successor.status.state, 'ASSIGNED') && successor.status.error !== undefined) return true;
+  const untilMs = successor.createdAtMs + MAX_DRAIN_WAIT_MS;
   if (context.nowMs < untilMs) wakeAt(pass, untilMs);
   return context.nowMs >= untilMs;
 }
@@ -269,29 +310,24 @@ function isDue(
  */
 export function holdBack(
   { pass, view, service }: Pick<ServicePass, 'pass' | 'view' | 'service'>,
-  next: Task,
+  successor: Task,
   others: readonly Task[],
 ): void {
-  if (startsBeside(view, service, others)) put(pass, shutDown(next));
-  else reportBudgetWait(pass, service, next);
+  if (startsBeside(view, service, others)) put(pass, shutDown(successor));
+  else reportBudgetWait(pass, service, successor);
 }
 
-/** Records on a task that it waits for the stop budget. */
 export function reportBudgetWait(pass: Pass, service: Service, task: Task): void {
-  sayOnce(pass, task, 'budget', budgetReason(service));
+  reportOnce(pass, task, 'budget', budgetReason(service));
 }
 
-function sayOnce(
+function reportOnce(
   pass: Pass,
   task: Task,
   waitsFor: NonNullable<TaskStatus['waitsFor']>,
   message: string,
 ): void {
   if (task.status.message !== message) put(pass, { ...task, status: { ...task.status, message, waitsFor } });
-}
-
-function turnReason({ spec }: Service): string {
-  return `waits for its turn: ${spec.update.parallelism} of ${spec.name} at a time (--update-parallelism)`;
 }
 
 /** Returns how many more slots may move: the update parallelism, or no limit with Docker's default policy. */
@@ -302,7 +338,7 @@ function roomForMoves(scope: MovesContext): number {
     : Number.POSITIVE_INFINITY;
 }
 
-/** Reports whether tasks leave their nodes a few at a time, which any non-default update policy implies. */
+/** Reports whether tasks leave their nodes a few at a time: with `minAvailable` or a non-default update policy. */
 export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
   const isPlain =
     minAvailable === undefined &&
@@ -312,7 +348,7 @@ export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
   return !isPlain && update.parallelism > 0;
 }
 
-/** Returns the tasks that will run soon, up to a time limit. */
+/** Returns the tasks that will run soon. After a time limit, a task no longer counts. */
 export function tasksComingUp({
   pass,
   view,
@@ -325,14 +361,6 @@ export function tasksComingUp({
     wakeAt(pass, untilMs);
     return true;
   });
-}
-
-/** Counts the slots without a running task while an in-place successor starts. */
-function countGaps(scope: MovesContext): number {
-  const running = scope.view.tasksOfService(scope.service.id).filter(isRunning);
-  const serving = new Set(running.map(({ slot }) => slot));
-  const coming = tasksComingUp(scope).filter(({ inPlace, slot }) => inPlace === true && !serving.has(slot));
-  return new Set(coming.map(({ slot }) => slot)).size;
 }
 
 /** Reports whether a task will run soon. A failed or unplaceable task does not delay others. */

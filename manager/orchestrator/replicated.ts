@@ -1,13 +1,23 @@
 import type { Task } from '../../lib/domain/objects.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { createDirtyCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
+import { lanesOf } from './lanes.ts';
 import { departuresOf } from './leaving.ts';
 import { createPass, isFull, type Pass, put, type ServicePass, servicesToCheck, toDecision } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { createTask, groupSlots, markForRemoval, type Slot, type SlotKey, slotPhase } from './slots.ts';
+import {
+  createTask,
+  groupSlots,
+  markForRemoval,
+  type Slot,
+  type SlotKey,
+  slotPhase,
+  versionToStart,
+} from './slots.ts';
 import { slotsToGiveUp, stopSurplus } from './surplus.ts';
 import { isPaused } from './update-progress.ts';
 
@@ -17,16 +27,19 @@ export const decideReplicated: Decide = (view, context, focus) => {
   const placement = createPlacementCheck();
   for (const serviceId of servicesToCheck(pass, view, withDependents(view, focus))) {
     const service = view.services.get(serviceId);
-    if (service === undefined) removeStrays(pass, view.tasksOfService(serviceId));
-    else if (service.spec.mode.kind === 'replicated') {
-      fillSlots({ pass, view, context, service }, service.spec.mode.replicas, placement);
+    if (service === undefined) removeTasks(pass, view.tasksOfService(serviceId));
+    else if (jobOf(service.spec) === undefined) {
+      for (const lane of lanesOf(view, service)) {
+        const { mode } = lane.service.spec;
+        if (mode.kind === 'replicated') fillSlots({ pass, context, ...lane }, mode.replicas, placement);
+      }
     }
   }
   return toDecision(pass);
 };
 
-function fillSlots(look: ServicePass, replicas: number, placement: PlacementCheck): void {
-  const { pass, view, service } = look;
+function fillSlots(scope: ServicePass, replicas: number, placement: PlacementCheck): void {
+  const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const slots = groupSlots(tasks);
   const filled: Slot[] = [];
@@ -59,13 +72,18 @@ function fillSlots(look: ServicePass, replicas: number, placement: PlacementChec
     ...refilled.map((slot) => Number(slot.key)),
     ...freeNumbers(taken, missing - refilled.length),
   ];
+  const taskVersion = versionToStart(view, service);
+  if (taskVersion === undefined) return;
   for (const number of numbers) {
     if (isFull(pass)) return;
-    fillSlot(look, number, slots.get(number));
+    const desiredState = firstDesiredState(view, slots.get(number)?.all ?? []);
+    const message = 'created';
+    put(pass, createTask({ service, slot: number, nodeId: '', desiredState, message, taskVersion }, context));
   }
 }
 
-function freeNumbers(taken: ReadonlySet<SlotKey>, count: number): readonly number[] {
+/** Returns the lowest numbers without a slot. */
+export function freeNumbers(taken: ReadonlySet<SlotKey>, count: number): readonly number[] {
   const free: number[] = [];
   for (let number = 1; free.length < count; number++) {
     if (!taken.has(number)) free.push(number);
@@ -73,17 +91,7 @@ function freeNumbers(taken: ReadonlySet<SlotKey>, count: number): readonly numbe
   return free;
 }
 
-function fillSlot(
-  { pass, view, context, service }: ServicePass,
-  number: number,
-  slot: Slot | undefined,
-): void {
-  const desiredState = firstDesiredState(view, slot?.all ?? []);
-  put(pass, createTask({ service, slot: number, nodeId: '', desiredState, message: 'created' }, context));
-}
-
-/** Removes tasks without a service. */
-function removeStrays(pass: Pass, tasks: readonly Task[]): void {
+function removeTasks(pass: Pass, tasks: readonly Task[]): void {
   for (const task of tasks) {
     if (task.desiredState === 'REMOVE') continue;
     if (isFull(pass)) return;

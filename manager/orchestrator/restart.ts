@@ -5,13 +5,16 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
+import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { createDirtyCheck, type DirtyCheck, differsBeyondConstraints } from '../store/core/outdated.ts';
 import { createPlacementCheck } from '../store/core/placement-check.ts';
 import { arrivingVolume, volumeElsewhere } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
+import { lanesOf } from './lanes.ts';
 import { constraintReason, type Departure, stoppedByManagers } from './leaving.ts';
 import {
   createPass,
@@ -25,98 +28,112 @@ import {
 } from './pass.ts';
 import { firstDesiredState, isPlaceTaken, promotionAtMs } from './promotion.ts';
 import { createMoves, type Moves } from './rebalance.ts';
-import { mayRestart, nextHistory, restartDelayMs } from './restart-policy.ts';
-import { createTask, groupSlots, type Slot, shutDown, slotKeyOf } from './slots.ts';
+import {
+  createTask,
+  groupSlots,
+  nextHistory,
+  restartDelayMs,
+  type Slot,
+  shutDown,
+  slotKeyOf,
+} from './slots.ts';
 import { isPrepared, startsBeside, wasPrepared } from './succession.ts';
 import { isUpdating } from './update-progress.ts';
 
 /**
- * Replaces tasks that ended, or whose node is down, removed or drained, according to their restart policy, and starts
- * held tasks when their time has come. A task and its replacement are changed together, so that the slot never appears
- * empty.
+ * Replaces tasks that ended, or whose node is down, removed or drained, according to their restart policy, and promotes
+ * tasks that wait at READY when their time has come. A task and its replacement are changed together, so that the slot
+ * never appears empty.
  */
 export const decideRestart: Decide = (view, context, focus) => {
   const pass = createPass();
   const placement = createPlacementCheck();
   const dependencies = createDependencyCheck(view);
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
-    const tasks = view.tasksOfService(service.id);
-    const moves = createMoves({ pass, view, context, service, placement, dependencies });
-    const isGone = (task: Task): boolean => isLost({ pass, view, context, service, moves }, task);
-    const needsLook = (task: Task): boolean =>
-      isHeld(task) || isGone(task) || moves.departureOf(task) !== undefined;
-    const slots = new Set(tasks.filter(needsLook).map(slotKeyOf));
-    if (slots.size === 0) continue;
-    const isDirty = createDirtyCheck(view, service, placement);
-    for (const slot of groupSlots(tasks.filter((task) => slots.has(slotKeyOf(task)))).values()) {
-      if (isFull(pass)) break;
-      const look = { pass, view, context, service, moves, slot, isDirty, dependencies };
-      restartSlot(look);
-      promote(look);
+    for (const lane of lanesOf(view, service)) {
+      restartTasks({ pass, context, ...lane, placement, dependencies });
     }
   }
   return dependencies.isWaiting() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
-interface ServiceLook extends ServicePass {
+function restartTasks(scope: Parameters<typeof createMoves>[0]): void {
+  const { pass, view, context, service, placement, dependencies } = scope;
+  const tasks = view.tasksOfService(service.id);
+  const moves = createMoves(scope);
+  const isGone = (task: Task): boolean => isLost({ pass, view, context, service, moves }, task);
+  const needsCheck = (task: Task): boolean =>
+    waitsAtReady(task) || isGone(task) || moves.departureOf(task) !== undefined;
+  const slots = new Set(tasks.filter(needsCheck).map(slotKeyOf));
+  if (slots.size === 0) return;
+  const isDirty = createDirtyCheck(view, service, placement);
+  for (const slot of groupSlots(tasks.filter((task) => slots.has(slotKeyOf(task)))).values()) {
+    if (isFull(pass)) break;
+    const slotScope = { pass, view, context, service, moves, slot, isDirty, dependencies };
+    restartSlot(slotScope);
+    promote(slotScope);
+  }
+}
+
+interface RestartPass extends ServicePass {
   readonly moves: Moves;
 }
 
-/** The context for one slot. */
-interface SlotLook extends ServiceLook {
+interface SlotPass extends RestartPass {
   readonly slot: Slot;
   readonly isDirty: DirtyCheck;
   readonly dependencies: DependencyCheck;
 }
 
-function isHeld(task: Task): boolean {
+function waitsAtReady(task: Task): boolean {
   return task.desiredState === 'READY';
 }
 
 /** Reports whether a wanted task will not run or not continue. */
-function isLost(look: ServiceLook, task: Task): boolean {
-  const { view, service, moves } = look;
+function isLost(scope: RestartPass, task: Task): boolean {
+  const { view, service, moves } = scope;
   if (!isWanted(task)) return false;
   if (isTerminal(task.status.state)) return true;
   // A global task cannot move: decideGlobal stops it when its node is no longer suitable.
   if (isPerNode(service.spec.mode) || task.nodeId === '') return false;
-  // A running one continues until its successor is prepared.
+  // While its volume moves, a running task continues until its successor is prepared.
   if (task.status.state !== 'RUNNING' && volumeElsewhere(view, service.spec.mode, task) !== undefined)
     return true;
   const node = view.nodes.get(task.nodeId);
   if (node === undefined) return true;
-  if (node.status.state === 'down') return !isAwaited(look, node);
+  if (node.status.state === 'down') return !isAwaited(scope, node);
   return node.spec.availability === 'drain' && moves.departureOf(task) === undefined;
 }
 
 /** Reports whether the task's preparation failed before its restart delay ended. */
-function isEarly({ status, desiredState, startNotBeforeMs = 0 }: Task, nowMs: number): boolean {
+function isInRestartDelay({ status, desiredState, startNotBeforeMs = 0 }: Task, nowMs: number): boolean {
   return status.state === 'REJECTED' && desiredState === 'READY' && nowMs < startNotBeforeMs;
 }
 
-function restartSlot(look: SlotLook): void {
-  const { pass, view, context, service, slot, isDirty, moves } = look;
+function restartSlot(scope: SlotPass): void {
+  const { pass, view, context, service, slot, isDirty, moves } = scope;
   const isLeaving = (task: Task): boolean => moves.departureOf(task) !== undefined;
-  const gone = slot.wanted.filter((task) => isLost(look, task));
-  // Create the next task only after this delay.
-  const early = gone.filter((task) => isEarly(task, context.nowMs));
-  for (const { startNotBeforeMs = 0 } of early) wakeAt(pass, startNotBeforeMs);
-  const due = gone.filter((task) => !early.includes(task));
-  const left = slot.wanted.filter((task) => isLeaving(task) && moves.mustStop(task, slot, gone));
-  for (const task of left) put(pass, stopLeaving(task, moves.departureOf(task)));
-  for (const task of due) put(pass, shutDown(task));
-  const lost = [...left, ...due];
-  const others = slot.wanted.filter((task) => !lost.includes(task) && !early.includes(task));
-  const ended = taskToReplace(service, lost, others, isDirty);
-  if (ended !== undefined && mayRestart(ended) && hasRoom(view, service, ended)) {
-    put(pass, replacement(look, ended, lost, others));
+  const lost = slot.wanted.filter((task) => isLost(scope, task));
+  // These are only replaced after their restart delay.
+  const delayed = lost.filter((task) => isInRestartDelay(task, context.nowMs));
+  for (const { startNotBeforeMs = 0 } of delayed) wakeAt(pass, startNotBeforeMs);
+  const leaving = slot.wanted.filter((task) => isLeaving(task) && moves.mustStop(task, slot, lost));
+  for (const task of leaving) put(pass, stopLeaving(task, moves.departureOf(task)));
+  const ended = lost.filter((task) => !delayed.includes(task));
+  for (const task of ended) put(pass, shutDown(task));
+  const stopped = [...leaving, ...ended];
+  const others = slot.wanted.filter((task) => !stopped.includes(task) && !delayed.includes(task));
+  const former = taskToReplace(service, stopped, others, isDirty);
+  if (former !== undefined && mayRestart(former) && isNodeAvailable(view, service, former)) {
+    put(pass, replacement(scope, former, stopped, others));
     return;
   }
-  const [leaving] = others;
-  if (leaving === undefined || !others.every(isLeaving)) return;
-  // A failed successor is retried with increasing delays while the old task needs one.
-  const failed = gone.findLast((task) => isDirty(task) === isDirty(leaving));
-  if (failed !== undefined || moves.mayBegin()) put(pass, replacement(look, failed ?? leaving, lost, others));
+  const [current] = others;
+  if (current === undefined || !others.every(isLeaving)) return;
+  // A failed successor is retried with increasing delays while the current task must leave its node.
+  const failed = lost.findLast((task) => isDirty(task) === isDirty(current));
+  if (failed !== undefined || moves.mayBegin())
+    put(pass, replacement(scope, failed ?? current, stopped, others));
 }
 
 function stopLeaving(task: Task, departure: Departure | undefined): Task {
@@ -125,15 +142,15 @@ function stopLeaving(task: Task, departure: Departure | undefined): Task {
     : shutDown(task);
 }
 
-/** Returns the lost task that needs a replacement; undefined when other tasks of the slot are sufficient. */
+/** Returns the stopped task that needs a replacement; undefined when other tasks of the slot are sufficient. */
 function taskToReplace(
   service: Service,
-  lost: readonly Task[],
+  stopped: readonly Task[],
   others: readonly Task[],
   isDirty: DirtyCheck,
 ): Task | undefined {
-  const newestClean = lost.findLast((task) => !isDirty(task));
-  const newestDirty = lost.findLast(isDirty);
+  const newestClean = stopped.findLast((task) => !isDirty(task));
+  const newestDirty = stopped.findLast(isDirty);
   // Until the new version is prepared, the slot continues with the old one.
   if (others.length === 0) {
     return newestClean !== undefined && (newestDirty === undefined || wasPrepared(newestClean))
@@ -147,50 +164,53 @@ function taskToReplace(
 }
 
 /** A global service gets no task on an unavailable node; decideGlobal adds it later. */
-function hasRoom(view: StoreView, service: Service, ended: Task): boolean {
+function isNodeAvailable(view: StoreView, service: Service, former: Task): boolean {
   if (!isPerNode(service.spec.mode)) return true;
-  const node = view.nodes.get(ended.nodeId);
+  const node = view.nodes.get(former.nodeId);
   return node !== undefined && node.status.state !== 'down' && node.spec.availability === 'active';
 }
 
 function replacement(
-  { view, context, service, slot, isDirty, moves }: SlotLook,
-  ended: Task,
-  lost: readonly Task[],
+  { view, context, service, slot, isDirty, moves }: SlotPass,
+  former: Task,
+  stopped: readonly Task[],
   others: readonly Task[],
 ): Task {
   // An outdated task is replaced by the same version, because only the update changes versions.
-  const keepsVersion = differsBeyondConstraints(service, ended);
-  const sameVersion = keepsVersion || ended.specVersion === service.specVersion;
-  const departure = moves.departureOf(ended);
-  const wait = restartWait(ended, context.nowMs, reasonOf(departure));
-  const restarts = sameVersion ? wait.restarts : undefined;
-  const isDelayed = wait.startNotBeforeMs !== undefined;
-  const neighbours = slot.all.map((task) => (lost.includes(task) ? shutDown(task) : task));
+  const isOfEarlierRun = former.specVersion !== service.specVersion && jobOf(service.spec) !== undefined;
+  const keepsVersion = isOfEarlierRun || differsBeyondConstraints(service, former);
+  const isSameVersion = keepsVersion || former.specVersion === service.specVersion;
+  const { startNotBeforeMs, restarts, message } = restartDelay(
+    former,
+    context.nowMs,
+    reasonOf(moves.departureOf(former)),
+  );
+  const slotTasks = slot.all.map((task) => (stopped.includes(task) ? shutDown(task) : task));
   // The old version continues until the new one is ready.
-  const isBefore = isDirty(ended) && others.some((task) => !isDirty(task));
-  const isSpread = others.some((task) => moves.departureOf(task)?.cause === 'rebalance');
-  const inPlace = others.length > 0 && !isBefore && !isSpread && !startsBeside(view, service, others);
+  const isOldVersion = isDirty(former) && others.some((task) => !isDirty(task));
+  const isRebalanced = others.some((task) => moves.departureOf(task)?.cause === 'rebalance');
+  const inPlace = others.length > 0 && !isOldVersion && !isRebalanced && !startsBeside(view, service, others);
+  const mustWait = inPlace || startNotBeforeMs !== undefined;
   return createTask(
     {
       service,
-      slot: ended.slot,
-      nodeId: isPerNode(service.spec.mode) ? ended.nodeId : '',
-      desiredState: isDelayed || inPlace ? 'READY' : firstDesiredState(view, neighbours),
-      message: wait.message,
+      slot: former.slot,
+      nodeId: isPerNode(service.spec.mode) ? former.nodeId : '',
+      desiredState: mustWait ? 'READY' : firstDesiredState(view, slotTasks),
+      message,
       inPlace,
-      ...(isDelayed ? { startNotBeforeMs: wait.startNotBeforeMs } : {}),
-      ...(restarts === undefined ? {} : { restarts }),
-      ...(keepsVersion ? { like: ended } : {}),
+      startNotBeforeMs,
+      restarts: isSameVersion ? restarts : undefined,
+      taskVersion: keepsVersion ? former : undefined,
     },
     context,
   );
 }
 
-interface RestartWait {
-  /** Absent to start at once. */
-  readonly startNotBeforeMs?: number;
-  readonly restarts?: RestartHistory;
+interface RestartDelay {
+  /** Undefined to start at once. */
+  readonly startNotBeforeMs: number | undefined;
+  readonly restarts: RestartHistory | undefined;
   readonly message: string;
 }
 
@@ -203,40 +223,40 @@ function reasonOf(departure: Departure | undefined): string {
     : 'whose node is not available';
 }
 
-/** Returns the delay for a replacement. Only an ended program causes one, not the loss of a node. */
-function restartWait(ended: Task, nowMs: number, why: string): RestartWait {
-  const { state } = ended.status;
-  if (!isTerminal(state) || state === 'ORPHANED') {
-    const isStillDelayed = ended.startNotBeforeMs !== undefined && ended.startNotBeforeMs > nowMs;
+/** Only an ended program causes a delay, not the loss of a node. */
+function restartDelay(ended: Task, nowMs: number, reason: string): RestartDelay {
+  const { state, lostWithNode } = ended.status;
+  if (!isTerminal(state) || state === 'ORPHANED' || lostWithNode === true) {
+    const { startNotBeforeMs = 0, restarts } = ended;
     return {
-      ...(isStillDelayed ? { startNotBeforeMs: ended.startNotBeforeMs } : {}),
-      ...(ended.restarts === undefined ? {} : { restarts: ended.restarts }),
-      message: `created in place of task ${ended.id}, ${why}`,
+      startNotBeforeMs: startNotBeforeMs > nowMs ? startNotBeforeMs : undefined,
+      restarts,
+      message: `created in place of task ${ended.id}, ${reason}`,
     };
   }
   const restarts = nextHistory(ended, nowMs);
   const delayMs = restartDelayMs(ended, restarts);
   const after = delayMs > 0 ? `; starts after ${delayMs / 1000} s` : '';
   return {
-    ...(delayMs > 0 ? { startNotBeforeMs: nowMs + delayMs } : {}),
+    startNotBeforeMs: delayMs > 0 ? nowMs + delayMs : undefined,
     restarts,
     message: `created in place of task ${ended.id} (${state.toLowerCase()})${after}`,
   };
 }
 
-function promote(look: SlotLook): void {
-  const { pass, view, context, service, slot, dependencies } = look;
-  for (const held of slot.wanted.filter(isHeld)) {
-    if (isLost(look, held)) continue;
-    // The tasks that it replaces are stopped by the controller that created it.
-    if (isWaitingForPlace(held) && slot.wanted.length > 1) continue;
-    const atMs = promotionAtMs(view, slot, held);
+function promote(scope: SlotPass): void {
+  const { pass, view, context, service, slot, dependencies } = scope;
+  for (const waiting of slot.wanted.filter(waitsAtReady)) {
+    if (isLost(scope, waiting)) continue;
+    // The controller that created this task will stop its predecessors.
+    if (waitsForPredecessor(waiting) && slot.wanted.length > 1) continue;
+    const atMs = promotionAtMs(view, slot, waiting);
     if (context.nowMs < atMs) wakeAt(pass, atMs);
-    // Another task will be created with its own resources.
-    else if (isPlaceTaken(slot, held)) put(pass, shutDown(held));
-    else if (arrivingVolume(view, held.spec) !== undefined) continue;
-    // Start a service with dependencies only when it is prepared, because they may disappear until then.
-    else if (service.spec.dependsOn !== undefined && !isPrepared(held)) continue;
-    else if (dependencies.areMet(service)) put(pass, { ...held, desiredState: 'RUNNING' });
+    // The next pass creates a task that gets its own port and address.
+    else if (isPlaceTaken(slot, waiting)) put(pass, shutDown(waiting));
+    else if (arrivingVolume(view, waiting.spec) !== undefined) continue;
+    // Dependencies may fail while the task is prepared, so they are checked afterwards.
+    else if (service.spec.dependsOn !== undefined && !isPrepared(waiting)) continue;
+    else if (dependencies.areMet(service)) put(pass, { ...waiting, desiredState: 'RUNNING' });
   }
 }

@@ -1,3 +1,4 @@
+import { newObject } from '../../lib/domain/new-object.ts';
 import {
   hasReached,
   isTerminal,
@@ -6,21 +7,20 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
+import { isHeldBack } from '../../lib/services/deploy-commands.ts';
+import { endedByItself, MAX_REMEMBERED_RESTARTS, mayRestart } from '../../lib/services/restart-rule.ts';
 import { labelsForTemplates } from '../../lib/services/task-template.ts';
-import type { DecisionContext } from '../store/store.ts';
-import { mayRestart } from './restart-policy.ts';
+import type { DecisionContext, StoreView } from '../store/store.ts';
 
 /** The slot number for a replicated service, or the node ID for a global service. */
 export type SlotKey = number | string;
 
-/** The tasks of a slot, oldest first. */
 export interface Slot {
   readonly key: SlotKey;
   /** All tasks, including those marked for removal. */
   readonly all: readonly Task[];
   /** All tasks except those with desired state REMOVE. */
   readonly tasks: readonly Task[];
-  /** The tasks that should run. */
   readonly wanted: readonly Task[];
 }
 
@@ -40,7 +40,6 @@ export function shutDown(task: Task): Task {
   return { ...task, desiredState: 'SHUTDOWN' };
 }
 
-/** Returns the task marked to be stopped and then deleted. */
 export function markForRemoval(task: Task): Task {
   return { ...task, desiredState: 'REMOVE' };
 }
@@ -49,7 +48,7 @@ export function slotKeyOf(task: Task): SlotKey {
   return task.slot > 0 ? task.slot : task.nodeId;
 }
 
-/** Groups a service's tasks by slot. The input must be sorted oldest first, as in the store. */
+/** The tasks must be sorted oldest first, as in the store. */
 export function groupSlots(tasks: readonly Task[]): ReadonlyMap<SlotKey, Slot> {
   const slots = new Map<SlotKey, { key: SlotKey; all: Task[]; tasks: Task[]; wanted: Task[] }>();
   for (const task of tasks) {
@@ -64,6 +63,10 @@ export function groupSlots(tasks: readonly Task[]): ReadonlyMap<SlotKey, Slot> {
     if (isWanted(task)) slot.wanted.push(task);
   }
   return slots;
+}
+
+export function hasCompleted({ tasks }: Slot): boolean {
+  return tasks.some(({ status }) => status.state === 'COMPLETE');
 }
 
 export function slotPhase(slot: Slot): SlotPhase {
@@ -82,46 +85,93 @@ interface NewTask {
   readonly desiredState: 'READY' | 'RUNNING';
   /** Why it was created. */
   readonly message: string;
-  readonly startNotBeforeMs?: number;
+  readonly startNotBeforeMs?: number | undefined;
   /** True when it replaces the other tasks of its slot. */
   readonly inPlace?: boolean;
-  readonly restarts?: RestartHistory;
-  /** The replaced task whose specification is kept; otherwise the service's is used. */
-  readonly like?: Pick<Task, 'spec' | 'specVersion' | 'files'>;
+  readonly restarts?: RestartHistory | undefined;
+  /** Absent for the current version of the service. */
+  readonly taskVersion?: TaskVersion | undefined;
 }
 
-/** Shared, because there may be a million tasks. */
+/** What a task runs: a version of the specification with its secrets and configs. */
+export type TaskVersion = Pick<Task, 'spec' | 'specVersion' | 'files'>;
+
+/** Shared by all tasks to save memory, because there may be a million. */
 const NONE: readonly never[] = [];
 
+function currentVersion({ spec, specVersion }: Service): TaskVersion {
+  return { spec: spec.task, specVersion };
+}
+
 /** Creates a task in state NEW; the allocator then assigns addresses, and the scheduler a node. */
-export function createTask(wish: NewTask, context: DecisionContext): Task {
-  const { service } = wish;
-  const source: NonNullable<NewTask['like']> = wish.like ?? {
-    spec: service.spec.task,
-    specVersion: service.specVersion,
-  };
+export function createTask(request: NewTask, context: DecisionContext): Task {
+  const { service } = request;
+  const { spec, specVersion, files } = request.taskVersion ?? currentVersion(service);
   return {
     kind: 'task',
-    id: context.newId(),
-    version: 0,
-    createdAtMs: context.nowMs,
-    updatedAtMs: context.nowMs,
+    ...newObject(context),
     serviceId: service.id,
     serviceName: service.spec.name,
-    slot: wish.slot,
-    nodeId: wish.nodeId,
-    spec: source.spec,
-    specVersion: source.specVersion,
-    // Dependencies are checked at the promotion.
-    desiredState: service.spec.dependsOn === undefined ? wish.desiredState : 'READY',
-    status: { state: 'NEW', timestampMs: context.nowMs, message: wish.message },
+    slot: request.slot,
+    nodeId: request.nodeId,
+    spec,
+    specVersion,
+    // A task with dependencies is only promoted to RUNNING when they are met.
+    desiredState: service.spec.dependsOn === undefined ? request.desiredState : 'READY',
+    status: { state: 'NEW', timestampMs: context.nowMs, message: request.message },
     statusAppliedAtMs: context.nowMs,
     attachments: NONE,
     ports: NONE,
-    ...(wish.startNotBeforeMs === undefined ? {} : { startNotBeforeMs: wish.startNotBeforeMs }),
-    ...(wish.inPlace === true ? { inPlace: true } : {}),
-    ...(source.files === undefined ? {} : { files: source.files }),
-    ...(wish.restarts === undefined ? {} : { restarts: wish.restarts }),
-    ...labelsForTemplates(source.spec.container, service.spec.labels),
+    ...(request.startNotBeforeMs === undefined ? {} : { startNotBeforeMs: request.startNotBeforeMs }),
+    ...(request.inPlace === true ? { inPlace: true } : {}),
+    ...(files === undefined ? {} : { files }),
+    ...(request.restarts === undefined ? {} : { restarts: request.restarts }),
+    ...labelsForTemplates(spec.container, service.spec.labels),
   };
+}
+
+/**
+ * Returns the version for new tasks of a service. Until the command before a deploy has succeeded, this is the version of
+ * the earlier tasks, or undefined if there is none: then no task may start.
+ */
+export function versionToStart(view: StoreView, service: Service): TaskVersion | undefined {
+  if (!isHeldBack(service)) return currentVersion(service);
+  const isEarlier = ({ specVersion, runningSinceMs, withdrawnBecause }: Task) =>
+    specVersion !== service.specVersion && runningSinceMs !== undefined && withdrawnBecause === undefined;
+  return view.tasksOfService(service.id).findLast(isEarlier);
+}
+
+/** A task that failed within this time after its start indicates a crash loop. */
+const QUICK_FAILURE_MS = 10_000;
+
+/** The limit of the back-off in a crash loop, unless the policy's own delay is longer. */
+const MAX_BACK_OFF_MS = 60_000;
+
+const NO_HISTORY: RestartHistory = { count: 0, quickFailures: 0, recentAtMs: [] };
+
+/** Reports whether the task ended by itself within `windowMs` after its start, by the managers' clock. */
+export function endedWithin(task: Task, windowMs: number): boolean {
+  if (!endedByItself(task)) return false;
+  return task.runningSinceMs === undefined || task.statusAppliedAtMs - task.runningSinceMs < windowMs;
+}
+
+/** Returns the restart history for the task that replaces `ended` at `nowMs`. */
+export function nextHistory(ended: Task, nowMs: number): RestartHistory {
+  const history = ended.restarts ?? NO_HISTORY;
+  const { maxAttempts, windowMs } = ended.spec.restart;
+  const isQuick = ended.status.state !== 'COMPLETE' && endedWithin(ended, QUICK_FAILURE_MS);
+  const remembered = Math.min(maxAttempts, MAX_REMEMBERED_RESTARTS);
+  const countsInWindow = windowMs > 0 && remembered > 0;
+  return {
+    count: history.count + 1,
+    quickFailures: isQuick ? history.quickFailures + 1 : 0,
+    recentAtMs: countsInWindow ? [...history.recentAtMs, nowMs].slice(-remembered) : [],
+  };
+}
+
+/** Returns the policy's delay, doubled for each further quick failure in a row. Zero stays zero. */
+export function restartDelayMs(ended: Task, history: RestartHistory): number {
+  const { delayMs } = ended.spec.restart;
+  const doublings = Math.max(0, history.quickFailures - 1);
+  return Math.min(delayMs * 2 ** doublings, Math.max(delayMs, MAX_BACK_OFF_MS));
 }

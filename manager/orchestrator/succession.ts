@@ -23,7 +23,7 @@ export function wasPrepared(task: Task): boolean {
 }
 
 /**
- * Reports whether a new task starts beside the running one. Otherwise the others stop once it is prepared, as always
+ * Reports whether a new task starts while the old ones run. Otherwise they stop once the new one is prepared, as always
  * when only one task may use a volume.
  */
 export function startsBeside(
@@ -42,10 +42,10 @@ export interface SuccessionRules {
   readonly maySucceed: boolean;
 }
 
-/** Reports whether `next` replaces `current`, because it has the new version or a node to stay on. */
+/** Reports whether `next` replaces `current`: it has the new version, or only `current` must leave its node. */
 export function follows(next: Task, current: Task, rules: SuccessionRules): boolean {
-  const { isDirty, isLeaving: leaves, maySucceed } = rules;
+  const { isDirty, isLeaving, maySucceed } = rules;
   if (next === current) return false;
   if (isDirty(current) && !isDirty(next)) return maySucceed;
-  return leaves(current) && !leaves(next) && isDirty(current) === isDirty(next);
+  return isLeaving(current) && !isLeaving(next) && isDirty(current) === isDirty(next);
 }

@@ -1,6 +1,6 @@
 import type { Service, Task } from '../../lib/domain/objects.ts';
 import type { StopBudget } from '../../lib/services/disruption-budget.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { type Pass, put } from './pass.ts';
 import { reportBudgetWait } from './rebalance.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
@@ -12,7 +12,6 @@ interface SurplusContext {
   readonly budget: StopBudget;
 }
 
-/** Stops surplus tasks as far as the service's stop budget allows. */
 export function stopSurplus(
   { pass, service, budget }: SurplusContext,
   slots: readonly Slot[],
@@ -41,8 +40,8 @@ export function surplusTasks(wanted: readonly Task[], rules: SuccessionRules): r
   if (wanted.length < 2) return [];
   const { isDirty, isLeaving } = rules;
   const running = wanted.filter(isRunning);
-  const settled = newestVersion(running.filter((task) => !isDirty(task) && !isLeaving(task)));
-  if (settled !== undefined) return wanted.filter((task) => task !== settled);
+  const upToDate = newestVersion(running.filter((task) => !isDirty(task) && !isLeaving(task)));
+  if (upToDate !== undefined) return wanted.filter((task) => task !== upToDate);
   const current = currentTask(running, rules) ?? comingTask(wanted, rules);
   const successor = wanted.findLast((task) => follows(task, current, rules));
   return wanted.filter((task) => task !== current && task !== successor);
@@ -58,12 +57,12 @@ function currentTask(running: readonly Task[], { isLeaving }: SuccessionRules): 
 /** Returns the current task when none is running: the newest version, unless an old one would start earlier. */
 function comingTask(wanted: readonly Task[], { isDirty, maySucceed }: SuccessionRules): Task {
   const newest = wanted.findLast((task) => !isDirty(task));
-  const before = wanted.findLast((task) => isDirty(task) && !isWaitingForPlace(task));
-  const isNext = newest !== undefined && maySucceed && isPrepared(newest);
-  return (isNext ? newest : (before ?? newest)) ?? (wanted.at(-1) as Task);
+  const before = wanted.findLast((task) => isDirty(task) && !waitsForPredecessor(task));
+  if (newest !== undefined && maySucceed && isPrepared(newest)) return newest;
+  return before ?? newest ?? (wanted.at(-1) as Task);
 }
 
-/** Returns the oldest task of the highest version, which has run the longest. */
+/** Returns the oldest task of the newest version. */
 function newestVersion(tasks: readonly Task[]): Task | undefined {
   let best: Task | undefined;
   for (const task of tasks) {
@@ -76,7 +75,7 @@ interface RankedSlot {
   readonly slot: Slot;
   readonly number: number;
   readonly isRunning: boolean;
-  /** The number of this replica on its node; Infinity without a node. */
+  /** The position of this replica among those on its node, from 1; Infinity without a node. */
   readonly copyOnNode: number;
 }
 
@@ -98,6 +97,7 @@ export function slotsToGiveUp(filled: readonly Slot[], count: number): readonly 
     .map((ranked) => ranked.slot);
 }
 
+/** Unlike a subtraction, also compares two infinite numbers. */
 function compareNumbers(left: number, right: number): number {
   return left === right ? 0 : left - right;
 }

@@ -8,20 +8,20 @@ import {
   type UpdatePolicy,
 } from '../../lib/domain/objects.ts';
 import { taskPlace } from '../../lib/identifiers.ts';
+import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
 import type { DirtyCheck } from '../store/core/outdated.ts';
-import { endedByItself, endedWithin, mayRestart } from './restart-policy.ts';
-import { groupSlots, isRunning, type Slot, slotPhase } from './slots.ts';
+import { endedWithin, groupSlots, isRunning, type Slot, slotPhase } from './slots.ts';
 
 /**
  * The update state of a slot. clean: nothing to do. dirty: still to be updated. changing: its new task is starting or
  * in the delay after that, and counts towards the parallelism. retrying: its new task failed and is retried beside the
  * old one. stuck: its new task failed permanently beside the old one.
  */
-export type SlotStanding = 'clean' | 'dirty' | 'changing' | 'retrying' | 'stuck';
+export type SlotUpdateState = 'clean' | 'dirty' | 'changing' | 'retrying' | 'stuck';
 
 export interface SlotProgress {
   readonly slot: Slot;
-  readonly standing: SlotStanding;
+  readonly state: SlotUpdateState;
   /** True when the slot is or was part of the update. */
   readonly isPart: boolean;
   /** The time at which the slot's new task started or failed. */
@@ -32,7 +32,6 @@ export interface SlotProgress {
   readonly failed?: Task;
 }
 
-/** Returns the policy for the current update or rollback. */
 export function policyInForce(service: Service): UpdatePolicy {
   return service.updateStatus?.state === 'rollback_started' ? service.spec.rollback : service.spec.update;
 }
@@ -84,15 +83,16 @@ function measureSlot(
   const settledAtMs =
     decisive === undefined ? undefined : (decisive.runningSinceMs ?? decisive.statusAppliedAtMs);
   const coming = comingTask(slot, isDirty);
+  // Replacing a task that never ran does not extend the deadline.
   const awaited = decisive === undefined && isChanged ? attempts[0] : coming;
   const deadlineAtMs = awaited === undefined ? undefined : deadlineOf(service, policy, slot, awaited);
   const isLate = deadlineAtMs !== undefined && nowMs >= deadlineAtMs;
-  const standing = standingOf(slot, isDirty, {
+  const state = stateOfSlot(slot, isDirty, {
     isChanged,
-    // A task that ran and then lost its node is no failure of the update.
+    // A task that ran and then lost its node is not a failure of the update.
     isComing: coming !== undefined && !(isLate && decisive !== undefined),
     isSettled: settledAtMs !== undefined,
-    isOver: settledAtMs !== undefined && nowMs >= settledAtMs + policy.delayMs,
+    isDelayOver: settledAtMs !== undefined && nowMs >= settledAtMs + policy.delayMs,
     lastAttempt: attempts.at(-1),
   });
   const isFailure =
@@ -101,8 +101,8 @@ function measureSlot(
   const failed = isFailure ? decisive : late;
   return {
     slot,
-    standing,
-    isPart: isChanged || standing !== 'clean',
+    state,
+    isPart: isChanged || state !== 'clean',
     ...(isChanged && settledAtMs !== undefined ? { settledAtMs } : {}),
     ...(deadlineAtMs === undefined ? {} : { deadlineAtMs }),
     ...(failed === undefined ? {} : { failed }),
@@ -121,7 +121,7 @@ function deadlineOf(service: Service, policy: UpdatePolicy, slot: Slot, awaited:
   return sinceMs + deadlineMs + Math.max(0, ...stopMs);
 }
 
-/** Reports whether the program completed and must not restart, so that an early end is no failure. */
+/** Reports whether the program completed and must not restart, so that an early end is not a failure. */
 function isDone(task: Task): boolean {
   return task.status.state === 'COMPLETE' && !mayRestart(task);
 }
@@ -131,18 +131,18 @@ interface SlotFacts {
   readonly isComing: boolean;
   readonly isSettled: boolean;
   /** True when the delay after the new task is over. */
-  readonly isOver: boolean;
+  readonly isDelayOver: boolean;
   readonly lastAttempt: Task | undefined;
 }
 
-function standingOf(slot: Slot, isDirty: DirtyCheck, facts: SlotFacts): SlotStanding {
+function stateOfSlot(slot: Slot, isDirty: DirtyCheck, facts: SlotFacts): SlotUpdateState {
   // An empty slot is judged by its last task, which may have ended permanently with the old version.
   const current = slot.wanted.length > 0 ? slot.wanted : slot.tasks.slice(-1);
   const hasDirty = current.some(isDirty);
   const hasClean = current.some((task) => !isDirty(task));
   if (hasClean && (facts.isComing || (facts.isChanged && !facts.isSettled))) return 'changing';
   if (hasDirty && hasClean) return facts.isChanged ? 'retrying' : 'changing';
-  if (!hasDirty) return facts.isChanged && !facts.isOver ? 'changing' : 'clean';
+  if (!hasDirty) return facts.isChanged && !facts.isDelayOver ? 'changing' : 'clean';
   const { lastAttempt } = facts;
   const isSpent = facts.isChanged && lastAttempt !== undefined && !mayRestart(lastAttempt);
   if (isSpent) return 'stuck';
@@ -193,15 +193,15 @@ export function updateEvidence(service: Service, slot: Slot): readonly (Task | u
 
 /** Returns a message about what blocks the update; undefined without an obstacle. */
 export function obstacle(progress: readonly SlotProgress[], isDirty: DirtyCheck): string | undefined {
-  for (const { slot, standing } of progress) {
-    if (standing !== 'changing' && standing !== 'retrying') continue;
+  for (const { slot, state } of progress) {
+    if (state !== 'changing' && state !== 'retrying') continue;
     const waiting = slot.wanted.find(({ status }) => status.waitsFor === 'budget');
     if (waiting !== undefined) return `${taskPlace(waiting)} ${waiting.status.message}`;
     const coming = slot.wanted.findLast((task) => !isDirty(task) && !isRunning(task));
     if (coming === undefined) continue;
     const reason = waitingReason(coming);
     if (reason !== undefined) return `waiting for ${taskPlace(coming)}: ${reason}`;
-    if (standing === 'retrying') {
+    if (state === 'retrying') {
       const failed = slot.tasks.findLast((task) => !isDirty(task) && endedByItself(task));
       if (failed !== undefined) return `trying again after ${describeFailure(failed)}`;
     }
@@ -209,8 +209,10 @@ export function obstacle(progress: readonly SlotProgress[], isDirty: DirtyCheck)
   return undefined;
 }
 
-/** Returns why a task has no node or addresses yet. */
+/** Returns why a task has no node or addresses yet, or what it waits for on its node. */
 function waitingReason(task: Task): string | undefined {
+  const { waitsFor, message } = task.status;
+  if (waitsFor === 'sidecar' || waitsFor === 'port') return message;
   if (hasReached(task.status.state, 'ASSIGNED') || !isWanted(task)) return undefined;
   return task.status.error || undefined;
 }

@@ -7,15 +7,17 @@ import {
   type UpdateStatus,
 } from '../../lib/domain/objects.ts';
 import { taskPlace } from '../../lib/identifiers.ts';
-import { withMaintenanceOf } from '../../lib/ingress/ingress.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
+import { withStateOf } from '../../lib/services/autoscale.ts';
+import { isHeldBack, withoutCommands } from '../../lib/services/deploy-commands.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { isJob } from '../../lib/services/service-mode.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { isReleasing } from '../../lib/services/release.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { createDirtyCheck, type DirtyCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import { revisionChanges } from '../store/core/service-revisions.ts';
-import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
+import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import { takesGlobal } from './global.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
@@ -26,11 +28,13 @@ import {
   isFull,
   type Pass,
   put,
+  type ServicePass,
   toDecision,
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { isPaced, tasksComingUp } from './rebalance.ts';
+import { createTurns, isPaced, tasksComingUp } from './rebalance.ts';
+import { beginRelease } from './releases.ts';
 import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from './slots.ts';
 import { startsBeside } from './succession.ts';
 import {
@@ -53,18 +57,19 @@ export const decideUpdate: Decide = (view, context, focus) => {
   const placement = createPlacementCheck();
   const dependencies = createDependencyCheck(view);
   for (const service of existingServices(pass, view, withDependents(view, focus))) {
-    if (isJob(service.spec.mode)) {
+    const scope = { pass, view, context, service };
+    if (jobOf(service.spec) !== undefined) {
       // Jobs have no rolling update: the next run starts at once.
-      const isOfEarlier = (task: Task) => task.specVersion !== service.specVersion;
-      noteProven(pass, context.nowMs, service, isOfEarlier, view.tasksOfService(service.id));
+      markProven(scope, (task) => task.specVersion !== service.specVersion);
       continue;
     }
+    if (isHeldBack(service) || isReleasing(service)) continue;
     const isDirty = createDirtyCheck(view, service, placement);
     const skip = slotFilter(view, service, placement);
-    if (isUpdating(service)) advance({ pass, view, context, dependencies }, service, isDirty, skip);
-    else startIfDue(pass, view, context, service, isDirty, skip);
+    if (isUpdating(service)) advance(scope, dependencies, isDirty, skip);
+    else startIfDue(scope, isDirty, skip);
   }
-  return dependencies.isAsked() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
+  return dependencies.hasDependencies() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
 /** Skips the slots of nodes that accept no new task of a global service. */
@@ -76,22 +81,16 @@ function slotFilter(view: StoreView, service: Service, placement: PlacementCheck
   };
 }
 
-function startIfDue(
-  pass: Pass,
-  view: StoreView,
-  context: DecisionContext,
-  service: Service,
-  isDirty: DirtyCheck,
-  skip: (slot: Slot) => boolean,
-): void {
-  // The user's next update clears the paused status.
+function startIfDue(scope: ServicePass, isDirty: DirtyCheck, skip: (slot: Slot) => boolean): void {
+  const { pass, view, context, service } = scope;
+  // Only the user can continue a paused update.
   if (isPaused(service)) return;
   const tasks = view.tasksOfService(service.id);
   const isDue =
     tasks.some(isDirty) &&
     [...groupSlots(tasks).values()].some((slot) => !skip(slot) && isSlotDirty(slot, isDirty));
   if (!isDue) {
-    noteProven(pass, context.nowMs, service, isDirty, tasks);
+    markProven(scope, isDirty);
     return;
   }
   const updateStatus: UpdateStatus = {
@@ -99,7 +98,7 @@ function startIfDue(
     startedAtMs: context.nowMs,
     message: 'update in progress',
   };
-  put(pass, { ...service, updateStatus });
+  put(pass, beginRelease(view, context, service, isDirty) ?? { ...service, updateStatus });
 }
 
 function isSlotDirty(slot: Slot, isDirty: DirtyCheck): boolean {
@@ -108,35 +107,29 @@ function isSlotDirty(slot: Slot, isDirty: DirtyCheck): boolean {
   return newest !== undefined && slotPhase(slot) === 'spent' && isDirty(newest);
 }
 
-interface UpdateContext {
-  readonly pass: Pass;
-  readonly view: StoreView;
-  readonly context: DecisionContext;
-  readonly dependencies: DependencyCheck;
-}
-
 function advance(
-  { pass, view, context, dependencies }: UpdateContext,
-  service: Service,
+  scope: ServicePass,
+  dependencies: DependencyCheck,
   isDirty: DirtyCheck,
   skip: (slot: Slot) => boolean,
 ): void {
+  const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const progress = measureProgress(service, tasks, isDirty, context.nowMs, skip);
-  if (stopOnFailures(pass, view, context, service, progress)) return;
-  const changing = progress.filter((entry) => entry.standing === 'changing');
-  const dirty = progress.filter((entry) => entry.standing === 'dirty');
+  if (stopOnFailures(scope, progress)) return;
+  const changing = progress.filter((entry) => entry.state === 'changing');
+  const dirty = progress.filter((entry) => entry.state === 'dirty');
   const { parallelism, delayMs } = policyInForce(service);
-  const most = parallelism === 0 ? Number.POSITIVE_INFINITY : parallelism;
-  const moving = movingSlots(pass, view, context, service, isDirty);
-  const left = Math.max(0, most - changing.length - countLateStarts(progress, isDirty));
-  const room = Math.max(0, left - moving.size);
-  // A moving slot already counts towards the parallelism.
-  const onTheMove = dirty.filter(({ slot }) => moving.has(slot.key)).slice(0, left);
+  const limit = parallelism === 0 ? Number.POSITIVE_INFINITY : parallelism;
+  const moving = movingSlots(scope, isDirty);
+  const available = Math.max(0, limit - changing.length - countLateStarts(progress, isDirty));
+  const room = Math.max(0, available - moving.size);
+  // Moving slots already count towards the parallelism.
+  const dirtyMoving = dirty.filter(({ slot }) => moving.has(slot.key)).slice(0, available);
   const others = dirty.filter(({ slot }) => !moving.has(slot.key));
-  for (const { slot } of [...onTheMove, ...inOrder(others).slice(0, room)]) {
+  for (const { slot } of [...dirtyMoving, ...sortForUpdate(others).slice(0, room)]) {
     if (isFull(pass)) return;
-    replaceSlot(pass, view, context, service, slot);
+    replaceSlot(scope, slot);
   }
   replaceOldTasks(pass, progress, {
     service,
@@ -144,6 +137,7 @@ function advance(
     nowMs: context.nowMs,
     room: room - Math.min(room, others.length),
     budget: stopBudget(service, tasks, view.nodes),
+    turns: createTurns(scope, parallelism),
     view,
     mayStart: () => dependencies.areMet(service),
     mustGiveWay: () => waitsInCircle(view, service),
@@ -154,27 +148,22 @@ function advance(
     const overAtMs = (settledAtMs ?? 0) + delayMs;
     if (overAtMs > context.nowMs) wakeAt(pass, overAtMs);
   }
-  if (dirty.length === 0 && changing.length === 0) finish(pass, context, service, progress, isDirty);
-  else explain(pass, service, obstacle(progress, isDirty) ?? dependencies.unmet(service));
+  if (dirty.length === 0 && changing.length === 0) finish(scope, progress, isDirty);
+  else showProgress(pass, service, obstacle(progress, isDirty) ?? dependencies.unmet(service));
 }
 
 /** Returns the slots whose old task is moving to another node, which also count towards the parallelism. */
-function movingSlots(
-  pass: Pass,
-  view: StoreView,
-  context: DecisionContext,
-  service: Service,
-  isDirty: DirtyCheck,
-): ReadonlySet<Slot['key']> {
+function movingSlots(scope: ServicePass, isDirty: DirtyCheck): ReadonlySet<Slot['key']> {
+  const { view, service } = scope;
   if (!isPaced(service)) return new Set();
   const running = new Set(view.tasksOfService(service.id).filter(isRunning).map(slotKeyOf));
   const isMove = (task: Task): boolean =>
     isDirty(task) && (task.inPlace === true || running.has(slotKeyOf(task)));
-  return new Set(tasksComingUp({ pass, view, context, service }).filter(isMove).map(slotKeyOf));
+  return new Set(tasksComingUp(scope).filter(isMove).map(slotKeyOf));
 }
 
 /** Sorts slots without a running task first, because updating them interrupts nothing. */
-function inOrder(dirty: readonly SlotProgress[]): readonly SlotProgress[] {
+function sortForUpdate(dirty: readonly SlotProgress[]): readonly SlotProgress[] {
   const rank = (entry: SlotProgress): number => (entry.slot.wanted.some(isRunning) ? 1 : 0);
   return [...dirty].sort((left, right) => rank(left) - rank(right) || compareKeys(left.slot, right.slot));
 }
@@ -185,37 +174,23 @@ function compareKeys(left: Slot, right: Slot): number {
 }
 
 /** Creates the slot's task with the new version. The old task is not stopped yet. */
-function replaceSlot(
-  pass: Pass,
-  view: StoreView,
-  context: DecisionContext,
-  service: Service,
-  slot: Slot,
-): void {
-  const isBeside = startsBeside(view, service, slot.wanted);
-  const inPlace = slot.wanted.length > 0 && !isBeside;
+function replaceSlot({ pass, view, context, service }: ServicePass, { key, all, wanted }: Slot): void {
+  const place = typeof key === 'number' ? { slot: key, nodeId: '' } : { slot: 0, nodeId: key };
   const message =
     service.updateStatus?.state === 'updating' ? 'created by an update' : 'created by a rollback';
-  const newTask = createTask(
-    {
-      service,
-      slot: typeof slot.key === 'number' ? slot.key : 0,
-      nodeId: typeof slot.key === 'number' ? '' : slot.key,
-      desiredState: isBeside ? 'RUNNING' : inPlace ? 'READY' : firstDesiredState(view, slot.all),
-      inPlace,
-      message,
-    },
-    context,
-  );
-  put(pass, newTask);
+  let desiredState = firstDesiredState(view, all);
+  let inPlace = false;
+  if (startsBeside(view, service, wanted)) desiredState = 'RUNNING';
+  else if (wanted.length > 0) {
+    desiredState = 'READY';
+    inPlace = true;
+  }
+  put(pass, createTask({ service, ...place, desiredState, inPlace, message }, context));
 }
 
 /** Applies the failure action after too many failures. Returns true when the update was stopped. */
 function stopOnFailures(
-  pass: Pass,
-  view: StoreView,
-  context: DecisionContext,
-  service: Service,
+  { pass, view, context, service }: ServicePass,
   progress: readonly SlotProgress[],
 ): boolean {
   const policy = policyInForce(service);
@@ -231,11 +206,8 @@ function stopOnFailures(
   } else if (policy.failureAction === 'pause') {
     pause(pass, service, `update paused: ${cause}`);
   } else if (service.previousSpec === undefined || service.unproven === 'previousSpec') {
-    pause(
-      pass,
-      service,
-      `update paused: ${cause}; no earlier version of the service ran, so it cannot roll back`,
-    );
+    const problem = 'no earlier version of the service ran, so it cannot roll back';
+    pause(pass, service, `update paused: ${cause}; ${problem}`);
   } else {
     const next = rolledBack(service, context.nowMs, `update rolled back: ${cause}`);
     put(pass, next);
@@ -253,10 +225,10 @@ function causeOf(failed: Task): string {
 
 /** Returns the service with its previous specification, which is then cleared: only one automatic rollback. */
 function rolledBack(service: Service, nowMs: number, reason: string): Service {
-  const { previousSpec, unproven: _left, ...rest } = service;
+  const { previousSpec, unproven: _left, ...rest } = withoutCommands(service);
   return {
     ...rest,
-    spec: withMaintenanceOf(service.spec, previousSpec ?? service.spec),
+    spec: withStateOf(service.spec, previousSpec ?? service.spec),
     specVersion: service.specVersion + 1,
     updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
   };
@@ -269,19 +241,17 @@ function pause(pass: Pass, service: Service, message: string): void {
 
 /** Monitors the last slots for one more monitor time, then completes the update. */
 function finish(
-  pass: Pass,
-  context: DecisionContext,
-  service: Service,
+  { pass, context, service }: ServicePass,
   progress: readonly SlotProgress[],
   isDirty: DirtyCheck,
 ): void {
   const policy = policyInForce(service);
   const kind = service.updateStatus?.state === 'rollback_started' ? 'rollback' : 'update';
-  if (progress.some((entry) => entry.standing === 'retrying')) {
-    explain(pass, service, obstacle(progress, isDirty));
+  if (progress.some((entry) => entry.state === 'retrying')) {
+    showProgress(pass, service, obstacle(progress, isDirty));
     return;
   }
-  const stuck = progress.find((entry) => entry.standing === 'stuck');
+  const stuck = progress.find((entry) => entry.state === 'stuck');
   const failed = stuck?.slot.tasks.findLast((task) => !isDirty(task));
   if (failed !== undefined) {
     const why = `${kind} paused: ${describeFailure(failed)}`;
@@ -293,17 +263,16 @@ function finish(
   const doneAtMs = Math.max(0, ...settled) + watchMs;
   if (settled.length > 0 && context.nowMs < doneAtMs) {
     wakeAt(pass, doneAtMs);
-    explain(pass, service, undefined);
+    showProgress(pass, service, undefined);
     return;
   }
   const state = kind === 'rollback' ? 'rollback_completed' : 'completed';
-  // The reason for an automatic rollback is all that remains visible of the update.
+  // After an automatic rollback, the status keeps the reason, because nothing else shows the failed update.
   const reason = kind === 'rollback' ? service.updateStatus?.reason : undefined;
   setStatus(pass, service, state, reason ?? `${kind} completed`, context.nowMs);
 }
 
-/** Updates the status message with the current obstacle or progress. */
-function explain(pass: Pass, service: Service, obstacle: string | undefined): void {
+function showProgress(pass: Pass, service: Service, obstacle: string | undefined): void {
   const status = service.updateStatus;
   if (status === undefined) return;
   const { state, reason } = status;
@@ -331,22 +300,17 @@ function setStatus(
  * Records that the current specification works, so that a later rollback may return to it: one of its tasks ran for the
  * monitor time or completed. Only called when no update is due.
  */
-function noteProven(
-  pass: Pass,
-  nowMs: number,
-  service: Service,
-  isDirty: DirtyCheck,
-  tasks: readonly Task[],
-): void {
+function markProven({ pass, view, context, service }: ServicePass, isDirty: DirtyCheck): void {
   if (service.unproven !== 'spec') return;
+  const { nowMs } = context;
   const watchMs = monitorMs(service.spec.update);
-  const moments = tasks.flatMap((task) => {
+  const provenTimes = view.tasksOfService(service.id).flatMap((task) => {
     if (isDirty(task)) return [];
     if (task.status.state === 'COMPLETE') return [task.statusAppliedAtMs];
     return isRunning(task) && task.runningSinceMs !== undefined ? [task.runningSinceMs + watchMs] : [];
   });
-  if (moments.length === 0) return;
-  const provenAtMs = Math.min(...moments);
+  if (provenTimes.length === 0) return;
+  const provenAtMs = Math.min(...provenTimes);
   if (nowMs < provenAtMs) {
     wakeAt(pass, provenAtMs);
     return;
@@ -360,13 +324,13 @@ function awaitedPorts({ pendingTasks }: StoreView, serviceId: string): ReadonlyS
   return new Set(
     pendingTasks
       .of(serviceId)
-      .filter(isWaitingForPlace)
+      .filter(waitsForPredecessor)
       .flatMap(({ ports }) => hostPortKeys(ports)),
   );
 }
 
 /** Reports whether outdated tasks of the service use one of the ports. */
-function holdsOne(view: StoreView, serviceId: string, ports: ReadonlySet<string>): boolean {
+function usesPorts(view: StoreView, serviceId: string, ports: ReadonlySet<string>): boolean {
   const specVersion = view.services.get(serviceId)?.specVersion;
   return view
     .tasksOfService(serviceId)
@@ -380,16 +344,16 @@ function holdsOne(view: StoreView, serviceId: string, ports: ReadonlySet<string>
 
 /** Reports whether services wait for each other's host ports in a circle, so that an old task must stop first. */
 function waitsInCircle(view: StoreView, { id }: Service): boolean {
-  const seen = new Set<string>();
-  const open = [id];
-  for (let waiting = open.pop(); waiting !== undefined; waiting = open.pop()) {
+  const visited = new Set<string>();
+  const queue = [id];
+  for (let waiting = queue.pop(); waiting !== undefined; waiting = queue.pop()) {
     const ports = awaitedPorts(view, waiting);
     if (ports.size === 0) continue;
     for (const other of view.pendingTasks.services()) {
-      if (other === waiting || seen.has(other) || !holdsOne(view, other, ports)) continue;
+      if (other === waiting || visited.has(other) || !usesPorts(view, other, ports)) continue;
       if (other === id) return true;
-      seen.add(other);
-      open.push(other);
+      visited.add(other);
+      queue.push(other);
     }
   }
   return false;

@@ -1,11 +1,11 @@
-import { nextTimeMs } from '../../lib/backups/schedule.ts';
 import type { Backup, BackupResult, Change } from '../../lib/domain/objects.ts';
+import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, put, toDecision, wakeAt } from './pass.ts';
 
 /**
  * Begins the backups that are due. A run is stored before it starts, together with the next time, so that a new leader
- * continues it and never repeats or forgets one. Times that passed without a leader are made up for by one backup.
+ * continues it and never repeats or forgets one. Of the backups that were due without a leader, only one is made.
  */
 export const decideBackups: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();
@@ -13,7 +13,7 @@ export const decideBackups: Decide = (view, { nowMs, newId }) => {
     const { nextAtMs, run, spec } = backup;
     if (nextAtMs === undefined || run !== undefined) continue;
     if (nowMs < nextAtMs) wakeAt(pass, nextAtMs);
-    // It begins when the volume has arrived.
+    // While its volume moves to another node, a backup cannot begin.
     else if (view.volumes.get(spec.volume)?.move === undefined) {
       put(pass, { ...withNextTime(backup, nowMs), run: { id: newId(), startedAtMs: nowMs } });
     }
@@ -21,14 +21,12 @@ export const decideBackups: Decide = (view, { nowMs, newId }) => {
   return toDecision(pass);
 };
 
-/** Returns the backup with the time of its next run. */
-export function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup {
-  const { schedule, timeZone } = backup.spec;
-  const nextAtMs = schedule === '' ? undefined : nextTimeMs(schedule, timeZone, nowMs);
+function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup {
+  const schedule = scheduleOfBackup(backup.spec);
+  const nextAtMs = schedule === undefined ? undefined : nextTimeMs(schedule, nowMs);
   return nextAtMs === undefined ? backup : { ...backup, nextAtMs };
 }
 
-/** Returns the changes after a run. */
 export function endRun(
   { backups }: Pick<StoreView, 'backups'>,
   runId: string,
@@ -38,7 +36,7 @@ export function endRun(
     .filter(({ run }) => run?.id === runId)
     .map(({ run: _, lastGood: before, last, ...backup }) => {
       const good = last !== undefined && last.problem === undefined ? last : before;
-      // Only a failure needs the last success besides.
+      // After a failure, the last successful result is stored too.
       const lastGood = result.problem === undefined || good === undefined ? {} : { lastGood: good };
       return { kind: 'put', object: { ...backup, last: result, ...lastGood } };
     });

@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, type Task, type Volume } from '../../lib/domain/objects.ts';
 import { servicesMounting } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
@@ -6,7 +6,6 @@ import type { StoreView } from '../store/store.ts';
 /** A move ends unsuccessfully when the tasks have not changed nodes after this time. */
 const MAX_SWITCH_MS = 10 * 60_000;
 
-/** The next step of a move. */
 export type MoveStep =
   /** Copy the volumes while their tasks run. */
   | { readonly kind: 'copy' }
@@ -16,7 +15,6 @@ export type MoveStep =
   | { readonly kind: 'finish' }
   | { readonly kind: 'fail'; readonly problem: string };
 
-/** Returns the volumes of a move that is in progress. */
 export function volumesOfMove({ volumes }: Pick<StoreView, 'volumes'>, moveId: string): readonly Volume[] {
   return [...volumes.values()].filter(({ move }) => move?.id === moveId);
 }
@@ -72,7 +70,7 @@ export function beginSwitch(view: StoreView, moveId: string, nowMs: number): rea
   );
 }
 
-/** Returns the changes at the end of a move. After a problem the volumes stay on their old node. */
+/** After a problem the volumes stay on their old node. */
 export function endMove(view: StoreView, moveId: string, nowMs: number, problem?: string): readonly Change[] {
   return volumesOfMove(view, moveId).flatMap(({ move, ...volume }) => {
     if (move === undefined) return [];

@@ -3,7 +3,7 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import { goneAtMs, servicesMounting } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
-import { addChanges, createPass, put, toDecision, wakeAt } from './pass.ts';
+import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';
 import { isPrepared, wasPrepared } from './succession.ts';
 
 /**
@@ -17,7 +17,7 @@ export const decideVolumes: Decide = (view, { nowMs }) => {
     const untilMs = goneAtMs(view, volume);
     if (untilMs !== undefined) {
       if (nowMs < untilMs) wakeAt(pass, untilMs);
-      else addChanges(pass, [{ kind: 'remove', objectKind: 'volume', id: volume.id }]);
+      else remove(pass, volume);
       continue;
     }
     const isKnown = volume.nodeId !== '' && view.nodes.has(volume.nodeId);
@@ -28,13 +28,13 @@ export const decideVolumes: Decide = (view, { nowMs }) => {
 };
 
 function firstNodeOf(view: StoreView, { spec, updatedAtMs }: Volume): string | undefined {
-  // Ended tasks from before the last change had the volume on a node that it left.
-  const isNew = (task: Task): boolean =>
+  // An ended task from before the volume's last change may have used it on an earlier node.
+  const hasPreparedVolume = (task: Task): boolean =>
     isPrepared(task) || (wasPrepared(task) && task.createdAtMs >= updatedAtMs);
   return servicesMounting(view, spec.name)
     .filter((service) => !isPerNode(service.spec.mode))
     .flatMap(({ id }) => view.tasksOfService(id))
-    .find((task) => isNew(task) && view.nodes.has(task.nodeId))?.nodeId;
+    .find((task) => hasPreparedVolume(task) && view.nodes.has(task.nodeId))?.nodeId;
 }
 
 /**

@@ -1,7 +1,7 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import { hasReached, isTerminal, isWanted, type Task } from '../../lib/domain/objects.ts';
 import { taskName } from '../../lib/identifiers.ts';
-import { isWaitingForPlace } from '../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { findOneNamed } from '../../lib/text/same-name.ts';
 import { formatDuration } from '../../lib/text/units.ts';
 import type { TaskExplanation } from '../../proto/messages.ts';
@@ -11,10 +11,10 @@ import { slotKeyOf } from '../orchestrator/slots.ts';
 import { explainPlacement, type PlacementExplanation } from '../scheduler/explanation.ts';
 import type { StoreView } from '../store/store.ts';
 
-const NOWHERE: PlacementExplanation = { nodes: 0, fitting: 0, filters: [], reason: '' };
+const NO_PLACEMENT: PlacementExplanation = { nodes: 0, fitting: 0, filters: [], reason: '' };
 
 /** Returns the newest task of a slot (`web.3`, or `web.NODE` for a global service), preferring wanted ones. */
-export function findTaskOfPlace(view: StoreView, reference: string): Task {
+export function findTaskOfSlot(view: StoreView, reference: string): Task {
   const [name = '', place] = reference.split(/\.(.*)/, 2);
   const service = findOneNamed(view.services.values(), ({ spec }) => spec.name, name);
   if (service === undefined || place === undefined) return findTask(view, reference);
@@ -28,29 +28,31 @@ export function findTaskOfPlace(view: StoreView, reference: string): Task {
 /** Explains why a task is waiting or on its node, using the reasons of the orchestrator, allocator and scheduler. */
 export function explainTask(view: StoreView, task: Task, nowMs: number): TaskExplanation {
   const { id, nodeId, status } = task;
-  const isOver = isTerminal(status.state) || !isWanted(task);
-  const placement = isOver ? NOWHERE : explainPlacement(view, task, nowMs);
+  const hasEnded = isTerminal(status.state) || !isWanted(task);
+  const placement = hasEnded ? NO_PLACEMENT : explainPlacement(view, task, nowMs);
   const { nodes, fitting, filters } = placement;
-  const reasons = isOver ? [endOf(task)] : [...waitsOf(view, task, nowMs), placeOf(view, task, placement)];
+  const reasons = hasEnded
+    ? [endReason(task)]
+    : [...waitReasons(view, task, nowMs), placementReason(view, task, placement)];
   return { id, name: taskName(task), state: status.state, nodeId, reasons, nodes, fitting, filters };
 }
 
-function saidOf({ status }: Task): string {
+function statusText({ status }: Task): string {
   const words = status.error ?? status.message;
   return words === '' ? '' : `: ${words}`;
 }
 
-function endOf(task: Task): string {
+function endReason(task: Task): string {
   const { state } = task.status;
   if (task.madeRoomFor !== undefined) {
     return `stopped to make room for ${task.madeRoomFor}, which has a higher priority`;
   }
-  if (isTerminal(state)) return `ended (${state.toLowerCase()})${saidOf(task)}`;
-  return `stopping${saidOf(task)}`;
+  if (isTerminal(state)) return `ended (${state.toLowerCase()})${statusText(task)}`;
+  return `stopping${statusText(task)}`;
 }
 
 /** Returns why the orchestrator or allocator keeps the task waiting. */
-function waitsOf(view: StoreView, task: Task, nowMs: number): readonly string[] {
+function waitReasons(view: StoreView, task: Task, nowMs: number): readonly string[] {
   const { status, desiredState, startNotBeforeMs = 0 } = task;
   const waits: string[] = [];
   if (status.state === 'NEW') {
@@ -74,18 +76,18 @@ function waitsOf(view: StoreView, task: Task, nowMs: number): readonly string[] 
   const [stopping] = stoppingTasks(view, slot);
   const current = slot.find((other) => other.id !== task.id && isWanted(other));
   if (stopping !== undefined) waits.push(`starts when ${taskName(stopping)} has stopped`);
-  else if (isWaitingForPlace(task) && current !== undefined) {
+  else if (waitsForPredecessor(task) && current !== undefined) {
     waits.push(`replaces ${taskName(current)}, which runs until this task is ready to start`);
   }
-  return waits.length > 0 ? waits : [`held back${saidOf(task)}`];
+  return waits.length > 0 ? waits : [`held back${statusText(task)}`];
 }
 
-function placeOf(view: StoreView, task: Task, { fitting, reason }: PlacementExplanation): string {
+function placementReason(view: StoreView, task: Task, { fitting, reason }: PlacementExplanation): string {
   if (!hasReached(task.status.state, 'ASSIGNED')) {
     return fitting === 0 ? `waiting for a node: ${reason}` : `about to be placed on ${reason}`;
   }
   const node = view.nodes.get(task.nodeId);
-  const where = `placed on ${node === undefined ? task.nodeId : nodeName(node)}`;
-  if (task.slot === 0) return `${where}: its service runs one task on each suitable node`;
-  return fitting === 0 ? `${where}, which could not take it again: ${reason}` : `placed on ${reason}`;
+  const location = `placed on ${node === undefined ? task.nodeId : nodeName(node)}`;
+  if (task.slot === 0) return `${location}: its service runs one task on each suitable node`;
+  return fitting === 0 ? `${location}, which could not take it again: ${reason}` : `placed on ${reason}`;
 }

@@ -7,6 +7,8 @@ import {
   type TaskState,
 } from '../../lib/domain/objects.ts';
 import { assert } from '../../lib/errors.ts';
+import { isOfRelease, isReleasing } from '../../lib/services/release.ts';
+import type { TaskMove } from '../../proto/messages.ts';
 import { createAgenda } from '../agenda.ts';
 import type { Rule } from '../api/rule.ts';
 import type { Controller } from '../control-loop.ts';
@@ -19,13 +21,10 @@ import {
   viewOfState,
 } from '../store/core/memory-state.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
-import { type PlacedTask, placedTasks } from './task-moves.ts';
 
-/** The number of objects copied per turn. */
 const OBJECTS_PER_SLICE = 1_000;
 /** The forecast ends at an update that would continue after this time. */
 const MAX_PAUSE_MS = 6 * 3_600_000;
-/** The limit of controller rounds in a forecast. */
 const MAX_ROUNDS = 20_000;
 
 /** The result of a change if nothing else changes and every task starts at once. */
@@ -58,12 +57,12 @@ export function* forecastChange<T>(
   const state = createState();
   const objects = [...objectsOf(current)];
   const { index } = current;
-  for (let at = 0; at < objects.length; at += OBJECTS_PER_SLICE) {
-    restoreObjects(state, objects.slice(at, at + OBJECTS_PER_SLICE));
+  for (let start = 0; start < objects.length; start += OBJECTS_PER_SLICE) {
+    restoreObjects(state, objects.slice(start, start + OBJECTS_PER_SLICE));
     yield;
   }
   state.index = index;
-  const agents = createPromptAgents(objects);
+  const agents = createInstantAgents(objects);
   const world: World = {
     state,
     view: viewOfState(state),
@@ -71,16 +70,28 @@ export function* forecastChange<T>(
     apply(changes) {
       if (changes.length === 0) return;
       const proposedAtMs = world.context.nowMs;
-      agents.hear(applyTransaction(state, { changes, proposedAtMs }, state.index + 1));
+      const updates = changes.map(withoutDeployment);
+      agents.update(applyTransaction(state, { changes: updates, proposedAtMs }, state.index + 1));
     },
   };
-  const round = createRound(world, controllers, () => agents.reports(world.view, world.context.nowMs));
-  yield* settle(world, round);
+  // Schedules are ignored, because their runs are not caused by the change.
+  const untimedControllers = controllers.filter(
+    ({ name }) => !['schedules', 'deploy-commands'].includes(name),
+  );
+  const round = createRound(world, untimedControllers, () => agents.reports(world.view, world.context.nowMs));
+  yield* runUntilStable(world, round);
   const before = placedTasks(world.view);
   const { changes, result } = rule(world.view);
   world.apply(changes);
-  const isSettled = yield* settle(world, round);
-  return { result, before, after: placedTasks(world.view), isCutShort: !isSettled };
+  const isStable = yield* runUntilStable(world, round);
+  return { result, before, after: placedTasks(world.view), isCutShort: !isStable };
+}
+
+/** Commands for deploys are assumed to succeed at once. */
+function withoutDeployment(change: Change): Change {
+  if (change.kind !== 'put' || change.object.kind !== 'service') return change;
+  const { deployment: _, ...object } = change.object;
+  return { kind: 'put', object };
 }
 
 interface Round {
@@ -94,11 +105,11 @@ function createRound(
   controllers: readonly Controller[],
   reports: () => readonly Change[],
 ): Round {
-  const seats = controllers.map(({ decide }) => ({ decide, agenda: createAgenda() }));
+  const scheduled = controllers.map(({ decide }) => ({ decide, agenda: createAgenda() }));
   return {
     run() {
       const { index } = view;
-      for (const { decide, agenda } of seats) {
+      for (const { decide, agenda } of scheduled) {
         const focus = agenda.next(view, context.nowMs);
         if (focus === undefined) continue;
         const decision = decide(view, { ...context }, focus);
@@ -106,19 +117,19 @@ function createRound(
         apply(decision.changes);
       }
       apply(reports());
-      return view.index > index || seats.some(({ agenda }) => agenda.hasMore());
+      return view.index > index || scheduled.some(({ agenda }) => agenda.hasMore());
     },
-    dueAtMs: () => Math.min(...seats.map(({ agenda }) => agenda.dueAtMs() ?? Number.POSITIVE_INFINITY)),
+    dueAtMs: () => Math.min(...scheduled.map(({ agenda }) => agenda.dueAtMs() ?? Number.POSITIVE_INFINITY)),
   };
 }
 
 /** Returns true when only tasks that cannot continue are left. */
-function* settle({ view, context }: World, round: Round): Generator<undefined, boolean> {
+function* runUntilStable({ view, context }: World, round: Round): Generator<undefined, boolean> {
   for (let count = 0; count < MAX_ROUNDS; count++) {
     const hasChanged = round.run();
     yield;
     if (hasChanged) continue;
-    if (!isUnderWay(view)) return true;
+    if (!isInProgress(view)) return true;
     const dueAtMs = round.dueAtMs();
     if (dueAtMs - context.nowMs > MAX_PAUSE_MS) return !Number.isFinite(dueAtMs);
     assert(dueAtMs > context.nowMs, 'a controller asks for a moment that has passed');
@@ -128,8 +139,10 @@ function* settle({ view, context }: World, round: Round): Generator<undefined, b
 }
 
 /** Reports whether an update or a delayed task will continue by itself. */
-function isUnderWay({ services, tasks }: StoreView): boolean {
-  for (const { updateStatus } of services.values()) {
+function isInProgress({ services, tasks }: StoreView): boolean {
+  for (const service of services.values()) {
+    const { updateStatus } = service;
+    if (isReleasing(service)) return true;
     if (updateStatus?.state === 'updating' || updateStatus?.state === 'rollback_started') return true;
   }
   for (const { desiredState } of tasks.values()) if (desiredState === 'READY') return true;
@@ -137,26 +150,24 @@ function isUnderWay({ services, tasks }: StoreView): boolean {
 }
 
 /** Simulated agents that complete every action at once. */
-interface PromptAgents {
-  /** Records the changes of the store. */
-  hear(changes: readonly Change[]): void;
-  /** Returns the current reports of the agents. */
+interface InstantAgents {
+  update(changes: readonly Change[]): void;
   reports(view: StoreView, nowMs: number): readonly Change[];
 }
 
-export function createPromptAgents(objects: Iterable<StoreObject>): PromptAgents {
+export function createInstantAgents(objects: Iterable<StoreObject>): InstantAgents {
   /** Tasks that have not reached their desired state. */
   const moving = new Set<string>();
-  const note = (object: StoreObject): void => {
+  const track = (object: StoreObject): void => {
     if (object.kind !== 'task') return;
     if (nextState(object) === undefined) moving.delete(object.id);
     else moving.add(object.id);
   };
-  for (const object of objects) note(object);
+  for (const object of objects) track(object);
   return {
-    hear(changes) {
+    update(changes) {
       for (const change of changes) {
-        if (change.kind === 'put') note(change.object);
+        if (change.kind === 'put') track(change.object);
         else if (change.objectKind === 'task') moving.delete(change.id);
       }
     },
@@ -186,5 +197,70 @@ function withState(task: Task, state: TaskState, nowMs: number): Task {
     status: { state, timestampMs: nowMs, message: '' },
     statusAppliedAtMs: nowMs,
     ...(isFirstRun ? { runningSinceMs: nowMs } : {}),
+  };
+}
+
+/** A wanted task with its location. */
+export interface PlacedTask {
+  readonly id: string;
+  readonly serviceName: string;
+  /** 0 for a task of a global service. */
+  readonly slot: number;
+  readonly nodeId: string;
+  /** Why it has no node; otherwise empty. */
+  readonly reason: string;
+  /** True when it runs beside the task of the old version, during a canary. */
+  readonly isBeside: boolean;
+}
+
+/** Returns the newest wanted task of each slot; two during a canary. */
+export function placedTasks(view: StoreView): readonly PlacedTask[] {
+  const places = new Map<string, PlacedTask>();
+  for (const task of view.tasks.values()) {
+    if (hasReached(task.desiredState, 'COMPLETE') || isTerminal(task.status.state)) continue;
+    const { id, serviceName, slot, nodeId, status } = task;
+    const reason = nodeId === '' ? status.message : '';
+    const placed = { id, serviceName, slot, nodeId, reason, isBeside: runsBeside(view, task) };
+    places.set(placeOf(placed), placed);
+  }
+  return [...places.values()];
+}
+
+function runsBeside({ services }: StoreView, task: Task): boolean {
+  const release = services.get(task.serviceId)?.release;
+  return release !== undefined && isReleasing({ release }) && isOfRelease(release, task);
+}
+
+function placeOf({ serviceName, slot, nodeId, isBeside }: PlacedTask): string {
+  return slot === 0 ? `${serviceName}@${nodeId}` : `${serviceName}.${slot}${isBeside ? ' new' : ''}`;
+}
+
+/** Returns the slots whose task has changed, by service and slot. */
+export function taskMoves(before: readonly PlacedTask[], after: readonly PlacedTask[]): readonly TaskMove[] {
+  const remaining = new Map(before.map((task) => [placeOf(task), task]));
+  const moves: TaskMove[] = [];
+  for (const task of after) {
+    const place = placeOf(task);
+    const former = remaining.get(place);
+    remaining.delete(place);
+    if (former?.id === task.id) continue;
+    moves.push(moveOf(former, task));
+  }
+  for (const former of remaining.values()) moves.push(moveOf(former, undefined));
+  return moves.sort(
+    (left, right) =>
+      left.serviceName.localeCompare(right.serviceName, 'en') ||
+      left.slot - right.slot ||
+      (left.fromNodeId + left.toNodeId < right.fromNodeId + right.toNodeId ? -1 : 1),
+  );
+}
+
+function moveOf(former: PlacedTask | undefined, next: PlacedTask | undefined): TaskMove {
+  return {
+    serviceName: next?.serviceName ?? former?.serviceName ?? '',
+    slot: next?.slot ?? former?.slot ?? 0,
+    fromNodeId: former?.nodeId ?? '',
+    toNodeId: next?.nodeId ?? '',
+    reason: next?.reason ?? '',
   };
 }

@@ -1,4 +1,4 @@
-import { nodeName, refuseManagerLoss } from '../../lib/cluster/node-loss.ts';
+import { nodeName, refuseManagerLoss } from '../../lib/cluster/nodes.ts';
 import type { ManagerStatus, Node } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { highestRaftId } from '../../lib/identifiers.ts';
@@ -8,17 +8,16 @@ import type { JoinManagersResponse, ManagerEndpoints } from '../../proto/message
 import { formatOfObjects } from '../store/core/indexes.ts';
 import { commonFormat, formatOfNode } from '../store/core/manager-formats.ts';
 import { requireCluster, type Store, type StoreView } from '../store/store.ts';
-import { answersNow, keepsQuorumWithout, observeMembers } from './core/members.ts';
+import { isReachableNow, keepsQuorumWithout, observeMembers } from './core/members.ts';
 import type { QuorumControl } from './quorum-control.ts';
 import { removeMember } from './quorum-loop.ts';
 
 /** The number of attempts for a membership change while another is in progress. */
-const MAX_TRIES = 20;
+const MAX_ATTEMPTS = 20;
 const RETRY_MS = 250;
-/** The time limit for a manager to leave the quorum. */
 export const LEAVE_TIMEOUT_MS = 10_000;
 /** The interval at which this manager checks that it is still the leader. */
-const LEAVE_LOOK_MS = 250;
+const LEAVE_CHECK_MS = 250;
 
 export interface ManagersDependencies {
   readonly store: Store;
@@ -30,17 +29,22 @@ export interface ManagersDependencies {
   readonly log: Log;
 }
 
-/** The leader's API for managers; `nodeId` is the caller, identified by its certificate. */
+/** What other managers can ask of the leader. `nodeId` is the node that asks, according to its certificate. */
 export interface Managers {
-  /** Adds the caller, new or without its disk, as a learner with a new ID. Removes its previous member. */
+  /**
+   * Adds a node that has no data of a manager to the quorum, as a learner with a new Raft ID. If it was a member
+   * before, but lost its disk, that member is removed.
+   */
   join(nodeId: string, endpoints: ManagerEndpoints): Promise<JoinManagersResponse>;
-  /** Demotes the caller; resolves once it has left the quorum. UNAVAILABLE on a timeout or change of leader. */
+  /**
+   * Makes the node a worker. Resolves once it has left the quorum, and rejects with UNAVAILABLE if that takes too long
+   * or the leader changes.
+   */
   leave(nodeId: string): Promise<void>;
-  /** Publishes the caller's new addresses. */
   announce(nodeId: string, endpoints: ManagerEndpoints): Promise<void>;
 }
 
-/** Creates the API on the leader. Throws a SkepError; NOT_LEADER when this manager is not the leader. */
+/** All methods reject with NOT_LEADER when this manager is not the leader. */
 export function createManagers(dependencies: ManagersDependencies): Managers {
   return {
     join: (nodeId, endpoints) => join(dependencies, nodeId, endpoints),
@@ -88,7 +92,7 @@ async function join(
   }
   refuseEarlierVersion(store.view(), nodeId);
   const highest = Math.max(0, ...((await quorum?.members()) ?? []).map(({ raftId }) => raftId));
-  const raftId = await giveRaftId(dependencies, nodeId, endpoints, highest);
+  const raftId = await assignRaftId(dependencies, nodeId, endpoints, highest);
   if (quorum !== null) {
     await removeFormerMembers(dependencies, quorum, nodeId, raftId);
     await addMember(dependencies, quorum, { raftId, raftAddress: endpoints.raftAddress, nodeId });
@@ -103,7 +107,10 @@ async function join(
   return { raftId, peers, storeAddress: cluster?.storeAddress ?? '', unlockKey: cluster?.unlockKey ?? '' };
 }
 
-/** The log may contain anything that all current managers support. */
+/**
+ * Throws if the version of Skep on the node cannot read the log, which may contain everything that all managers
+ * support.
+ */
 function refuseEarlierVersion(view: StoreView, nodeId: string): void {
   const { nodes } = view;
   const others = new Map(nodes);
@@ -121,7 +128,7 @@ function refuseEarlierVersion(view: StoreView, nodeId: string): void {
 }
 
 /** Stores the node's new Raft ID before it is used, so that no ID is ever assigned twice. */
-async function giveRaftId(
+async function assignRaftId(
   { store, quorum }: ManagersDependencies,
   nodeId: string,
   { address, raftAddress }: ManagerEndpoints,
@@ -145,7 +152,9 @@ async function giveRaftId(
   return raftId;
 }
 
-/** Removes the members of the node before it lost its disk. The quorum loop removes the rest later. */
+/**
+ * Removes the member that the node was before it lost its disk, if possible. Otherwise, the quorum loop does it later.
+ */
 async function removeFormerMembers(
   { clock, log }: ManagersDependencies,
   quorum: QuorumControl,
@@ -154,7 +163,7 @@ async function removeFormerMembers(
 ): Promise<void> {
   const { members } = observeMembers(new Map(), await quorum.members(), clock.nowMs());
   const former = members.find((member) => member.nodeId === nodeId && member.raftId < raftId);
-  if (former === undefined || !keepsQuorumWithout(members, former.raftId, answersNow)) return;
+  if (former === undefined || !keepsQuorumWithout(members, former.raftId, isReachableNow)) return;
   try {
     await removeMember(quorum, former.raftId);
   } catch (thrown) {
@@ -184,7 +193,7 @@ async function addMember(
       const code = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
       // An earlier attempt without a response may have succeeded.
       if (code === 'ALREADY_EXISTS') return;
-      if (code !== 'UNAVAILABLE' || attempt >= MAX_TRIES) throw thrown;
+      if (code !== 'UNAVAILABLE' || attempt >= MAX_ATTEMPTS) throw thrown;
     }
     await pause(clock, RETRY_MS);
   }
@@ -192,11 +201,11 @@ async function addMember(
 
 async function leave(dependencies: ManagersDependencies, nodeId: string): Promise<void> {
   const { store, quorum, clock, log } = dependencies;
-  let isNews = false;
+  let isFirstRequest = false;
   await store.update((view) => {
     const node = view.nodes.get(nodeId);
     if (node?.spec.role !== 'manager') return [];
-    isNews = true;
+    isFirstRequest = true;
     const refusal = refuseManagerLoss({
       leaving: node,
       nodes: view.nodes.values(),
@@ -206,12 +215,12 @@ async function leave(dependencies: ManagersDependencies, nodeId: string): Promis
     if (refusal !== undefined) throw refusal;
     return [{ kind: 'put', object: { ...node, spec: { ...node.spec, role: 'worker' } } }];
   });
-  if (isNews) log('info', 'A manager is leaving the quorum.', { nodeId });
+  if (isFirstRequest) log('info', 'A manager is leaving the quorum.', { nodeId });
   const untilMs = clock.nowMs() + LEAVE_TIMEOUT_MS;
   while (store.view().nodes.get(nodeId)?.manager !== undefined) {
     await requireStillLeading(store, nodeId);
     if (clock.nowMs() >= untilMs) throw stillMember(nodeId, 'the removal takes longer than expected');
-    await pause(clock, LEAVE_LOOK_MS);
+    await pause(clock, LEAVE_CHECK_MS);
   }
 }
 
@@ -223,7 +232,7 @@ async function requireStillLeading(store: Store, nodeId: string): Promise<void> 
   }
 }
 
-/** Not NOT_LEADER, because the node is a worker from now on. */
+/** The code is not NOT_LEADER, because that means that nothing was changed: the node already has the role worker. */
 function stillMember(nodeId: string, why: string, cause?: unknown): SkepError {
   return new SkepError('UNAVAILABLE', `node ${nodeId} is still part of the quorum: ${why}`, {
     help: 'try again in a moment',

@@ -1,4 +1,4 @@
-/** A member of the quorum as seen by the leader. */
+/** A member of the quorum, as the leader sees it. */
 export interface QuorumMemberState {
   readonly raftId: number;
   /** host:port for replication. */
@@ -15,7 +15,10 @@ export interface QuorumMemberState {
 export interface QuorumControl {
   readonly raftId: number;
   members(): Promise<readonly QuorumMemberState[]>;
-  /** Adds a learner. Each change resolves once it is applied; UNAVAILABLE means that it should be retried. */
+  /**
+   * Adds a learner. All membership changes resolve once they are applied. If they reject with UNAVAILABLE, the caller
+   * should try again.
+   */
   add(member: {
     readonly raftId: number;
     readonly raftAddress: string;
@@ -23,6 +26,7 @@ export interface QuorumControl {
   }): Promise<void>;
   promote(raftId: number): Promise<void>;
   remove(raftId: number): Promise<void>;
+  /** Changes the address at which the other members reach a member. */
   announce(raftId: number, raftAddress: string): Promise<void>;
   /** Transfers leadership to that member, or to the one with the most entries. */
   transfer(raftId?: number): Promise<void>;

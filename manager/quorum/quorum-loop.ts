@@ -1,27 +1,30 @@
 import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import { createNextLook } from '../../lib/time/timing.ts';
-import type { Store } from '../store/store.ts';
+import { createDelayedRun } from '../../lib/time/timing.ts';
+import { mayAffect, type Store } from '../store/store.ts';
 import {
   createRetryPlan,
   decideQuorum,
   decideWithoutQuorum,
+  type LastContacts,
   observeMembers,
   type QuorumAction,
   type QuorumDecision,
   type RetryPlan,
-  type Sightings,
 } from './core/members.ts';
 import type { QuorumControl } from './quorum-control.ts';
 
-/** The check interval, which is no divisor of the second after which Raft resets its contact information. */
-const LOOK_EVERY_MS = 700;
-/** Changes within this time are handled together. */
-const COALESCE_MS = 10;
+/**
+ * The interval of the checks. Once a second, Raft forgets which members it has heard from. With an interval that
+ * divides a second, all checks could come right after that.
+ */
+const CHECK_EVERY_MS = 700;
+/** The delay of a check after a change, so that one check covers several changes. */
+const CHANGE_DELAY_MS = 10;
 
 export interface QuorumLoopDependencies {
   readonly store: Store;
-  /** Null with etcd: only the managers' status in the store is updated then. */
+  /** Null with etcd, where there are no members: only the status of managers in the store is updated. */
   readonly quorum: QuorumControl | null;
   /** This manager's node, which is the leader. */
   readonly nodeId: string;
@@ -35,34 +38,30 @@ export interface QuorumLoop {
 }
 
 /**
- * Keeps the quorum members equal to the managers in the store, one step at a time, and updates their status there. Runs
- * on the leader, after each change of a node and regularly.
+ * Runs on the leader, regularly and after each change of a node. Adds to the quorum what the store lists as managers,
+ * removes all other members, one step at a time, and updates the status of the managers in the store.
  */
 export function startQuorumLoop(dependencies: QuorumLoopDependencies): QuorumLoop {
   const { store, clock } = dependencies;
-  const look = createLook(dependencies);
+  const check = createCheck(dependencies);
   let isClosed = false;
-  let isLooking = false;
+  let isChecking = false;
   let isDue = false;
-  const next = createNextLook(clock, run);
+  const next = createDelayedRun(clock, run);
 
   async function run(): Promise<void> {
     isDue = false;
-    isLooking = true;
-    const result = await look(() => isClosed);
-    isLooking = false;
+    isChecking = true;
+    const result = await check(() => isClosed);
+    isChecking = false;
     const isUrgent = result === 'tried' || (result === 'idle' && isDue);
-    next.in(isUrgent ? COALESCE_MS : LOOK_EVERY_MS);
+    next.in(isUrgent ? CHANGE_DELAY_MS : CHECK_EVERY_MS);
   }
 
   const unwatch = store.watch((changes) => {
-    // A snapshot that replaced everything has no list of changes.
-    const matters =
-      changes.length === 0 ||
-      changes.some((change) => (change.kind === 'put' ? change.object.kind : change.objectKind) === 'node');
-    if (!matters || isDue) return;
+    if (!mayAffect(changes, 'node') || isDue) return;
     isDue = true;
-    if (!isLooking) next.in(COALESCE_MS);
+    if (!isChecking) next.in(CHANGE_DELAY_MS);
   });
   next.in(0);
   return {
@@ -75,9 +74,9 @@ export function startQuorumLoop(dependencies: QuorumLoopDependencies): QuorumLoo
 }
 
 /** Runs one check with at most one step. Never rejects. */
-function createLook({ store, quorum, nodeId, clock, log }: QuorumLoopDependencies) {
-  let sightings: Sightings = new Map();
-  let told: readonly string[] = [];
+function createCheck({ store, quorum, nodeId, clock, log }: QuorumLoopDependencies) {
+  let lastContacts: LastContacts = new Map();
+  let loggedBlocks: readonly string[] = [];
   const retries = createRetryPlan();
 
   async function decide(): Promise<QuorumDecision> {
@@ -85,14 +84,14 @@ function createLook({ store, quorum, nodeId, clock, log }: QuorumLoopDependencie
       await store.update((view) => decideWithoutQuorum(view, nodeId));
       return { changes: [], actions: [], blocked: [] };
     }
-    const observed = observeMembers(sightings, await quorum.members(), clock.nowMs());
-    sightings = observed.sightings;
+    const observed = observeMembers(lastContacts, await quorum.members(), clock.nowMs());
+    lastContacts = observed.lastContacts;
     let decision: QuorumDecision | undefined;
     await store.update((view) => {
       decision = decideQuorum(view, observed.members, { nodeId, raftId: quorum.raftId });
       return decision.changes;
     });
-    if (decision === undefined) throw new SkepError('INTERNAL', 'the store did not run the decision');
+    if (decision === undefined) throw new SkepError('INTERNAL', 'the store did not execute the decision');
     return decision;
   }
 
@@ -100,32 +99,33 @@ function createLook({ store, quorum, nodeId, clock, log }: QuorumLoopDependencie
     let decision: QuorumDecision;
     try {
       decision = await decide();
-      retries.succeeded(LOOKING, clock.nowMs());
+      retries.succeeded(CHECK_KEY, clock.nowMs());
     } catch (thrown) {
-      reportFailure(log, retries, LOOKING, thrown, clock.nowMs());
+      reportFailure(log, retries, CHECK_KEY, thrown, clock.nowMs());
       return 'failed';
     }
-    for (const sentence of decision.blocked) if (!told.includes(sentence)) log('warn', sentence);
-    told = decision.blocked;
-    retries.keepOnly([LOOKING, ...decision.actions.map(keyOf)]);
+    for (const sentence of decision.blocked) if (!loggedBlocks.includes(sentence)) log('warn', sentence);
+    loggedBlocks = decision.blocked;
+    retries.keepOnly([CHECK_KEY, ...decision.actions.map(keyOf)]);
     const action = decision.actions.find((candidate) => retries.mayTry(keyOf(candidate), clock.nowMs()));
     if (action === undefined || quorum === null || isClosed()) return 'idle';
     try {
       await perform(quorum, action);
       retries.succeeded(keyOf(action), clock.nowMs());
-      log('info', DONE[action.kind], { ...action });
+      log('info', SUCCESS_MESSAGES[action.kind], { ...action });
       return 'tried';
     } catch (thrown) {
       reportFailure(log, retries, keyOf(action), thrown, clock.nowMs());
-      // Decide again before other steps, because this one may have succeeded.
+      // The step may have succeeded in spite of the error, so decide again before another step.
       return 'tried';
     }
   };
 }
 
-const LOOKING = 'look';
+/** The key of the whole check in the retry plan, which also has a key for each step. */
+const CHECK_KEY = 'check';
 
-const DONE: Readonly<Record<QuorumAction['kind'], string>> = {
+const SUCCESS_MESSAGES: Readonly<Record<QuorumAction['kind'], string>> = {
   announce: 'Changed the address of a member.',
   promote: 'Promoted a member of the quorum to voter.',
   remove: 'Removed a member from the quorum.',
@@ -149,7 +149,7 @@ async function perform(quorum: QuorumControl, action: QuorumAction): Promise<voi
   }
 }
 
-/** Removes a member if it exists. */
+/** Removes a member, unless it is already removed. */
 export async function removeMember(quorum: QuorumControl, raftId: number): Promise<void> {
   try {
     await quorum.remove(raftId);
@@ -158,18 +158,19 @@ export async function removeMember(quorum: QuorumControl, raftId: number): Promi
   }
 }
 
-/** Normal errors during a change of leader or concurrent changes. */
-const EXPECTED: ReadonlySet<string> = new Set(['UNAVAILABLE', 'NOT_LEADER']);
-/** Raft may refuse a step once or twice because it has just reset its contact information. */
+/** These errors are normal while the leader changes, or while another membership change is in progress. */
+const EXPECTED_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'NOT_LEADER']);
+/** Raft may refuse a step once or twice, because it has just forgotten which members it has heard from. */
 const WARN_AFTER_FAILURES = 3;
 
 /** Logs a repeated failure once, until it changes or the step succeeds. */
 function reportFailure(log: Log, retries: RetryPlan, key: string, thrown: unknown, nowMs: number): void {
-  const isExpected = thrown instanceof SkepError && EXPECTED.has(thrown.code);
+  const isExpected = thrown instanceof SkepError && EXPECTED_ERRORS.has(thrown.code);
   const error = describeError(thrown);
-  const { count, isNews } = retries.failed(key, error, nowMs);
-  const isSerious = !isExpected && (count === WARN_AFTER_FAILURES || (isNews && count > WARN_AFTER_FAILURES));
-  if (!isNews && !isSerious) return;
+  const { count, isNewReason } = retries.failed(key, error, nowMs);
+  const isSerious =
+    !isExpected && (count === WARN_AFTER_FAILURES || (isNewReason && count > WARN_AFTER_FAILURES));
+  if (!isNewReason && !isSerious) return;
   const message = 'A membership change failed; retrying.';
   log(isSerious ? 'warn' : 'debug', message, { step: key, error });
 }

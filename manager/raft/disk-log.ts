@@ -21,38 +21,45 @@ import {
 } from './core/log-records.ts';
 import { decodeSegmentHeader, encodeSegmentHeader } from './core/log-segment.ts';
 import type { HardState } from './core/message.ts';
-import { type FileKey, newestKey, whileWriting } from './keys/key-ring.ts';
+import { type KeyOrRing, newestKey, whileWriting } from './keys/key-ring.ts';
 import { createSealer, newSalt, type Sealer, sealerOfFile } from './seal.ts';
 import { isTemporary, putFile } from './unfinished-file.ts';
 
 export type { LogEntry } from './core/log-records.ts';
 
-/** The size at which a segment is closed; old segments are removed as a whole. */
+/** The size at which the log continues in a new file. Entries can only be removed with their whole file. */
 const DEFAULT_SEGMENT_BYTES = 16 * 1024 * 1024;
 /** Makes writes durable when they return (open(2), O_DSYNC), a third faster than a separate fdatasync. */
 const WRITE_THROUGH = constants.O_RDWR | constants.O_DSYNC;
 /** Histogram buckets for the duration of a write: from a disk with its own cache to a failing one. */
 const WRITE_SECONDS = [0.001, 0.002, 0.004, 0.008, 0.016, 0.032, 0.064, 0.128, 0.256, 0.512, 1.024, 4.096];
-const SEGMENT_NAME = /^log-(\d{16})\.segment$/;
+export const SEGMENT_NAME = /^log-(\d{16})\.segment$/;
+
+export function segmentFile(folder: string, number: number): string {
+  return path.join(folder, `log-${String(number).padStart(16, '0')}.segment`);
+}
 
 export interface DiskLogOptions {
   readonly folder: string;
   /** New segments are sealed with the newest key at the time of their creation. */
-  readonly key: FileKey;
+  readonly key: KeyOrRing;
   readonly log: Log;
   readonly segmentBytes?: number;
-  /** Index of the snapshot that the log continues; 0 without one. */
+  /** The index of the snapshot that the log continues; 0 if there is none. */
   readonly afterIndex: number;
-  /** The same snapshot if received from another member: a crash may have prevented the restart after it. */
+  /** The same snapshot if it came from the leader: after a crash, the log may still contain the entries before it. */
   readonly received?: EntryId;
   /** Called for each entry above `afterIndex`, in order, while the log opens. */
   readonly replay: (entry: LogEntry) => void;
 }
 
-/** The durable log. Calls of `append`, `restartAfter` and `startSegment` must not overlap. */
+/**
+ * The log on disk, which consists of files called segments. Calls of `append`, `restartAfter` and `startSegment` must
+ * not overlap.
+ */
 export interface DiskLog {
   lastIndex(): number;
-  /** Returns the term of the last entry; 0 without one. */
+  /** Returns the term of the last entry; 0 if there is none. */
   lastTerm(): number;
   /** Returns the last hard state written; undefined for a single member, which has none. */
   hardState(): HardState | undefined;
@@ -64,7 +71,7 @@ export interface DiskLog {
   append(entries: readonly LogEntry[], hardState?: HardState): Promise<void>;
   /** Drops every entry and continues the log after a snapshot that is already durable. */
   restartAfter(snapshot: EntryId, hardState?: HardState): Promise<void>;
-  /** Makes the next entry begin a new segment, with the newest key, so that all earlier ones can be removed. */
+  /** Continues the log in a new segment with the newest key, so that all earlier segments can be removed. */
   startSegment(): Promise<void>;
   /** Removes the segments whose entries are covered by a durable snapshot at `index`. */
   removeThrough(index: number): Promise<void>;
@@ -73,12 +80,14 @@ export interface DiskLog {
   close(): Promise<void>;
 }
 
-/** `number` increases from file to file. It is also the first index, unless entries were replaced before that. */
 interface SegmentFile {
   readonly file: string;
+  /** Increases from file to file. Usually equal to `firstIndex`, but higher after entries were replaced. */
   readonly number: number;
   readonly firstIndex: number;
 }
+
+type SegmentName = Omit<SegmentFile, 'firstIndex'>;
 
 interface ActiveSegment extends SegmentFile {
   readonly handle: FileHandle;
@@ -89,7 +98,7 @@ interface ActiveSegment extends SegmentFile {
 
 interface RunningState {
   readonly folder: string;
-  readonly key: FileKey;
+  readonly key: KeyOrRing;
   readonly segmentBytes: number;
   segments: SegmentFile[];
   active: ActiveSegment;
@@ -136,7 +145,6 @@ export async function openDiskLog(options: DiskLogOptions): Promise<DiskLog> {
   return runningLog(state);
 }
 
-/** Reports whether the entries of the log directly follow the snapshot. */
 function followsSnapshot(content: LogContent, { index, term }: EntryId): boolean {
   return content.restartIndex >= index || termAt(content, index) === term;
 }
@@ -145,6 +153,7 @@ function runningLog(state: RunningState): DiskLog {
   let failure: SkepError | undefined;
   const writeSeconds = createHistogram(WRITE_SECONDS);
 
+  /** Runs a write. After the first error, all later ones fail too. */
   const guarded = async (step: () => Promise<void>): Promise<void> => {
     if (failure !== undefined) throw failure;
     try {
@@ -185,10 +194,11 @@ function runningLog(state: RunningState): DiskLog {
     startSegment: () => guarded(() => nextSegment(state)),
     removeThrough: async (index) => {
       // The newest segment always stays: it records where the log continues.
-      const kept = state.segments.findIndex(
-        (_, place) => (state.segments[place + 1]?.firstIndex ?? Infinity) > index + 1,
-      );
-      const old = state.segments.slice(0, kept);
+      const firstKept = state.segments.findIndex((_, position) => {
+        const next = state.segments[position + 1];
+        return next === undefined || next.firstIndex > index + 1;
+      });
+      const old = state.segments.slice(0, firstKept);
       for (const segment of old) {
         // Oldest first, so that a crash leaves no gap.
         await rm(segment.file, { force: true });
@@ -217,12 +227,7 @@ async function switchSegment(state: RunningState, restart: EntryId | undefined):
   const lastIndex = restart?.index ?? state.lastIndex;
   const number = Math.max(state.active.number + 1, lastIndex + 1);
   const { hardState } = state;
-  const next = await createSegment(state.folder, state.key, {
-    number,
-    lastIndex,
-    ...(restart === undefined ? {} : { restart }),
-    ...(hardState === undefined ? {} : { hardState }),
-  });
+  const next = await createSegment(state.folder, state.key, { number, lastIndex, restart, hardState });
   await state.active.handle.close();
   state.active = next;
   state.segments = [...state.segments, next];
@@ -230,20 +235,20 @@ async function switchSegment(state: RunningState, restart: EntryId | undefined):
 
 interface NewSegment {
   readonly number: number;
-  /** Index of the last entry so far. */
   readonly lastIndex: number;
-  readonly restart?: EntryId;
-  /** Repeated in each segment, so that it survives the removal of earlier ones. */
-  readonly hardState?: HardState;
+  /** The snapshot after which the log restarts. */
+  readonly restart?: EntryId | undefined;
+  /** Written to each segment, because the earlier ones may be removed. */
+  readonly hardState?: HardState | undefined;
 }
 
-function createSegment(folder: string, key: FileKey, fresh: NewSegment): Promise<ActiveSegment> {
-  return whileWriting(key, () => writeSegment(folder, key, fresh));
+function createSegment(folder: string, key: KeyOrRing, segment: NewSegment): Promise<ActiveSegment> {
+  return whileWriting(key, () => writeSegment(folder, key, segment));
 }
 
-async function writeSegment(folder: string, key: FileKey, fresh: NewSegment): Promise<ActiveSegment> {
-  const { number, lastIndex, restart, hardState } = fresh;
-  const file = path.join(folder, `log-${String(number).padStart(16, '0')}.segment`);
+async function writeSegment(folder: string, key: KeyOrRing, segment: NewSegment): Promise<ActiveSegment> {
+  const { number, lastIndex, restart, hardState } = segment;
+  const file = segmentFile(folder, number);
   const sealer = createSealer(key, newSalt());
   const firstIndex = lastIndex + 1;
   const parts = [encodeSegmentHeader({ salt: sealer.salt, keyCheck: sealer.keyCheck, firstIndex })];
@@ -262,11 +267,6 @@ async function writeSegment(folder: string, key: FileKey, fresh: NewSegment): Pr
   };
 }
 
-interface SegmentName {
-  readonly file: string;
-  readonly number: number;
-}
-
 async function findSegments(folder: string): Promise<SegmentName[]> {
   const segments: SegmentName[] = [];
   for (const name of (await readdir(folder)).sort()) {
@@ -280,13 +280,13 @@ async function findSegments(folder: string): Promise<SegmentName[]> {
   return segments;
 }
 
-interface ReadLog {
+interface LoadedLog {
   readonly content: LogContent;
   readonly active: ActiveSegment | undefined;
   readonly segments: SegmentFile[];
 }
 
-async function readSegments(names: readonly SegmentName[], options: DiskLogOptions): Promise<ReadLog> {
+async function readSegments(names: readonly SegmentName[], options: DiskLogOptions): Promise<LoadedLog> {
   const { afterIndex, folder, received } = options;
   if (names.length === 0) {
     if (afterIndex !== 0 && received === undefined) throw missing(folder, afterIndex, 'there is no log');
@@ -295,10 +295,10 @@ async function readSegments(names: readonly SegmentName[], options: DiskLogOptio
   const segments: SegmentFile[] = [];
   let content: LogContent | undefined;
   let active: ActiveSegment | undefined;
-  for (const [place, name] of names.entries()) {
+  for (const [index, name] of names.entries()) {
     const read = await readHeader(name, options.key);
     content ??= emptyContent(read.firstIndex - 1);
-    if (place === 0 && read.firstIndex > afterIndex + 1) {
+    if (index === 0 && read.firstIndex > afterIndex + 1) {
       throw missing(folder, afterIndex, `the log begins at ${read.firstIndex}`);
     }
     if (!isRestartSegment(read.bytes) && read.firstIndex !== lastIndexOf(content) + 1) {
@@ -306,7 +306,7 @@ async function readSegments(names: readonly SegmentName[], options: DiskLogOptio
       throw damagedLog(name.file, 0, gap);
     }
     segments.push({ ...name, firstIndex: read.firstIndex });
-    active = await readSegment(read, place === names.length - 1, content, options);
+    active = await readSegment(read, index === names.length - 1, content, options);
   }
   return { content: content ?? emptyContent(afterIndex), active, segments };
 }
@@ -317,12 +317,12 @@ function missing(folder: string, afterIndex: number, found: string): SkepError {
   });
 }
 
-interface ReadHeader extends SegmentFile {
+interface LoadedSegment extends SegmentFile {
   readonly bytes: Buffer;
   readonly sealer: Sealer;
 }
 
-async function readHeader({ file, number }: SegmentName, key: FileKey): Promise<ReadHeader> {
+async function readHeader({ file, number }: SegmentName, key: KeyOrRing): Promise<LoadedSegment> {
   const bytes = await readFile(file);
   const header = decodeSegmentHeader(bytes);
   if (header === undefined) throw damagedLog(file, 0, 'the header is damaged');
@@ -332,9 +332,9 @@ async function readHeader({ file, number }: SegmentName, key: FileKey): Promise<
   return { file, number, firstIndex, bytes, sealer };
 }
 
-/** Reads one segment. The last one is truncated at an interrupted write and stays open. */
+/** The last segment is truncated at an interrupted write and stays open. */
 async function readSegment(
-  segment: ReadHeader,
+  segment: LoadedSegment,
   isLast: boolean,
   content: LogContent,
   options: DiskLogOptions,
@@ -351,7 +351,7 @@ async function readSegment(
     });
     await handle.truncate(byteLength);
   }
-  // Data written by a killed process may only be in memory, but will be treated as durable from here on.
+  // What a killed process wrote may only be in the memory of the kernel. From here on, it must be on disk.
   await handle.sync();
   const isEmpty = lastIndexOf(content) < firstIndex;
   return { file, number, firstIndex, handle, sealer, byteLength, isEmpty };

@@ -11,7 +11,7 @@ import type { MemberAddress } from './snapshot-envelope.ts';
 export interface RaftReplicaOptions {
   /** The folder for log and snapshots; created if missing. Only one process may use it. */
   readonly folder: string;
-  /** One key of 32 bytes, or several, newest first; see keys/. */
+  /** The key or keys that encrypt the files: see MemberOptions. */
   readonly key: MemberOptions['key'];
   readonly raftId: MemberId;
   readonly nodeId: string;
@@ -38,7 +38,7 @@ export async function startRaftReplica(options: RaftReplicaOptions): Promise<Raf
   const { folder, key, raftId, peers, isFirst, listen, tls, onFailure, clock, log } = options;
   const store = createStore({ nowMs: clock.nowMs, log });
   const listeners = new Set<(leadership: ReplicaLeadership) => void>();
-  const show = (leadership: Leadership): ReplicaLeadership => ({
+  const toReplicaLeadership = (leadership: Leadership): ReplicaLeadership => ({
     isLeader: leadership.isLeader,
     leaderId: leaderIdOf(store, options, leadership),
     term: leadership.term,
@@ -54,7 +54,7 @@ export async function startRaftReplica(options: RaftReplicaOptions): Promise<Raf
     snapshot: store.snapshot,
     restore: store.restore,
     onLeadership: (leadership) => {
-      for (const listener of [...listeners]) listener(show(leadership));
+      for (const listener of [...listeners]) listener(toReplicaLeadership(leadership));
     },
     onFailure,
     log,
@@ -63,11 +63,10 @@ export async function startRaftReplica(options: RaftReplicaOptions): Promise<Raf
   return {
     store,
     member,
-    leadership: () => show(member.leadership()),
+    leadership: () => toReplicaLeadership(member.leadership()),
     onLeadership: (listener) => {
-      const own = (leadership: ReplicaLeadership): void => listener(leadership);
-      listeners.add(own);
-      return () => void listeners.delete(own);
+      listeners.add(listener);
+      return () => void listeners.delete(listener);
     },
     readBarrier: async () => {
       await member.readIndex();

@@ -1,40 +1,43 @@
 import { createCipheriv, createDecipheriv, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { SkepError } from '../../lib/errors.ts';
-import { allKeys, type FileKey, newestKey } from './keys/key-ring.ts';
+import { allKeys, type KeyOrRing, newestKey } from './keys/key-ring.ts';
 
 export const KEY_BYTES = 32;
 export const SALT_BYTES = 32;
 export const KEY_CHECK_BYTES = 16;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
-/** The size that sealing adds to a payload. */
+/** A sealed payload is larger than the payload by this size. */
 export const SEAL_BYTES = NONCE_BYTES + TAG_BYTES;
 
 /**
- * Encrypts and decrypts the payloads of one file with AES-256-GCM. Every file has its own key, derived from the
- * manager's key and the file's random salt: random 96-bit nonces are safe for 2^32 messages under one key (NIST SP
- * 800-38D, section 8.3), which a manager could exceed but a file never does.
+ * Seals the payloads of one file: encrypts and authenticates them with AES-256-GCM. Every file has its own key, derived
+ * from the key of the manager and the random salt of the file. With random 96-bit nonces, a key is safe for 2^32
+ * messages (NIST SP 800-38D, section 8.3), which a manager could exceed, but a single file does not.
  */
 export interface Sealer {
   /** The manager's key from which the file's key is derived. */
   readonly key: Uint8Array;
   readonly salt: Uint8Array;
-  /** Identifies the key of a file without revealing anything about it. */
+  /** Written to the file, so that a reader can find the right key. It reveals nothing about the key. */
   readonly keyCheck: Uint8Array;
-  /** `context` is authenticated with the payload, but not written: a payload moved elsewhere does not open. */
+  /**
+   * Encrypts a payload. `context`, such as its position, is authenticated but not written: if the payload is moved to
+   * another position, it cannot be opened there.
+   */
   seal(payload: Uint8Array, context: Uint8Array): Uint8Array;
-  /** Returns the payload. Throws DATA_LOSS when it or its context was changed. */
+  /** Decrypts a payload. Throws DATA_LOSS when the payload or its context was changed. */
   open(sealed: Uint8Array, context: Uint8Array): Uint8Array;
 }
 
-/** Nonces are generated in bulk, which is cheaper; each is still used only once. */
-const NONCES_DRAWN = 256;
-let drawn = Buffer.alloc(0);
+/** Generating many nonces at once is faster. Each is used only once. */
+const NONCES_AT_ONCE = 256;
+let unusedNonces = Buffer.alloc(0);
 
 function nextNonce(): Uint8Array {
-  if (drawn.byteLength === 0) drawn = randomBytes(NONCES_DRAWN * NONCE_BYTES);
-  const nonce = drawn.subarray(0, NONCE_BYTES);
-  drawn = drawn.subarray(NONCE_BYTES);
+  if (unusedNonces.byteLength === 0) unusedNonces = randomBytes(NONCES_AT_ONCE * NONCE_BYTES);
+  const nonce = unusedNonces.subarray(0, NONCE_BYTES);
+  unusedNonces = unusedNonces.subarray(NONCE_BYTES);
   return nonce;
 }
 
@@ -42,14 +45,17 @@ export function newSalt(): Uint8Array {
   return randomBytes(SALT_BYTES);
 }
 
-/** Creates the sealer of a new file, with the newest key; keys have 32 bytes. */
-export function createSealer(fileKey: FileKey, salt: Uint8Array): Sealer {
-  return sealerUnder(newestKey(fileKey), salt);
+/** Creates the sealer of a new file with the newest key. */
+export function createSealer(keyOrRing: KeyOrRing, salt: Uint8Array): Sealer {
+  return createSealerWith(newestKey(keyOrRing), salt);
 }
 
-function sealerUnder(key: Uint8Array, salt: Uint8Array): Sealer {
+function createSealerWith(key: Uint8Array, salt: Uint8Array): Sealer {
   if (key.byteLength !== KEY_BYTES) {
-    throw new SkepError('INVALID_ARGUMENT', `a log key must have ${KEY_BYTES} bytes, not ${key.byteLength}`);
+    throw new SkepError(
+      'INVALID_ARGUMENT',
+      `an encryption key must have ${KEY_BYTES} bytes, not ${key.byteLength}`,
+    );
   }
   const fileKey = derive(key, 'skep file key', salt);
   return {
@@ -80,10 +86,15 @@ function sealerUnder(key: Uint8Array, salt: Uint8Array): Sealer {
   };
 }
 
-/** Creates the sealer of an existing file. Throws FAILED_PRECONDITION when none of the keys matches. */
-export function sealerOfFile(fileKey: FileKey, file: string, salt: Uint8Array, keyCheck: Uint8Array): Sealer {
-  for (const key of allKeys(fileKey)) {
-    const sealer = sealerUnder(key, salt);
+/** Throws FAILED_PRECONDITION when none of the keys matches. */
+export function sealerOfFile(
+  keyOrRing: KeyOrRing,
+  file: string,
+  salt: Uint8Array,
+  keyCheck: Uint8Array,
+): Sealer {
+  for (const key of allKeys(keyOrRing)) {
+    const sealer = createSealerWith(key, salt);
     if (timingSafeEqual(sealer.keyCheck, keyCheck)) return sealer;
   }
   throw new SkepError('FAILED_PRECONDITION', `${file} was written with a different key`, {

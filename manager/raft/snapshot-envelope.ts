@@ -1,13 +1,12 @@
 import { crc32 } from 'node:zlib';
 import { SkepError } from '../../lib/errors.ts';
 import type { ConfState } from './core/message.ts';
+import { isIntactHeader } from './intact-header.ts';
 import { KEY_CHECK_BYTES, SALT_BYTES, SEAL_BYTES, type Sealer } from './seal.ts';
-import { isSoundHeader } from './sound-header.ts';
 
-/** Much more than some members with their addresses need. */
+/** Much more than the addresses of all members need. */
 export const MAX_DESCRIPTION_BYTES = 1024 * 1024;
 
-/** The address of a member and the name in its certificate. */
 export interface MemberAddress {
   /** `host:port` of its Raft listener. */
   readonly address: string;
@@ -15,7 +14,7 @@ export interface MemberAddress {
   readonly commonName?: string;
 }
 
-/** The metadata stored with the application's state. */
+/** What a snapshot contains in addition to the state of the application. */
 export interface SnapshotDescription {
   readonly confState: ConfState;
   /** By member id, as text. */
@@ -43,14 +42,14 @@ export function decodeDescription(bytes: Uint8Array): SnapshotDescription {
 }
 
 function unreadable(cause?: unknown): SkepError {
-  return new SkepError('DATA_LOSS', 'the snapshot has no valid description', {
+  return new SkepError('DATA_LOSS', 'the snapshot has no valid list of managers', {
     help: 'check that all managers run compatible versions',
     cause,
   });
 }
 
 /*
- * The format of a chunked snapshot, all integers little-endian:
+ * The format of a snapshot file, all integers little-endian:
  *
  *   header   magic "SKEPSNP4" | salt 32 | key check 16 | origin u8 | index u64 | term u64 | CRC32 of the above
  *   chunk    kind u8 | length u32 | that many bytes, sealed
@@ -60,36 +59,37 @@ function unreadable(cause?: unknown): SkepError {
  * changed, swapped, dropped, truncated or taken from another snapshot.
  */
 
-const CHUNKED_MAGIC = Buffer.from('SKEPSNP4', 'latin1');
+const SNAPSHOT_MAGIC = Buffer.from('SKEPSNP4', 'latin1');
 /** Much larger than the intended size of a part, but below gRPC's message limit. */
 export const MAX_PART_BYTES = 8 * 1024 * 1024;
 
-const AT_SALT = CHUNKED_MAGIC.byteLength;
-const AT_KEY_CHECK = AT_SALT + SALT_BYTES;
-const AT_ORIGIN = AT_KEY_CHECK + KEY_CHECK_BYTES;
-const AT_INDEX = AT_ORIGIN + 1;
-const AT_TERM = AT_INDEX + 8;
-const AT_CRC = AT_TERM + 8;
-export const CHUNKED_HEADER_BYTES = AT_CRC + 4;
+const SALT_OFFSET = SNAPSHOT_MAGIC.byteLength;
+const KEY_CHECK_OFFSET = SALT_OFFSET + SALT_BYTES;
+const ORIGIN_OFFSET = KEY_CHECK_OFFSET + KEY_CHECK_BYTES;
+const INDEX_OFFSET = ORIGIN_OFFSET + 1;
+const TERM_OFFSET = INDEX_OFFSET + 8;
+const CRC_OFFSET = TERM_OFFSET + 8;
+export const SNAPSHOT_HEADER_BYTES = CRC_OFFSET + 4;
 /** The size of the header before each sealed chunk. */
 export const CHUNK_HEAD_BYTES = 5;
 
+/** `own`: taken by this member from its log. `received`: from the leader, so the log begins after the snapshot. */
 export type SnapshotOrigin = 'own' | 'received';
-/** The positions are the numbers in files. */
+/** Files contain the positions in this array. */
 const ORIGINS: readonly (SnapshotOrigin | undefined)[] = [undefined, 'own', 'received'];
 
-/** The array positions are the numbers in files. */
+/** Files contain the positions in this array. */
 const CHUNK_KINDS = ['description', 'part', 'end'] as const;
 export type ChunkKind = (typeof CHUNK_KINDS)[number];
 
 export interface SnapshotId {
-  /** Index of the last entry in the snapshot. */
+  /** Index and term of the last entry in the snapshot. */
   readonly index: number;
   readonly term: number;
   readonly origin: SnapshotOrigin;
 }
 
-export interface ChunkedHeader extends SnapshotId {
+export interface SnapshotHeader extends SnapshotId {
   readonly salt: Uint8Array;
   readonly keyCheck: Uint8Array;
 }
@@ -99,29 +99,28 @@ export interface ChunkHead {
   readonly sealedBytes: number;
 }
 
-export function encodeChunkedHeader({ salt, keyCheck, origin, index, term }: ChunkedHeader): Uint8Array {
-  const bytes = Buffer.alloc(CHUNKED_HEADER_BYTES);
-  CHUNKED_MAGIC.copy(bytes, 0);
-  bytes.set(salt, AT_SALT);
-  bytes.set(keyCheck, AT_KEY_CHECK);
-  bytes.writeUInt8(ORIGINS.indexOf(origin), AT_ORIGIN);
-  bytes.writeBigUInt64LE(BigInt(index), AT_INDEX);
-  bytes.writeBigUInt64LE(BigInt(term), AT_TERM);
-  bytes.writeUInt32LE(crc32(bytes.subarray(0, AT_CRC)), AT_CRC);
+export function encodeSnapshotHeader({ salt, keyCheck, origin, index, term }: SnapshotHeader): Uint8Array {
+  const bytes = Buffer.alloc(SNAPSHOT_HEADER_BYTES);
+  SNAPSHOT_MAGIC.copy(bytes, 0);
+  bytes.set(salt, SALT_OFFSET);
+  bytes.set(keyCheck, KEY_CHECK_OFFSET);
+  bytes.writeUInt8(ORIGINS.indexOf(origin), ORIGIN_OFFSET);
+  bytes.writeBigUInt64LE(BigInt(index), INDEX_OFFSET);
+  bytes.writeBigUInt64LE(BigInt(term), TERM_OFFSET);
+  bytes.writeUInt32LE(crc32(bytes.subarray(0, CRC_OFFSET)), CRC_OFFSET);
   return bytes;
 }
 
-/** Decodes the header; undefined when it is damaged. */
-export function decodeChunkedHeader(bytes: Buffer): ChunkedHeader | undefined {
-  if (!isSoundHeader(bytes, CHUNKED_MAGIC, AT_CRC)) return undefined;
-  const origin = ORIGINS[bytes.readUInt8(AT_ORIGIN)];
+export function decodeSnapshotHeader(bytes: Buffer): SnapshotHeader | undefined {
+  if (!isIntactHeader(bytes, SNAPSHOT_MAGIC, CRC_OFFSET)) return undefined;
+  const origin = ORIGINS[bytes.readUInt8(ORIGIN_OFFSET)];
   if (origin === undefined) return undefined;
   return {
-    salt: Buffer.from(bytes.subarray(AT_SALT, AT_KEY_CHECK)),
-    keyCheck: Buffer.from(bytes.subarray(AT_KEY_CHECK, AT_ORIGIN)),
+    salt: Buffer.from(bytes.subarray(SALT_OFFSET, KEY_CHECK_OFFSET)),
+    keyCheck: Buffer.from(bytes.subarray(KEY_CHECK_OFFSET, ORIGIN_OFFSET)),
     origin,
-    index: Number(bytes.readBigUInt64LE(AT_INDEX)),
-    term: Number(bytes.readBigUInt64LE(AT_TERM)),
+    index: Number(bytes.readBigUInt64LE(INDEX_OFFSET)),
+    term: Number(bytes.readBigUInt64LE(TERM_OFFSET)),
   };
 }
 
@@ -145,7 +144,6 @@ export function sealChunk(
   return bytes;
 }
 
-/** Decodes the header of a chunk; undefined when invalid. */
 export function decodeChunkHead(bytes: Buffer): ChunkHead | undefined {
   if (bytes.byteLength < CHUNK_HEAD_BYTES) return undefined;
   const kind = CHUNK_KINDS[bytes.readUInt8(0)];

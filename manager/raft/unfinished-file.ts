@@ -1,6 +1,6 @@
 import { replaceFile } from '../../platform/files.ts';
 
-/** Returns the name for an unfinished file. Files with such a name are removed after a crash. */
+/** Files with such a name are removed after a crash. */
 export function temporaryName(file: string): string {
   return `${file}.tmp`;
 }

@@ -1,14 +1,14 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
 import { spreadOf } from '../../lib/placement/placement.ts';
-import { createSlotMates } from '../../lib/services/slot-mates.ts';
+import { createSiblingsOf } from '../../lib/services/sibling-tasks.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
 import { checkFor, demandOf } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
 import { countTasksOf, type NodeRows, withNodeRows, withWholeRows } from './node-rows.ts';
 import { FAILURE_WINDOW_MS } from './ranking.ts';
+import { occupyReplacing } from './replacement-rows.ts';
 import { candidatesOf } from './scheduling.ts';
-import { occupyInTurn } from './taking-turns.ts';
 
 /** The result of looking for better nodes for the running tasks of a service. */
 export interface RebalancePlan {
@@ -20,76 +20,73 @@ export interface RebalancePlan {
   readonly againAtMs?: number;
 }
 
-const NOTHING: RebalancePlan = { tasks: [], waitsForRoom: false };
-
 /**
- * Finds up to `most` tasks that the scheduler would now place on a node with fewer tasks of the service. Each move is
- * found as if the previous ones were done and evens out the numbers, so the moves come to an end. `running` contains
- * the identical tasks that may move.
+ * Finds up to `limit` tasks that the scheduler would now place on a node with fewer tasks of the service. `running`
+ * contains the identical tasks that may move. Each move considers the previous ones and makes the numbers more equal.
+ * `isWhole` recomputes all rows.
  */
 export function planRebalance(
   view: StoreView,
   context: DecisionContext,
   running: readonly Task[],
-  most: number,
+  limit: number,
   isWhole: boolean,
 ): RebalancePlan {
   const [first] = running;
   // With binpack, fewer tasks on a node are no improvement.
-  if (first === undefined || first.spec.placement.strategy === 'binpack') return NOTHING;
-  const matesOf = createSlotMates((serviceId) => view.tasksOfService(serviceId));
-  let found = NOTHING;
+  if (first === undefined || first.spec.placement.strategy === 'binpack')
+    return { tasks: [], waitsForRoom: false };
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const run = isWhole ? withWholeRows : withNodeRows;
-  run(view, matesOf, (rows) => {
-    countTasksOf(view, rows, matesOf, first.serviceId);
+  return run(view, siblingsOf, (rows) => {
+    countTasksOf(view, rows, siblingsOf, first.serviceId);
     const demand = demandOf(first, { view, table: rows, placed: () => [], rows: () => rows.byId.values() });
     const group = { demand, refusalOf: checkFor(demand) };
     const candidates = candidatesOf({ view, context, rows }, group, first);
     const spread = countSpread(rows, spreadOf(first.spec.placement));
     const tasks: Task[] = [];
-    const left = new Set(running);
-    while (tasks.length < most) {
+    const remaining = new Set(running);
+    while (tasks.length < limit) {
       const to = candidates.best();
-      const task = to === undefined ? undefined : bestMove(rows, spread, left, to);
+      const task = to === undefined ? undefined : bestMove(rows, spread, remaining, to);
       if (to === undefined || task === undefined) break;
       tasks.push(task);
-      left.delete(task);
+      remaining.delete(task);
       const from = rows.byId.get(task.nodeId);
       if (from !== undefined) spread.count(from, -1);
       spread.count(to, 1);
-      takePlace(rows, to, task);
+      placeTask(rows, to, task);
       for (const rule of demand.rules) rule.note(to);
       candidates.renew(to);
     }
-    const asksForRoom =
+    const needsResources =
       demand.nanoCpus + demand.memoryBytes + demand.generic.length + demand.hostPorts.length > 0;
-    found = {
+    return {
       tasks,
-      waitsForRoom: asksForRoom && spread.isUneven(rows),
+      waitsForRoom: needsResources && spread.isUneven(rows),
       ...nextFailureExpiry(view, context, first),
     };
   });
-  return found;
 }
 
-/** Counts the task on the row, which is recomputed for the next pass because the store does not know of the move. */
-function takePlace(rows: NodeRows, row: NodeRow, task: Task): void {
+/** Counts the task on the row. The next pass computes the row again, because the move is not in the store yet. */
+function placeTask(rows: NodeRows, row: NodeRow, task: Task): void {
   if (!row.isTouched) rows.touched.push(row);
   row.isTouched = true;
   if (row.taskCountOfService === 0) rows.counted.push(row);
-  occupyInTurn(row, task, []);
+  occupyReplacing(row, task, []);
 }
 
-/** Returns the task on the fullest node that gains from moving to `to`, the newest of equal ones. */
+/** Returns the task to move to `to`, from the node with the most tasks; the newest of several. */
 function bestMove(rows: NodeRows, spread: Spread, tasks: Iterable<Task>, to: NodeRow): Task | undefined {
   let best: { readonly task: Task; readonly counts: readonly number[] } | undefined;
-  const looked = new Map<string, readonly number[] | undefined>();
+  const countsByNode = new Map<string, readonly number[] | undefined>();
   for (const task of tasks) {
     const from = rows.byId.get(task.nodeId);
     if (from === undefined) continue;
-    if (!looked.has(task.nodeId))
-      looked.set(task.nodeId, spread.gains(from, to) ? spread.counts(from) : undefined);
-    const counts = looked.get(task.nodeId);
+    if (!countsByNode.has(task.nodeId))
+      countsByNode.set(task.nodeId, spread.isImprovedBy(from, to) ? spread.counts(from) : undefined);
+    const counts = countsByNode.get(task.nodeId);
     if (counts !== undefined && (best === undefined || compareCounts(counts, best.counts) >= 0))
       best = { task, counts };
   }
@@ -97,18 +94,18 @@ function bestMove(rows: NodeRows, spread: Spread, tasks: Iterable<Task>, to: Nod
 }
 
 function compareCounts(left: readonly number[], right: readonly number[]): number {
-  const at = left.findIndex((count, index) => count !== right[index]);
-  return at < 0 ? 0 : (left[at] ?? 0) - (right[at] ?? 0);
+  const level = left.findIndex((count, index) => count !== right[index]);
+  return level < 0 ? 0 : (left[level] ?? 0) - (right[level] ?? 0);
 }
 
 /** The number of a service's tasks per spread value and per node. */
 interface Spread {
-  /** Returns the numbers from the first spread property to the node. */
+  /** Returns the number of tasks for each spread property's value, in order, then for the node. */
   readonly counts: (row: NodeRow) => readonly number[];
   readonly count: (row: NodeRow, tasks: number) => void;
   /** Reports whether a move leaves fewer tasks at `to` than at `from`, at the first level where they differ. */
-  readonly gains: (from: NodeRow, to: NodeRow) => boolean;
-  /** Reports whether an open node has at least two tasks fewer than another node. */
+  readonly isImprovedBy: (from: NodeRow, to: NodeRow) => boolean;
+  /** Reports whether a node that accepts tasks, or its value of a property, has two tasks fewer than another. */
   readonly isUneven: (rows: NodeRows) => boolean;
 }
 
@@ -123,10 +120,11 @@ function countSpread({ counted }: NodeRows, properties: readonly NodeProperty[])
     for (const key of keysOf(row)) numbers.set(key, numberOf(key) + tasks);
   };
   for (const row of counted) count(row, row.taskCountOfService);
+  const countsAt = (row: NodeRow): readonly number[] => keysOf(row).map(numberOf);
   return {
     count,
-    counts: (row) => keysOf(row).map(numberOf),
-    gains(from, to) {
+    counts: countsAt,
+    isImprovedBy(from, to) {
       const target = keysOf(to);
       for (const [index, key] of keysOf(from).entries()) {
         const other = target[index] ?? '';
@@ -136,9 +134,12 @@ function countSpread({ counted }: NodeRows, properties: readonly NodeProperty[])
       return false;
     },
     isUneven({ byId }) {
-      const most = Math.max(0, ...counted.map(({ node }) => numberOf(node.id)));
-      if (most < 2) return false;
-      return [...byId.values()].some((row) => row.isOpen && numberOf(row.node.id) <= most - 2);
+      const highest = [...properties, undefined].map((_, level) =>
+        Math.max(0, ...counted.map((row) => countsAt(row)[level] ?? 0)),
+      );
+      if (highest.every((count) => count < 2)) return false;
+      const isLower = (count: number, level: number): boolean => count <= (highest[level] ?? 0) - 2;
+      return [...byId.values()].some((row) => row.isOpen && countsAt(row).some(isLower));
     },
   };
 }

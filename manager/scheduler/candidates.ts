@@ -1,7 +1,6 @@
 import { checkFor, type Demand, type NodeCheck } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
-import type { PlacementRule } from './placement-rules.ts';
 import {
   addToHeap,
   compareNodes,
@@ -10,7 +9,7 @@ import {
   heapOf,
   leastLoadedFirst,
   rankNode,
-  settleInHeap,
+  updateHeap,
 } from './ranking.ts';
 
 /** The candidate nodes for the tasks of one group, in the order of ranking.ts. */
@@ -38,11 +37,11 @@ export function createCandidates(
   holding: ReadonlySet<string>,
 ): Candidates {
   const rank = (row: NodeRow): NodeRow => rankNode(row, failing, holding);
-  // When all nodes have the image, it makes no difference.
+  // When all nodes have the image, it does not distinguish them.
   const preferred = holding.size < rows.byId.size ? holding : NONE;
-  const isApart = ({ node: { id } }: NodeRow): boolean => failing.has(id) || preferred.has(id);
-  const special = [...new Set([...failing, ...preferred])].flatMap((id) => rows.byId.get(id) ?? []);
-  const listed = [...rows.counted, ...special.filter((row) => row.taskCountOfService === 0)];
+  const isInHeap = ({ node: { id } }: NodeRow): boolean => failing.has(id) || preferred.has(id);
+  const preferredRows = [...new Set([...failing, ...preferred])].flatMap((id) => rows.byId.get(id) ?? []);
+  const listed = [...rows.counted, ...preferredRows.filter((row) => row.taskCountOfService === 0)];
   const fitting = listed.filter((row) => refusalOf(row) === undefined);
   for (const row of fitting) rank(row);
   const heap = heapOf(fitting, compareNodes);
@@ -52,7 +51,7 @@ export function createCandidates(
     for (;;) {
       const row = others.next().value;
       if (row === undefined) return undefined;
-      if (row.taskCountOfService === 0 && !isApart(row) && refusalOf(row) === undefined) return rank(row);
+      if (row.taskCountOfService === 0 && !isInHeap(row) && refusalOf(row) === undefined) return rank(row);
     }
   };
   let next = nextOther();
@@ -66,7 +65,7 @@ export function createCandidates(
     renew(row) {
       rank(row);
       const fits = refusalOf(row) === undefined;
-      if (row !== next) settleInHeap(heap, row, fits);
+      if (row !== next) updateHeap(heap, row, fits);
       else {
         if (fits) addToHeap(heap, row);
         next = nextOther();
@@ -91,8 +90,8 @@ export function orderFor({ rules, isPacked }: Pick<Demand, 'rules' | 'isPacked'>
 }
 
 /**
- * Creates the candidates for a group with placement rules. Nodes with the same values are equal for all rules, so only
- * the best node of each combination of values is compared.
+ * Nodes with the same values are equal for all rules, so only the best node of each combination of values is
+ * compared.
  */
 export function createRuledCandidates(
   rows: Iterable<NodeRow>,
@@ -103,19 +102,19 @@ export function createRuledCandidates(
   const refusalOf = checkFor({ ...demand, rules: [] });
   const compare = orderFor({ rules, isPacked });
   const hard = rules.filter(({ isHard }) => isHard);
-  const branches = new Map<string, Heap<NodeRow>>();
+  const heaps = new Map<string, Heap<NodeRow>>();
   const rank = (row: NodeRow): NodeRow => rankNode(row, failing, imageHolders);
-  const settle = (row: NodeRow): void => {
-    const key = branchOf(row, rules);
-    const branch = branches.get(key) ?? heapOf([], isPacked ? comparePacked : compareNodes);
-    branches.set(key, branch);
-    settleInHeap(branch, rank(row), refusalOf(row) === undefined);
+  const update = (row: NodeRow): void => {
+    const key = rules.map(({ placeOf }) => placeOf(row.node)).join('\0');
+    const heap = heaps.get(key) ?? heapOf([], isPacked ? comparePacked : compareNodes);
+    heaps.set(key, heap);
+    updateHeap(heap, rank(row), refusalOf(row) === undefined);
   };
-  for (const row of rows) settle(row);
+  for (const row of rows) update(row);
   return {
     best() {
       let best: NodeRow | undefined;
-      for (const { items } of branches.values()) {
+      for (const { items } of heaps.values()) {
         const [first] = items;
         if (first === undefined || hard.some(({ excessAt }) => excessAt(first) > 0)) continue;
         if (best === undefined || compare(first, best) < 0) best = first;
@@ -124,10 +123,6 @@ export function createRuledCandidates(
     },
     rank,
     compare,
-    renew: settle,
+    renew: update,
   };
-}
-
-function branchOf({ node }: NodeRow, rules: readonly PlacementRule[]): string {
-  return rules.map(({ placeOf }) => placeOf(node)).join('\0');
 }

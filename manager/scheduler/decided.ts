@@ -2,9 +2,8 @@ import { type Change, isWanted, type Task } from '../../lib/domain/objects.ts';
 import { type StopBudget, stopBudget } from '../../lib/services/disruption-budget.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** The tasks after the decisions of the current pass. */
+/** The tasks after the decisions of the current pass, which are not stored yet. */
 export interface DecidedTasks {
-  /** Returns the tasks of a node after these decisions. */
   readonly tasksOnNode: (nodeId: string) => readonly Task[];
   /**
    * Starts a preemption plan: the returned function reports whether a task can be stopped in addition to the earlier
@@ -19,9 +18,9 @@ export function createDecided(view: StoreView, changes: readonly Change[]): Deci
   /** The ids of changed tasks by their current and previous nodes. */
   const idsByNode = new Map<string, Set<string>>();
   const budgets = new Map<string, StopBudget | undefined>();
-  let followed = 0;
+  let processed = 0;
 
-  const note = (nodeId: string, id: string): void => {
+  const addNode = (nodeId: string, id: string): void => {
     const ids = idsByNode.get(nodeId) ?? new Set();
     idsByNode.set(nodeId, ids.add(id));
   };
@@ -32,14 +31,14 @@ export function createDecided(view: StoreView, changes: readonly Change[]): Deci
     budgets.set(serviceId, budget);
     return budget;
   };
-  const follow = (): void => {
-    for (; followed < changes.length; followed++) {
-      const change = changes[followed];
+  const processChanges = (): void => {
+    for (; processed < changes.length; processed++) {
+      const change = changes[processed];
       if (change?.kind !== 'put' || change.object.kind !== 'task') continue;
       const task = change.object;
       const stored = view.tasks.get(task.id);
-      if (stored !== undefined) note(stored.nodeId, task.id);
-      note(task.nodeId, task.id);
+      if (stored !== undefined) addNode(stored.nodeId, task.id);
+      addNode(task.nodeId, task.id);
       const isStopped = !isWanted(task) && isWanted(tasks.get(task.id) ?? stored ?? task);
       tasks.set(task.id, task);
       if (isStopped && stored !== undefined) budgetOf(task.serviceId)?.take(stored);
@@ -48,7 +47,7 @@ export function createDecided(view: StoreView, changes: readonly Change[]): Deci
 
   return {
     tasksOnNode(nodeId) {
-      follow();
+      processChanges();
       const stored = view.tasksOfNode(nodeId);
       const ids = idsByNode.get(nodeId);
       if (ids === undefined) return stored;
@@ -57,11 +56,11 @@ export function createDecided(view: StoreView, changes: readonly Change[]): Deci
       return [...others, ...decided.filter((task) => task.nodeId === nodeId)];
     },
     startPreemptionPlan() {
-      follow();
-      const trials = new Map<string, StopBudget | undefined>();
+      processChanges();
+      const copies = new Map<string, StopBudget | undefined>();
       return (task) => {
-        if (!trials.has(task.serviceId)) trials.set(task.serviceId, budgetOf(task.serviceId)?.copy());
-        return trials.get(task.serviceId)?.take(task) ?? false;
+        if (!copies.has(task.serviceId)) copies.set(task.serviceId, budgetOf(task.serviceId)?.copy());
+        return copies.get(task.serviceId)?.take(task) ?? false;
       };
     },
   };

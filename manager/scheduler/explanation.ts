@@ -1,8 +1,8 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, Task } from '../../lib/domain/objects.ts';
 import { nodeValue } from '../../lib/placement/node-value.ts';
 import { type Constraint, nodeMatches } from '../../lib/placement/placement.ts';
-import { createSlotMates, isWaitingForPlace, type SlotMates } from '../../lib/services/slot-mates.ts';
+import { createSiblingsOf, type SiblingsOf, waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { formatMemory, NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { FilterVerdict } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
@@ -21,7 +21,7 @@ import { missingGeneric } from './generic-resources.ts';
 import type { NodeRow } from './node-row.ts';
 import { countTasksOf, rowHolding, withNodeRows } from './node-rows.ts';
 import { hasFailures, nodesWithFailures, rankNode } from './ranking.ts';
-import { isOn, rowInTurn, withoutTasks } from './taking-turns.ts';
+import { isOn, rowWithoutReplaced, withoutTasks } from './replacement-rows.ts';
 
 /** The scheduler's view of a task in the current state. */
 export interface PlacementExplanation {
@@ -35,16 +35,15 @@ export interface PlacementExplanation {
 
 /** Applies the scheduler's filters to a task that is waiting or already placed. */
 export function explainPlacement(view: StoreView, task: Task, nowMs: number): PlacementExplanation {
-  const matesOf = createSlotMates((serviceId) => view.tasksOfService(serviceId));
-  let explanation: PlacementExplanation | undefined;
-  withNodeRows(view, matesOf, (table) => {
-    countTasksOf(view, table, matesOf, task.serviceId);
-    const all = [...table.byId.values()].map((row) => rowFor(view, matesOf, row, task));
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
+  return withNodeRows(view, siblingsOf, (table) => {
+    countTasksOf(view, table, siblingsOf, task.serviceId);
+    const all = [...table.byId.values()].map((row) => rowFor(view, siblingsOf, row, task));
     const demand = demandOf(task, { view, table, placed: () => [], rows: () => all });
     const rows = task.slot === 0 ? all.filter(({ node }) => node.id === task.nodeId) : all;
     const refusals = rows.map(checkFor(demand));
-    const fitting = rows.filter((_row, place) => refusals[place] === undefined);
-    explanation = {
+    const fitting = rows.filter((_row, index) => refusals[index] === undefined);
+    return {
       nodes: rows.length,
       fitting: fitting.length,
       filters: verdictsOf(demand, rows),
@@ -54,18 +53,17 @@ export function explainPlacement(view: StoreView, task: Task, nowMs: number): Pl
           : choiceOf(task, fitting, nodesWithFailures(view.tasksOfService(task.serviceId), nowMs), demand),
     };
   });
-  return explanation ?? { nodes: 0, fitting: 0, filters: [], reason: '' };
 }
 
 /** Returns the node's row without the task itself and without tasks that it replaces. */
-function rowFor(view: StoreView, matesOf: SlotMates, row: NodeRow, task: Task): NodeRow {
+function rowFor(view: StoreView, siblingsOf: SiblingsOf, row: NodeRow, task: Task): NodeRow {
   if (task.awaitsRoom === true && row.node.id === task.nodeId) {
     const others = view.tasksOfNode(row.node.id).filter(({ id }) => id !== task.id);
-    return { ...rowHolding(row.node, others, matesOf), taskCountOfService: row.taskCountOfService - 1 };
+    return { ...rowHolding(row.node, others, siblingsOf), taskCountOfService: row.taskCountOfService - 1 };
   }
-  const mates = matesOf(task);
-  const others = rowInTurn(row, task, mates);
-  return isOn(row, task) && !isWaitingForPlace(task) ? withoutTasks(others, [task]) : others;
+  const siblings = siblingsOf(task);
+  const others = rowWithoutReplaced(row, task, siblings);
+  return isOn(row, task) && !waitsForPredecessor(task) ? withoutTasks(others, [task]) : others;
 }
 
 function verdictsOf(demand: Demand, rows: readonly NodeRow[]): readonly FilterVerdict[] {
@@ -75,23 +73,24 @@ function verdictsOf(demand: Demand, rows: readonly NodeRow[]): readonly FilterVe
   const refusals = new Map(
     names.map((name) => [name, rows.map((row) => FILTERS[name].refusalOf(demand, row))]),
   );
-  const refusedBy = (name: FilterName, place: number): Refusal => refusals.get(name)?.[place];
+  const refusedBy = (name: FilterName, index: number): Refusal => refusals.get(name)?.[index];
   return names.map((name) => {
-    const refused = rows.filter((_row, place) => refusedBy(name, place) !== undefined);
-    // Nodes with a single obstacle need the smallest change.
-    const alone = rows.filter(
-      (_row, place) =>
-        refusedBy(name, place) !== undefined &&
-        names.every((other) => other === name || refusedBy(other, place) === undefined),
+    const refused = rows.filter((_row, index) => refusedBy(name, index) !== undefined);
+    // Nodes that only this filter refuses need the smallest change.
+    const refusedOnlyHere = rows.filter(
+      (_row, index) =>
+        refusedBy(name, index) !== undefined &&
+        names.every((other) => other === name || refusedBy(other, index) === undefined),
     );
-    const [example] = alone.length > 0 ? alone : refused;
+    const examples = refusedOnlyHere.length > 0 ? refusedOnlyHere : refused;
+    const [example] = examples;
     const reason = example === undefined ? undefined : FILTERS[name].refusalOf(demand, example);
     return {
       filter: name,
       refused: refused.length,
       exampleNodeId: example?.node.id ?? '',
       reason: reason?.replace('{count}', 'this node') ?? '',
-      remedy: remedyFor(name, demand, alone.length > 0 ? alone : refused),
+      remedy: remedyFor(name, demand, examples),
     };
   });
 }
@@ -109,12 +108,11 @@ function choiceOf(
   if (first === undefined) return '';
   const name = nodeName(first.node);
   if (second === undefined) return `${name}, the only suitable node`;
-  const own = order.find(({ node }) => node.id === task.nodeId);
-  const beaten = own === undefined || own === first ? second : own;
-  const choice = `${name}, which ${advantageOf(first, beaten, demand)}`;
-  return own === undefined || own === first
-    ? choice
-    : `${nodeName(own.node)}; a new task would be placed on ${choice}`;
+  const current = order.find(({ node }) => node.id === task.nodeId);
+  if (current === undefined || current === first)
+    return `${name}, which ${advantageOf(first, second, demand)}`;
+  const advantage = advantageOf(first, current, demand);
+  return `${nodeName(current.node)}; a new task would be placed on ${name}, which ${advantage}`;
 }
 
 /** Describes why the first of two ranked nodes is better: `has the fewest tasks (1; h2 has 3)`. */
@@ -127,8 +125,8 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
   }
   if (isPacked && first.freeShare !== second.freeShare)
     return `has less room left than ${other}, as binpack prefers`;
-  const fewest = (what: string, own: number, others: number): string =>
-    `has the fewest ${what} (${own}; ${other} has ${others})`;
+  const fewest = (counted: string, own: number, others: number): string =>
+    `has the fewest ${counted} (${own}; ${other} has ${others})`;
   if (first.taskCountOfService !== second.taskCountOfService) {
     return fewest('tasks of this service', first.taskCountOfService, second.taskCountOfService);
   }
@@ -141,18 +139,20 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
 /** Returns what must change for the refused nodes, of which there is at least one. */
 type Remedy = (demand: Demand, refused: readonly NodeRow[]) => string;
 
-/** The limit of label values in a message. */
+/** The limit of label values or nodes in a message. */
 const MAX_VALUES = 3;
 
-/** Returns the node with the largest amount. */
-function richest(rows: readonly NodeRow[], amountOf: (row: NodeRow) => number): readonly [number, string] {
-  let most = Number.NEGATIVE_INFINITY;
+function largestFree(
+  rows: readonly NodeRow[],
+  amountOf: (row: NodeRow) => number,
+): readonly [amount: number, nodeName: string] {
+  let largest = Number.NEGATIVE_INFINITY;
   let name = '';
   for (const row of rows) {
     const amount = amountOf(row);
-    if (amount > most) [most, name] = [amount, nodeName(row.node)];
+    if (amount > largest) [largest, name] = [amount, nodeName(row.node)];
   }
-  return [Math.max(0, most), name];
+  return [Math.max(0, largest), name];
 }
 
 function countNodes(count: number): string {
@@ -160,26 +160,26 @@ function countNodes(count: number): string {
 }
 
 const availability: Remedy = (_demand, refused) => {
-  const off = refused.filter(({ node }) => node.status.state !== 'ready');
-  const held = refused.filter(({ node }) => node.status.state === 'ready');
+  const down = refused.filter(({ node }) => node.status.state !== 'ready');
+  const closed = refused.filter(({ node }) => node.status.state === 'ready');
   const named = (rows: readonly NodeRow[]): string => {
     const names = rows.slice(0, MAX_VALUES).map(({ node }) => nodeName(node));
     return `${names.join(', ')}${rows.length > MAX_VALUES ? ', …' : ''}`;
   };
   return [
-    ...(off.length === 0 ? [] : [`start skepd on ${named(off)}`]),
-    ...(held.length === 0 ? [] : [`skep node update --availability active for ${named(held)}`]),
+    ...(down.length === 0 ? [] : [`start skepd on ${named(down)}`]),
+    ...(closed.length === 0 ? [] : [`skep node update --availability active for ${named(closed)}`]),
   ].join('; ');
 };
 
 const cpu: Remedy = ({ nanoCpus }, refused) => {
-  const [most, name] = richest(refused, (row) => row.freeNanoCpus);
-  return `needs ${nanoCpus / NANO_PER_CPU} CPUs; at most ${most / NANO_PER_CPU} are free on one node (${name})`;
+  const [largest, name] = largestFree(refused, (row) => row.freeNanoCpus);
+  return `needs ${nanoCpus / NANO_PER_CPU} CPUs; at most ${largest / NANO_PER_CPU} are free on one node (${name})`;
 };
 
 const memory: Remedy = ({ memoryBytes }, refused) => {
-  const [most, name] = richest(refused, (row) => row.freeMemoryBytes);
-  return `needs ${formatMemory(memoryBytes)}; at most ${formatMemory(most)} are free on one node (${name})`;
+  const [largest, name] = largestFree(refused, (row) => row.freeMemoryBytes);
+  return `needs ${formatMemory(memoryBytes)}; at most ${formatMemory(largest)} are free on one node (${name})`;
 };
 
 const generic: Remedy = (demand, refused) => {
@@ -187,11 +187,11 @@ const generic: Remedy = (demand, refused) => {
   const missing = first === undefined ? undefined : missingGeneric(first.freeGeneric, demand.generic);
   if (missing === undefined) return '';
   const { kind, wanted } = missing;
-  const [most, name] = richest(refused, ({ freeGeneric }) => {
-    const short = missingGeneric(freeGeneric, [{ kind, count: wanted }]);
-    return short?.free ?? wanted;
+  const [largest, name] = largestFree(refused, ({ freeGeneric }) => {
+    const shortage = missingGeneric(freeGeneric, [{ kind, count: wanted }]);
+    return shortage?.free ?? wanted;
   });
-  return `needs ${wanted} ${kind}; at most ${most} are free on one node (${name})`;
+  return `needs ${wanted} ${kind}; at most ${largest} are free on one node (${name})`;
 };
 
 /** Lists the nodes' values for a constraint: `2 nodes have us`. */
@@ -203,13 +203,13 @@ function valuesOf([rule]: Constraint, nodes: readonly Node[]): string {
     counts.set(value, (counts.get(value) ?? 0) + 1);
   }
   const sorted = [...counts].sort((left, right) => right[1] - left[1]);
-  const told = sorted
+  const shown = sorted
     .slice(0, MAX_VALUES)
     .map(([value, count]) => `${countNodes(count)} ${count === 1 ? 'has' : 'have'} ${value}`);
-  return `${told.join(', ')}${sorted.length > MAX_VALUES ? ', …' : ''}`;
+  return `${shown.join(', ')}${sorted.length > MAX_VALUES ? ', …' : ''}`;
 }
 
-/** Returns a hint for a constraint. Only labels can be changed. */
+/** Suggests a command if the constraint is about a label: other properties of a node cannot be changed. */
 function constraintRemedy(text: string, constraint: Constraint, broken: readonly Node[]): string {
   const [rule, ...others] = constraint;
   const isLabel = rule?.key === 'node.labels' && rule.value !== undefined && others.length === 0;

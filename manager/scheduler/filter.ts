@@ -1,4 +1,4 @@
-import { asksSecurityModules } from '../../lib/containers/security-modules.ts';
+import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { GenericResource, Resources, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
@@ -23,14 +23,13 @@ export interface Demand {
   readonly generic: readonly GenericResource[];
   readonly image: string;
   readonly imageHolders: ReadonlySet<string>;
-  /** True when the image is pinned by ID, so no registry has it, and no ready node can share it. */
-  readonly isImageStuck: boolean;
+  /** True when only nodes that already have the image can run the task: it is not in a registry, and no node can share it. */
+  readonly isImageUnavailable: boolean;
   readonly constraints: readonly { readonly text: string; readonly parsed: Constraint }[];
   /** Set when a stored constraint is invalid; no node is suitable then. */
   readonly constraintProblem: string | undefined;
   readonly hostPorts: readonly string[];
   readonly maxReplicasPerNode: number;
-  /** True when one of its networks is encrypted. */
   readonly isEncrypted: boolean;
   /** True when it uses secrets or configs. */
   readonly hasFiles: boolean;
@@ -42,7 +41,6 @@ export interface Demand {
   readonly isPacked: boolean;
 }
 
-/** Returns the requirements of a task, which are the same for its whole group. */
 export function demandOf(task: Task, context: DemandContext): Demand {
   const { view, table } = context;
   const holders = imageHolders(task.spec.container, table);
@@ -64,7 +62,8 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     generic: reservations.generic?.items ?? [],
     image: container.image,
     imageHolders: holders,
-    isImageStuck: container.imageId !== undefined && ![...holders].some((id) => isGiver(table.byId.get(id))),
+    isImageUnavailable:
+      container.imageId !== undefined && ![...holders].some((id) => canShareImages(table.byId.get(id))),
     constraints: constraints.map((parsed, index) => ({
       text: placement.constraints[index] ?? '',
       parsed,
@@ -74,7 +73,7 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     maxReplicasPerNode: placement.maxReplicasPerNode,
     isEncrypted: task.spec.networks.some(({ target }) => view.networks.get(target)?.spec.encrypted === true),
     hasFiles: [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')].length > 0,
-    asksSecurityModules: asksSecurityModules(container),
+    asksSecurityModules: changesSecurityModules(container),
     rules,
     isPacked: placement.strategy === 'binpack' && reservesAny(reservations),
   };
@@ -87,7 +86,6 @@ function reservesAny({ nanoCpus = 0, memoryBytes = 0 }: Resources): boolean {
 
 /** A requirement that a node must meet. */
 export interface Filter {
-  /** Reports whether the filter can refuse nodes for this demand. */
   readonly concerns: (demand: Demand) => boolean;
   readonly refusalOf: (demand: Demand, row: NodeRow) => Refusal;
 }
@@ -119,7 +117,7 @@ const generic: Filter = {
 };
 
 const image: Filter = {
-  concerns: ({ isImageStuck }) => isImageStuck,
+  concerns: ({ isImageUnavailable }) => isImageUnavailable,
   refusalOf: (demand, { node }) =>
     demand.imageHolders.has(node.id) ? undefined : `image ${demand.image} missing on {count}`,
 };
@@ -127,7 +125,7 @@ const image: Filter = {
 const constraint: Filter = {
   concerns: ({ constraints, constraintProblem }) => constraints.length > 0 || constraintProblem !== undefined,
   refusalOf: ({ constraints, constraintProblem }, { node }) => {
-    if (constraintProblem !== undefined) return `${constraintProblem}, so it holds on none of {count}`;
+    if (constraintProblem !== undefined) return `${constraintProblem}, so {count} cannot be checked`;
     const broken = constraints.find(({ parsed }) => !nodeMatches([parsed], node));
     return broken === undefined ? undefined : `constraint ${broken.text} not satisfied on {count}`;
   },
@@ -155,9 +153,9 @@ const encryption: Filter = {
     node.description?.encryptionKeys?.length ? undefined : '{count} without WireGuard',
 };
 
-/** Refuses agents of the first release, which would start the container without the unknown setting. */
-function versionFilter(concerns: Filter['concerns'], what: string): Filter {
-  const refusal = `{count} with an earlier version of Skep, without ${what}`;
+/** Refuses nodes with the first release of Skep, which would ignore the setting and start the container without it. */
+function versionFilter(concerns: Filter['concerns'], feature: string): Filter {
+  const refusal = `{count} with an earlier version of Skep, without ${feature}`;
   return {
     concerns,
     refusalOf: (_demand, { node }) => (formatOfNode(node) >= SECOND_FORMAT ? undefined : refusal),
@@ -170,7 +168,6 @@ const securityModules = versionFilter(
   'AppArmor profiles and SELinux labels',
 );
 
-/** Returns the filter for hard placement rules. */
 function ruleFilter(name: PlacementRule['filter']): Filter {
   const applies = ({ filter, isHard }: PlacementRule): boolean => isHard && filter === name;
   return {
@@ -209,7 +206,6 @@ const ALL_FILTERS: readonly Filter[] = Object.values(FILTERS);
 /** Returns the first reason why a node cannot accept another task. */
 export type NodeCheck = (row: NodeRow) => Refusal;
 
-/** Returns a check with the filters that matter for a demand. */
 export function checkFor(demand: Demand): NodeCheck {
   const refusals = ALL_FILTERS.filter(({ concerns }) => concerns(demand)).map(({ refusalOf }) => refusalOf);
   return (row) => {
@@ -221,7 +217,6 @@ export function checkFor(demand: Demand): NodeCheck {
   };
 }
 
-/** Counts the refused nodes by reason. */
 export function countRefusals(refusals: Iterable<Refusal>): Map<string, number> {
   const counts = new Map<string, number>();
   for (const reason of refusals) {
@@ -241,25 +236,24 @@ export function explain(counts: ReadonlyMap<string, number>): string {
 
 /** Returns the nodes with a container's image: by its pinned ID or digest, otherwise by name. */
 function imageHolders({ image, imageId }: ContainerSpec, rows: NodeRows): ReadonlySet<string> {
-  const at = isDigest(image) ? -1 : image.indexOf('@');
-  const suffix = at < 0 ? undefined : image.slice(at);
+  const digestStart = isDigest(image) ? -1 : image.indexOf('@');
+  const suffix = digestStart < 0 ? undefined : image.slice(digestStart);
   const key = imageId === undefined ? (suffix ?? image) : `id ${imageId}`;
   const known = rows.imageHolders.get(key);
   if (known !== undefined) return known;
   const holders = new Set<string>();
   for (const { node } of rows.byId.values()) {
-    const isHeld = node.description?.images.some((held) => {
-      if (imageId !== undefined) return held.imageId === imageId;
-      if (suffix !== undefined) return held.digests.some((digest) => digest.endsWith(suffix));
-      return held.references.includes(image);
+    const hasImage = node.description?.images.some((stored) => {
+      if (imageId !== undefined) return stored.imageId === imageId;
+      if (suffix !== undefined) return stored.digests.some((digest) => digest.endsWith(suffix));
+      return stored.references.includes(image);
     });
-    if (isHeld === true) holders.add(node.id);
+    if (hasImage === true) holders.add(node.id);
   }
   rows.imageHolders.set(key, holders);
   return holders;
 }
 
-/** Reports whether the node can currently share its images with other nodes. */
-function isGiver(row: NodeRow | undefined): boolean {
+function canShareImages(row: NodeRow | undefined): boolean {
   return row?.node.status.state === 'ready' && (row.node.description?.transferPort ?? 0) > 0;
 }

@@ -12,7 +12,6 @@ export type FreeGeneric = Map<string, FreeKind>;
 /** For nodes without generic resources; never modified. */
 const NONE: FreeGeneric = new Map();
 
-/** Returns all generic resources of a node. */
 export function genericOf(node: Node): FreeGeneric {
   const items = node.description?.generic?.items ?? [];
   if (items.length === 0) return NONE;
@@ -27,8 +26,8 @@ export function genericOf(node: Node): FreeGeneric {
 }
 
 /** Subtracts a task's resources. The result may be negative if the node now reports less than before. */
-export function takeGeneric(free: FreeGeneric, given: GenericResources | undefined): void {
-  for (const { kind, name, count } of given?.items ?? []) {
+export function takeGeneric(free: FreeGeneric, assigned: GenericResources | undefined): void {
+  for (const { kind, name, count } of assigned?.items ?? []) {
     const entry = free.get(kind);
     if (name === undefined && entry !== undefined) entry.count -= count;
     else if (name !== undefined) entry?.names.delete(name);
@@ -36,8 +35,8 @@ export function takeGeneric(free: FreeGeneric, given: GenericResources | undefin
 }
 
 /** Releases a task's resources. */
-export function returnGeneric(free: FreeGeneric, given: GenericResources | undefined): void {
-  for (const { kind, name, count } of given?.items ?? []) {
+export function returnGeneric(free: FreeGeneric, assigned: GenericResources | undefined): void {
+  for (const { kind, name, count } of assigned?.items ?? []) {
     const entry = free.get(kind);
     if (name === undefined && entry !== undefined) entry.count += count;
     else if (name !== undefined) entry?.names.add(name);

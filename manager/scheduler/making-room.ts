@@ -1,11 +1,11 @@
 import { isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
-import { isWaitingForPlace, type SlotMates } from '../../lib/services/slot-mates.ts';
+import { type SiblingsOf, waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { usesResources } from '../store/core/node-use.ts';
 import type { DecidedTasks } from './decided.ts';
 import type { NodeCheck } from './filter.ts';
 import { emptyRow, type NodeRow, occupy } from './node-row.ts';
 import { isCounted, rowHolding } from './node-rows.ts';
-import { withoutTasks } from './taking-turns.ts';
+import { withoutTasks } from './replacement-rows.ts';
 
 /** A node that can run a task after preemption. */
 export interface Preemption {
@@ -14,10 +14,9 @@ export interface Preemption {
   readonly victims: readonly Task[];
 }
 
-/** The state needed to plan preemptions. */
 export interface PreemptionContext {
   readonly decided: DecidedTasks;
-  readonly matesOf: SlotMates;
+  readonly siblingsOf: SiblingsOf;
   readonly priorityOf: (serviceId: string) => number;
   /** Returns the hard affinity rules of a task, as checks of other tasks. */
   readonly affinityChecksOf: (task: Task) => readonly TaskCheck[];
@@ -32,7 +31,8 @@ interface Cost {
 }
 
 function compareCosts(left: Cost, right: Cost): number {
-  return left.highest === right.highest ? left.count - right.count : left.highest < right.highest ? -1 : 1;
+  if (left.highest === right.highest) return left.count - right.count;
+  return left.highest < right.highest ? -1 : 1;
 }
 
 /** Returns a quick lower bound of the preemption cost; undefined when stopping all possible tasks is not enough. */
@@ -45,27 +45,25 @@ function minimumCost(
   const row = emptyRow(node);
   if (refusalOf(row) !== undefined) return undefined;
   const priority = priorityOf(task.serviceId);
-  let lowest = Number.POSITIVE_INFINITY;
-  let isLeft = false;
-  const [memory, cpus]: readonly [Sizes, Sizes] = [
-    { sum: 0, largest: 0 },
-    { sum: 0, largest: 0 },
-  ];
+  let lowestPriority = Number.POSITIVE_INFINITY;
+  let hasStoppingTask = false;
+  const memory: Sizes = { sum: 0, largest: 0 };
+  const cpus: Sizes = { sum: 0, largest: 0 };
   for (const other of decided.tasksOnNode(node.id)) {
     if (other.id === task.id || !usesResources(other)) continue;
-    const its = priorityOf(other.serviceId);
-    if (isWaitingForPlace(other)) {
-      // Its resources depend on whether the task that it replaces is on this node too.
-      if (its < priority) lowest = Math.min(lowest, its);
+    const otherPriority = priorityOf(other.serviceId);
+    if (waitsForPredecessor(other)) {
+      // A successor may share the resources of the task that it replaces, so its own are not added.
+      if (otherPriority < priority) lowestPriority = Math.min(lowestPriority, otherPriority);
       continue;
     }
     if (!isWanted(other)) {
-      isLeft = true;
+      hasStoppingTask = true;
       continue;
     }
     const { memoryBytes = 0, nanoCpus = 0 } = other.spec.reservations;
-    if (its < priority) {
-      lowest = Math.min(lowest, its);
+    if (otherPriority < priority) {
+      lowestPriority = Math.min(lowestPriority, otherPriority);
       addSize(memory, memoryBytes);
       addSize(cpus, nanoCpus);
     } else {
@@ -73,14 +71,16 @@ function minimumCost(
       row.freeNanoCpus -= nanoCpus;
     }
   }
-  if ((lowest === Number.POSITIVE_INFINITY && !isLeft) || refusalOf(row) !== undefined) return undefined;
+  if ((lowestPriority === Number.POSITIVE_INFINITY && !hasStoppingTask) || refusalOf(row) !== undefined)
+    return undefined;
   const { nanoCpus = 0, memoryBytes = 0 } = task.spec.reservations;
   const count = Math.max(
-    isLeft ? 0 : 1,
+    hasStoppingTask ? 0 : 1,
     minimumVictims(memory, row.freeMemoryBytes - memoryBytes),
     minimumVictims(cpus, row.freeNanoCpus - nanoCpus),
   );
-  return { highest: count === 0 ? Number.NEGATIVE_INFINITY : lowest, count };
+  // At best, all victims have the lowest priority.
+  return { highest: count === 0 ? Number.NEGATIVE_INFINITY : lowestPriority, count };
 }
 
 /** The total and the largest reservation of several tasks. */
@@ -106,30 +106,33 @@ export function planPreemption(
   task: Task,
   refusalOf: NodeCheck,
 ): Preemption | undefined {
-  const { matesOf, priorityOf, decided, affinityChecksOf } = context;
+  const { siblingsOf, priorityOf, decided, affinityChecksOf } = context;
   const priority = priorityOf(task.serviceId);
   const tasks = decided.tasksOnNode(node.id).filter(({ id }) => id !== task.id);
-  const waiting = tasks.filter(isWaitingForPlace);
-  // A task and its replacement on this node share their resources, so they are handled together.
-  const takesTurns = (other: Task): boolean =>
-    (isWaitingForPlace(other) ? tasks.filter(usesResources) : waiting).some(
+  const waiting = tasks.filter(waitsForPredecessor);
+  // A task and its successor on this node share their resources, so stopping only one of them does not help.
+  const sharesResources = (other: Task): boolean =>
+    (waitsForPredecessor(other) ? tasks.filter(usesResources) : waiting).some(
       ({ id, serviceId, slot }) => id !== other.id && serviceId === other.serviceId && slot === other.slot,
     );
-  const isAlone = (other: Task): boolean => !takesTurns(other);
-  const leaving = tasks.filter((other) => usesResources(other) && !isWanted(other) && isAlone(other));
+  const hasOwnResources = (other: Task): boolean => !sharesResources(other);
+  const leaving = tasks.filter((other) => usesResources(other) && !isWanted(other) && hasOwnResources(other));
   const isLower = (other: Task): boolean =>
-    usesResources(other) && isWanted(other) && priorityOf(other.serviceId) < priority && isAlone(other);
+    usesResources(other) &&
+    isWanted(other) &&
+    priorityOf(other.serviceId) < priority &&
+    hasOwnResources(other);
   const stoppable = stoppableTasks(
     sortForPreemption(tasks.filter(isLower), priorityOf),
     decided.startPreemptionPlan(),
   );
-  const lower = withoutCompanions(stoppable, tasks, affinityChecksOf(task));
-  const going = new Set([...leaving, ...lower]);
-  const staying = tasks.filter((other) => !going.has(other));
-  const row = rowHolding(node, staying, matesOf);
+  const possibleVictims = withoutNeededTasks(stoppable, tasks, affinityChecksOf(task));
+  const removed = new Set([...leaving, ...possibleVictims]);
+  const staying = tasks.filter((other) => !removed.has(other));
+  const row = rowHolding(node, staying, siblingsOf);
   row.taskCountOfService = staying.filter((other) => isCounted(other, task.serviceId)).length;
   if (refusalOf(row) !== undefined) return undefined;
-  return { node, victims: necessaryVictims(row, lower, refusalOf) };
+  return { node, victims: necessaryVictims(row, possibleVictims, refusalOf) };
 }
 
 /** Returns the tasks that can be stopped together, preferring the last ones. */
@@ -138,22 +141,21 @@ function stoppableTasks(tasks: readonly Task[], mayStop: (task: Task) => boolean
 }
 
 /**
- * Removes the smallest task that satisfies an affinity rule which no other task of the node would satisfy. Without it,
- * the new task could not start after the preemption.
+ * Leaves out tasks that the new task needs on the node: for each affinity rule that no remaining task would satisfy, the
+ * smallest one that does.
  */
-function withoutCompanions(
+function withoutNeededTasks(
   stoppable: readonly Task[],
   tasks: readonly Task[],
   checks: readonly TaskCheck[],
 ): readonly Task[] {
   const staying = tasks.filter((task) => usesResources(task) && isWanted(task) && !stoppable.includes(task));
-  const companions = checks.flatMap((isNear) =>
+  const neededTasks = checks.flatMap((isNear) =>
     staying.some(isNear) ? [] : stoppable.filter(isNear).sort(bySize).slice(0, 1),
   );
-  return companions.length === 0 ? stoppable : stoppable.filter((task) => !companions.includes(task));
+  return neededTasks.length === 0 ? stoppable : stoppable.filter((task) => !neededTasks.includes(task));
 }
 
-/** Compares tasks by their reservations. */
 function bySize(left: Task, right: Task): number {
   const sizeOf = ({ spec: { reservations } }: Task): number =>
     (reservations.memoryBytes ?? 0) / 2 ** 30 + (reservations.nanoCpus ?? 0) / 1e9;
@@ -174,11 +176,12 @@ function sortForPreemption(
 }
 
 /** Returns the tasks that still have to stop after keeping as many as possible. */
-function necessaryVictims(empty: NodeRow, tasks: readonly Task[], refusalOf: NodeCheck): readonly Task[] {
-  let row = empty;
-  const { taskCountOfService } = empty;
+function necessaryVictims(initial: NodeRow, tasks: readonly Task[], refusalOf: NodeCheck): readonly Task[] {
+  let row = initial;
+  const { taskCountOfService } = initial;
   return tasks.filter((task) => {
     occupy(row, task);
+    // These tasks belong to other services, but `occupy` counts them for the current one.
     row.taskCountOfService = taskCountOfService;
     if (refusalOf(row) === undefined) return false;
     row = withoutTasks(row, [task]);
@@ -190,10 +193,9 @@ function necessaryVictims(empty: NodeRow, tasks: readonly Task[], refusalOf: Nod
 /** Finds a node for the next task of a group; undefined when preemption does not help. */
 export type PreemptionSearch = (task: Task) => Preemption | undefined;
 
-/** A candidate node with its minimum cost, and the preemption plan once known. */
 interface CandidateNode {
   readonly node: Node;
-  readonly least: Cost;
+  readonly minimum: Cost;
   plan?: { readonly found: Preemption | undefined };
 }
 
@@ -207,16 +209,16 @@ export function createPreemptionSearch(
   /** The candidate used last, whose cost has changed. */
   let used: CandidateNode | undefined;
   const candidateOf = (node: Node, task: Task): readonly CandidateNode[] => {
-    const least = minimumCost(context, node, task, refusalOf);
-    return least === undefined ? [] : [{ node, least }];
+    const minimum = minimumCost(context, node, task, refusalOf);
+    return minimum === undefined ? [] : [{ node, minimum }];
   };
   const candidatesFor = (task: Task): readonly CandidateNode[] => {
     candidates ??= nodes.flatMap((node) => candidateOf(node, task)).sort(byCost);
     if (used === undefined) return candidates;
     candidates.splice(candidates.indexOf(used), 1);
     for (const renewed of candidateOf(used.node, task)) {
-      const place = candidates.findIndex((other) => byCost(renewed, other) <= 0);
-      candidates.splice(place < 0 ? candidates.length : place, 0, renewed);
+      const index = candidates.findIndex((other) => byCost(renewed, other) <= 0);
+      candidates.splice(index < 0 ? candidates.length : index, 0, renewed);
     }
     used = undefined;
     return candidates;
@@ -228,12 +230,13 @@ export function createPreemptionSearch(
     ),
     count: victims.length,
   });
-  const byCost = (left: CandidateNode, right: CandidateNode): number => compareCosts(left.least, right.least);
+  const byCost = (left: CandidateNode, right: CandidateNode): number =>
+    compareCosts(left.minimum, right.minimum);
 
   const cheapest = (task: Task): { readonly candidate: CandidateNode; readonly cost: Cost } | undefined => {
     let best: { readonly candidate: CandidateNode; readonly cost: Cost } | undefined;
     for (const candidate of candidatesFor(task)) {
-      if (best !== undefined && compareCosts(best.cost, candidate.least) <= 0) break;
+      if (best !== undefined && compareCosts(best.cost, candidate.minimum) <= 0) break;
       candidate.plan ??= { found: planPreemption(context, candidate.node, task, refusalOf) };
       const { found } = candidate.plan;
       if (found === undefined) continue;
@@ -249,12 +252,12 @@ export function createPreemptionSearch(
       if (best === undefined) return undefined;
       const { node } = best.candidate;
       // Other tasks may have been stopped since the plan was made.
-      const now = planPreemption(context, node, task, refusalOf);
-      if (now !== undefined && compareCosts(costOf(now), best.cost) <= 0) {
+      const current = planPreemption(context, node, task, refusalOf);
+      if (current !== undefined && compareCosts(costOf(current), best.cost) <= 0) {
         used = best.candidate;
-        return now;
+        return current;
       }
-      best.candidate.plan = { found: now };
+      best.candidate.plan = { found: current };
     }
   };
 }

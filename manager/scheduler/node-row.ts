@@ -15,17 +15,18 @@ export interface NodeRow {
   readonly freeGeneric: FreeGeneric;
   /** Placed tasks with desired state RUNNING or earlier. */
   taskCount: number;
-  /** Those of the service that is being scheduled. */
+  /** The tasks of the service that is being scheduled. */
   taskCountOfService: number;
   /** The host ports in use, such as `8080/tcp`. */
   readonly hostPorts: Set<string>;
   /** True when the pass placed a task on it. */
   isTouched: boolean;
-  /** Its rank for the service that is being scheduled: see ranking.ts. */
+  /** The rank for the service that is being scheduled: see ranking.ts. */
   rank: number;
   freeShare: number;
-  /** Its level, and its free share at that time: see ranking.ts. */
+  /** The level in ranking.ts that contains the row, which is its number of tasks; -1 when none does. */
   level: number;
+  /** The free share when the level was last updated. */
   levelShare: number;
 }
 

@@ -1,11 +1,21 @@
 import { isWanted, type Node, type Task } from '../../lib/domain/objects.ts';
-import { isWaitingForPlace, matesInTurn, type SlotMates } from '../../lib/services/slot-mates.ts';
+import {
+  nonOverlappingSiblings,
+  type SiblingsOf,
+  waitsForPredecessor,
+} from '../../lib/services/sibling-tasks.ts';
 import { type Bookmark, bookmark, type Changed, changedSince, type Journal } from '../store/core/journal.ts';
 import { isNominated, usesResources } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
 import { emptyRow, type NodeRow, occupy, setUse } from './node-row.ts';
-import { type Levels, leaveLevels, settleInLevels } from './ranking.ts';
-import { emptyPolicies, isOn, occupyInTurn, type PlacementPolicies, updatePolicies } from './taking-turns.ts';
+import { type Levels, leaveLevel, updateLevel } from './ranking.ts';
+import {
+  emptyPolicies,
+  isOn,
+  occupyReplacing,
+  type PlacementPolicies,
+  updatePolicies,
+} from './replacement-rows.ts';
 
 /** All nodes as seen by a scheduling pass. */
 export interface NodeRows {
@@ -20,120 +30,131 @@ export interface NodeRows {
   readonly services: PlacementPolicies;
 }
 
-interface Kept {
+interface SavedRows {
   readonly mark: Bookmark;
   readonly rows: NodeRows;
 }
 
 /** The rows of the last pass over each state, which are updated for the next one. */
-const kept = new WeakMap<Journal, Kept>();
+const savedRows = new WeakMap<Journal, SavedRows>();
 
-function noRows(): NodeRows {
+function emptyRows(): NodeRows {
   return {
-    ...{ byId: new Map(), levels: new Map(), imageHolders: new Map(), counted: [], touched: [] },
+    byId: new Map(),
+    levels: new Map(),
+    imageHolders: new Map(),
+    counted: [],
+    touched: [],
     services: emptyPolicies(),
   };
 }
 
 /** Runs a pass with rows recomputed from every task: the slow version of {@link withNodeRows}. */
-export function withWholeRows(view: StoreView, matesOf: SlotMates, pass: (rows: NodeRows) => void): void {
-  const rows = noRows();
-  for (const node of view.nodes.values()) setRow(rows, rowOfTasks(view, node, matesOf));
+export function withWholeRows<T>(view: StoreView, siblingsOf: SiblingsOf, pass: (rows: NodeRows) => T): T {
+  const rows = emptyRows();
+  for (const node of view.nodes.values()) setRow(rows, rowOfTasks(view, node, siblingsOf));
   updatePolicies(rows.services, view, view.services.keys());
-  pass(rows);
+  return pass(rows);
 }
 
-export function withNodeRows(view: StoreView, matesOf: SlotMates, pass: (rows: NodeRows) => void): void {
+/** Runs a pass with the rows of the previous one, updated with the changes since then. */
+export function withNodeRows<T>(view: StoreView, siblingsOf: SiblingsOf, pass: (rows: NodeRows) => T): T {
   const { journal } = view;
-  const before = kept.get(journal);
+  const before = savedRows.get(journal);
   const changed = changedSince(journal, before?.mark);
-  kept.delete(journal);
-  let rows = noRows();
+  // If the pass throws, its rows must not be used again.
+  savedRows.delete(journal);
+  let rows = emptyRows();
   if (before === undefined || changed === undefined) {
-    for (const node of view.nodes.values()) setRow(rows, rowOf(view, node, matesOf, undefined));
+    for (const node of view.nodes.values()) setRow(rows, rowOf(view, node, siblingsOf, undefined));
     updatePolicies(rows.services, view, view.services.keys());
   } else {
     rows = before.rows;
-    renewRows(view, matesOf, rows, changed);
+    updateRows(view, siblingsOf, rows, changed);
   }
-  pass(rows);
-  kept.set(journal, { mark: bookmark(journal), rows });
+  const result = pass(rows);
+  savedRows.set(journal, { mark: bookmark(journal), rows });
+  return result;
 }
 
-function renewRows(view: StoreView, matesOf: SlotMates, rows: NodeRows, changed: Changed): void {
-  const renew = (nodeId: string): void => {
+function updateRows(view: StoreView, siblingsOf: SiblingsOf, rows: NodeRows, changed: Changed): void {
+  const update = (nodeId: string): void => {
     const node = view.nodes.get(nodeId);
     const before = rows.byId.get(nodeId);
-    if (node !== undefined) setRow(rows, rowOf(view, node, matesOf, before));
+    if (node !== undefined) setRow(rows, rowOf(view, node, siblingsOf, before));
     else if (before !== undefined) {
-      leaveLevels(rows.levels, before);
+      leaveLevel(rows.levels, before);
       rows.byId.delete(nodeId);
     }
   };
   updatePolicies(rows.services, view, changed.services);
   if (changed.nodes.size > 0) rows.imageHolders.clear();
-  for (const nodeId of changed.nodes) renew(nodeId);
-  for (const nodeId of changed.uses) renew(nodeId);
-  // The store did not accept the last decisions for these nodes.
-  for (const row of rows.touched) if (row.isTouched) renew(row.node.id);
+  for (const nodeId of changed.nodes) update(nodeId);
+  for (const nodeId of changed.uses) update(nodeId);
+  // These rows may include decisions that the store did not accept.
+  for (const row of rows.touched) if (row.isTouched) update(row.node.id);
   rows.touched.length = 0;
 }
 
-/** Replaces the row of a node. */
 export function setRow(rows: NodeRows, row: NodeRow): void {
   const before = rows.byId.get(row.node.id);
   row.isTouched = false;
   if (before !== row) {
     if (before !== undefined) {
       before.isTouched = false;
-      leaveLevels(rows.levels, before);
+      leaveLevel(rows.levels, before);
     }
     rows.byId.set(row.node.id, row);
   }
-  settleInLevels(rows.levels, row);
+  updateLevel(rows.levels, row);
 }
 
 /** Returns a node's row, reusing the previous one if possible. */
-function rowOf(view: StoreView, node: Node, matesOf: SlotMates, before: NodeRow | undefined): NodeRow {
+function rowOf(view: StoreView, node: Node, siblingsOf: SiblingsOf, before: NodeRow | undefined): NodeRow {
   const use = view.useOfNode(node.id);
-  if (use !== undefined && use.special > 0) return rowOfTasks(view, node, matesOf);
+  // The sums in `use` do not fully include some of the tasks.
+  if (use !== undefined && use.special > 0) return rowOfTasks(view, node, siblingsOf);
   const row = before?.node === node && before.freeGeneric.size === 0 ? before : emptyRow(node);
   setUse(row, use);
   return row;
 }
 
-function rowOfTasks(view: StoreView, node: Node, matesOf: SlotMates): NodeRow {
-  return rowHolding(node, view.tasksOfNode(node.id), matesOf);
+function rowOfTasks(view: StoreView, node: Node, siblingsOf: SiblingsOf): NodeRow {
+  return rowHolding(node, view.tasksOfNode(node.id), siblingsOf);
 }
 
 /**
  * Returns a node's row with these tasks, none of which count for the current service. A task and its replacement, which
  * never run at the same time, count as the larger of the two.
  */
-export function rowHolding(node: Node, tasks: readonly Task[], matesOf: SlotMates): NodeRow {
+export function rowHolding(node: Node, tasks: readonly Task[], siblingsOf: SiblingsOf): NodeRow {
   const row = emptyRow(node);
   const current = tasks.filter(usesResources);
-  for (const task of current) if (!isWaitingForPlace(task)) occupy(row, task);
-  for (const task of current) if (isWaitingForPlace(task)) occupyInTurn(row, task, matesOf(task));
-  for (const task of tasks) if (isNominated(task)) occupy(row, withGenericWish(task));
+  for (const task of current) if (!waitsForPredecessor(task)) occupy(row, task);
+  for (const task of current) if (waitsForPredecessor(task)) occupyReplacing(row, task, siblingsOf(task));
+  for (const task of tasks) if (isNominated(task)) occupy(row, withRequestedGeneric(task));
   row.taskCountOfService = 0;
   return row;
 }
 
 /** Reserves generic resources by number, because the specific ones are only known after preemption. */
-export function withGenericWish(task: Task): Task {
+export function withRequestedGeneric(task: Task): Task {
   const { generic } = task.spec.reservations;
   return generic === undefined ? task : { ...task, assignedGeneric: generic };
 }
 
-/** Counts the tasks of the next service on each node. */
-export function countTasksOf(view: StoreView, rows: NodeRows, matesOf: SlotMates, serviceId: string): void {
+export function countTasksOf(
+  view: StoreView,
+  rows: NodeRows,
+  siblingsOf: SiblingsOf,
+  serviceId: string,
+): void {
   for (const row of rows.counted) row.taskCountOfService = 0;
   rows.counted.length = 0;
   for (const task of view.tasksOfService(serviceId)) {
     if (!isCounted(task, serviceId)) continue;
     const row = rows.byId.get(task.nodeId);
-    if (row === undefined || isCountedByMate(row, task, matesOf)) continue;
+    if (row === undefined || isCountedBySibling(row, task, siblingsOf)) continue;
     if (row.taskCountOfService === 0) rows.counted.push(row);
     row.taskCountOfService += 1;
   }
@@ -145,7 +166,9 @@ export function isCounted(task: Task, serviceId: string): boolean {
 }
 
 /** Reports whether the task replaces another one that is already counted on the node. */
-function isCountedByMate(row: NodeRow, task: Task, matesOf: SlotMates): boolean {
-  if (!isWaitingForPlace(task)) return false;
-  return matesInTurn(task, matesOf(task)).some((mate) => isOn(row, mate) && isWanted(mate));
+function isCountedBySibling(row: NodeRow, task: Task, siblingsOf: SiblingsOf): boolean {
+  if (!waitsForPredecessor(task)) return false;
+  return nonOverlappingSiblings(task, siblingsOf(task)).some(
+    (sibling) => isOn(row, sibling) && isWanted(sibling),
+  );
 }

@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import {
   isWanted,
   type Node,
@@ -22,7 +22,7 @@ import { oneNodeVolumes, placeOfVolume, servicesMounting } from '../store/core/v
 import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
-import type { AntiAffineService } from './taking-turns.ts';
+import type { AntiAffineService } from './replacement-rows.ts';
 
 /** A rule that depends on tasks already placed. Nodes with the same value are equal for it. */
 export interface PlacementRule {
@@ -41,7 +41,6 @@ export interface PlacementRule {
   readonly note: (row: NodeRow) => void;
 }
 
-/** The state from which a demand is computed. */
 export interface DemandContext {
   readonly view: StoreView;
   readonly table: NodeRows;
@@ -51,7 +50,6 @@ export interface DemandContext {
   readonly rows: () => Iterable<NodeRow>;
 }
 
-/** The state that the rules of a group depend on. */
 interface RuleContext extends DemandContext {
   /** Reports whether tasks of the group may use the node, so that its value counts for the spread. */
   readonly isEligible: (row: NodeRow) => boolean;
@@ -87,8 +85,8 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
 
 /** Returns the node where a volume is or will be, because a task that mounts it is already placed there. */
 function nodeOfVolume(volume: Volume, { view, placed }: RuleContext): string | undefined {
-  const place = placeOfVolume(volume);
-  if (place !== '') return place;
+  const volumeNodeId = placeOfVolume(volume);
+  if (volumeNodeId !== '') return volumeNodeId;
   const services = servicesMounting(view, volume.spec.name).filter(({ spec }) => !isPerNode(spec.mode));
   const ids = new Set(services.map(({ id }) => id));
   const tasks = [...[...ids].flatMap((id) => view.tasksOfService(id)), ...placed()];
@@ -98,8 +96,8 @@ function nodeOfVolume(volume: Volume, { view, placed }: RuleContext): string | u
 function volumeRule(volume: Volume, task: Task, context: RuleContext): PlacementRule {
   const { name } = volume.spec;
   const { byId } = context.table;
-  let place = nodeOfVolume(volume, context);
-  // A volume from before the managers knew its node. The constraints of the service may ask for another one.
+  let volumeNodeId = nodeOfVolume(volume, context);
+  // The store has no node for volumes of earlier versions. Several nodes may have a volume with this name.
   const constraints = parseConstraints(task.spec.placement.constraints);
   const holders = new Set(
     [...byId.values()].flatMap(({ node }) =>
@@ -107,9 +105,12 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
     ),
   );
   return {
-    ...{ filter: 'volumes', text: name, isHard: true, placeOf: ({ id }) => id },
+    filter: 'volumes',
+    text: name,
+    isHard: true,
+    placeOf: ({ id }) => id,
     refusal() {
-      const nodes = [...(place === undefined ? holders : [place])].map((id) => {
+      const nodes = [...(volumeNodeId === undefined ? holders : [volumeNodeId])].map((id) => {
         const node = byId.get(id)?.node;
         if (node === undefined) return `node ${id}, which left the cluster`;
         const { status, spec } = node;
@@ -119,11 +120,12 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
       return `volume ${name} is on ${nodes.join(' and ')}`;
     },
     excessAt({ node }) {
-      const isPossible = place === undefined ? holders.size === 0 || holders.has(node.id) : node.id === place;
+      const isPossible =
+        volumeNodeId === undefined ? holders.size === 0 || holders.has(node.id) : node.id === volumeNodeId;
       return isPossible ? 0 : 1;
     },
     note: ({ node }) => {
-      place ??= node.id;
+      volumeNodeId ??= node.id;
     },
   };
 }
@@ -137,8 +139,8 @@ function countOthers(
 ): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   const stored = [...serviceIds].flatMap((id) => view.tasksOfService(id)).filter(usesResources);
-  const fresh = placed().filter(({ serviceId }) => serviceIds.has(serviceId));
-  for (const task of [...stored, ...fresh].filter(isCounted)) {
+  const newTasks = placed().filter(({ serviceId }) => serviceIds.has(serviceId));
+  for (const task of [...stored, ...newTasks].filter(isCounted)) {
     const row = table.byId.get(task.nodeId);
     if (row === undefined) continue;
     const value = placeOf(row.node);
@@ -153,7 +155,7 @@ interface AffinityTarget {
   readonly at: (row: NodeRow) => number;
   /** Reports whether there is no such task on any node, using this row for its node. */
   readonly isNowhere: (row: NodeRow) => boolean;
-  readonly isOfItself: boolean;
+  readonly includesOwnTasks: boolean;
   readonly note: (row: NodeRow) => void;
 }
 
@@ -164,16 +166,18 @@ function affinityTarget(
   isCounted: (task: Task) => boolean,
 ): AffinityTarget {
   const placeOf = placeOfProperty(rule.per);
-  const services = [...context.view.services.values()].filter(({ spec }) => rule.isOf(spec));
+  const services = [...context.view.services.values()].filter(({ spec }) => rule.matches(spec));
   const ids = new Set(services.map(({ id }) => id));
-  const isOfItself = ids.delete(task.serviceId);
+  const includesOwnTasks = ids.delete(task.serviceId);
   const others = countOthers(context, ids, placeOf, isCounted);
-  const own: Tally | undefined = isOfItself ? createTally(context.rows(), placeOf, () => true) : undefined;
+  const own: Tally | undefined = includesOwnTasks
+    ? createTally(context.rows(), placeOf, () => true)
+    : undefined;
   return {
     placeOf,
     at: (row) => (others.get(placeOf(row.node)) ?? 0) + (own?.at(row) ?? 0),
     isNowhere: (row) => others.size === 0 && (own?.total(row) ?? 0) === 0,
-    isOfItself,
+    includesOwnTasks,
     note: (row) => own?.note(row),
   };
 }
@@ -181,19 +185,22 @@ function affinityTarget(
 function affinityRule(rule: Affinity, task: Task, context: RuleContext): PlacementRule {
   const target = affinityTarget(rule, task, context, isWanted);
   return {
-    ...{ filter: 'affinity', text: rule.text, isHard: !rule.isSoft },
-    ...{ placeOf: target.placeOf, note: target.note },
-    // The first task of a group that must stay together may use any node.
-    excessAt: (row) => (target.at(row) > 0 || (target.isOfItself && target.isNowhere(row)) ? 0 : 1),
+    filter: 'affinity',
+    text: rule.text,
+    isHard: !rule.isSoft,
+    placeOf: target.placeOf,
+    note: target.note,
+    // The first task of a service that must be near its own tasks may use any node.
+    excessAt: (row) => (target.at(row) > 0 || (target.includesOwnTasks && target.isNowhere(row)) ? 0 : 1),
   };
 }
 
+/** Unlike an affinity, also counts tasks that are stopping. */
 function antiAffinityRule(rule: Affinity, task: Task, context: RuleContext): PlacementRule {
   const { placeOf, at, note } = affinityTarget(rule, task, context, () => true);
   return { filter: 'anti-affinity', text: rule.text, isHard: !rule.isSoft, placeOf, note, excessAt: at };
 }
 
-/** Returns the anti-affinity rules of an already placed service against this one. */
 function reverseAntiAffinity(
   { service: other, rules }: AntiAffineService,
   service: Service,
@@ -201,12 +208,15 @@ function reverseAntiAffinity(
 ): readonly PlacementRule[] {
   if (other.id === service.id) return [];
   return rules
-    .filter((rule) => rule.isOf(service.spec))
+    .filter((rule) => rule.matches(service.spec))
     .map(({ per, text }) => {
       const placeOf = placeOfProperty(per);
       const counts = countOthers(context, new Set([other.id]), placeOf, () => true);
       return {
-        ...{ filter: 'anti-affinity', text: `${text} of ${other.spec.name}`, isHard: true, placeOf },
+        filter: 'anti-affinity',
+        text: `${text} of ${other.spec.name}`,
+        isHard: true,
+        placeOf,
         excessAt: ({ node }) => counts.get(placeOf(node)) ?? 0,
         note: () => undefined,
       };
@@ -217,7 +227,10 @@ function boundRule({ property, maxSkew, soft }: SpreadBound, context: RuleContex
   const placeOf = placeOfProperty(parseSpread(property));
   const tally = createTally(context.rows(), placeOf, context.isEligible);
   return {
-    ...{ filter: 'spread', text: `${property},max-skew=${maxSkew}`, isHard: soft !== true, placeOf },
+    filter: 'spread',
+    text: `${property},max-skew=${maxSkew}`,
+    isHard: soft !== true,
+    placeOf,
     excessAt: (row) => Math.max(0, tally.at(row) + 1 - tally.least() - maxSkew),
     note: tally.note,
   };
@@ -225,8 +238,8 @@ function boundRule({ property, maxSkew, soft }: SpreadBound, context: RuleContex
 
 /** Returns one rule per property: as few tasks as possible with the same values up to this property. */
 function spreadRules(properties: readonly NodeProperty[], { rows }: RuleContext): readonly PlacementRule[] {
-  return properties.map((property, place) => {
-    const path = properties.slice(0, place + 1).map(placeOfProperty);
+  return properties.map((property, index) => {
+    const path = properties.slice(0, index + 1).map(placeOfProperty);
     const placeOf = (node: Node): string => path.map((placeOfOne) => placeOfOne(node)).join('\0');
     const tally = createTally(rows(), placeOf, () => true);
     const text = `spread=${property.key}${property.label === '' ? '' : `.${property.label}`}`;
@@ -234,23 +247,22 @@ function spreadRules(properties: readonly NodeProperty[], { rows }: RuleContext)
   });
 }
 
-/** The number of tasks of the current service by node value. */
 interface Tally {
   /** Returns the number for the row's value. The row may be a copy without some tasks. */
   at(row: NodeRow): number;
   /** Returns the number on all nodes, using this row for its node. */
   total(row: NodeRow): number;
-  /** Returns the lowest number among the values that count. */
+  /** Returns the lowest number among the values of eligible nodes. */
   least(): number;
   /** Must be called after a task was placed on the row. */
   note(row: NodeRow): void;
 }
 
-/** Counts the tasks on the rows. `counts` selects the nodes whose values the tasks should use. */
+/** Counts the tasks on the rows. `isEligible` selects the nodes whose values the tasks may use. */
 function createTally(
   rows: Iterable<NodeRow>,
   placeOf: (node: Node) => string,
-  counts: (row: NodeRow) => boolean,
+  isEligible: (row: NodeRow) => boolean,
 ): Tally {
   const perValue = new Map<string, number>();
   /** The tasks already included in the sums, by node. */
@@ -260,23 +272,23 @@ function createTally(
   let fewest: number | undefined;
 
   /** Returns the difference between the row and the sums. */
-  const moreOn = (row: NodeRow): number => row.taskCountOfService - (seen.get(row.node.id) ?? 0);
+  const uncounted = (row: NodeRow): number => row.taskCountOfService - (seen.get(row.node.id) ?? 0);
   const note = (row: NodeRow): void => {
-    const more = moreOn(row);
-    if (more === 0) return;
+    const uncountedTasks = uncounted(row);
+    if (uncountedTasks === 0) return;
     const value = placeOf(row.node);
     seen.set(row.node.id, row.taskCountOfService);
-    perValue.set(value, (perValue.get(value) ?? 0) + more);
-    sum += more;
+    perValue.set(value, (perValue.get(value) ?? 0) + uncountedTasks);
+    sum += uncountedTasks;
     fewest = undefined;
   };
   for (const row of rows) {
-    if (counts(row)) values.add(placeOf(row.node));
+    if (isEligible(row)) values.add(placeOf(row.node));
     note(row);
   }
   return {
-    at: (row) => (perValue.get(placeOf(row.node)) ?? 0) + moreOn(row),
-    total: (row) => sum + moreOn(row),
+    at: (row) => (perValue.get(placeOf(row.node)) ?? 0) + uncounted(row),
+    total: (row) => sum + uncounted(row),
     least() {
       fewest ??= Math.min(...[...values].map((value) => perValue.get(value) ?? 0));
       return fewest;

@@ -29,15 +29,15 @@ function freeShare(row: NodeRow): number {
 const TASKS_ON_NODE = 2 ** 24;
 const TASKS_OF_SERVICE = 2 ** 20;
 /** The amount that recent failures add to a rank. */
-const OF_FAILURES = TASKS_OF_SERVICE * TASKS_ON_NODE * 2;
+const FAILURE_RANK = TASKS_OF_SERVICE * TASKS_ON_NODE * 2;
 
 /**
  * Ranks a node for a service: without recent failures, fewest tasks of the service, fewest tasks, has the image, most
  * free resources, ID. Must be called before a row is compared, and after each placement on it.
  */
-export function rankNode(row: NodeRow, failing: ReadonlySet<string>, holding: ReadonlySet<string>): NodeRow {
+export function rankNode(row: NodeRow, failing: ReadonlySet<string>, holders: ReadonlySet<string>): NodeRow {
   const isFailing = failing.size > 0 && failing.has(row.node.id) ? 1 : 0;
-  const lacksImage = holding.size > 0 && holding.has(row.node.id) ? 0 : 1;
+  const lacksImage = holders.size > 0 && holders.has(row.node.id) ? 0 : 1;
   row.rank =
     ((isFailing * TASKS_OF_SERVICE + row.taskCountOfService) * TASKS_ON_NODE + row.taskCount) * 2 +
     lacksImage;
@@ -53,9 +53,8 @@ export function compareNodes(left: NodeRow, right: NodeRow): number {
   return left.rank - right.rank || compareByRoom(left, right);
 }
 
-/** Reports whether a ranked node has many recent failures of the service. */
 export function hasFailures({ rank }: NodeRow): boolean {
-  return rank >= OF_FAILURES;
+  return rank >= FAILURE_RANK;
 }
 
 /** Like {@link compareNodes}, but with the fullest node by reservations first. */
@@ -65,10 +64,11 @@ export function comparePacked(left: NodeRow, right: NodeRow): number {
 }
 
 interface Level {
-  /** Until the level is sorted, it may contain removed rows, and returned ones twice. */
+  /** Until the level is sorted, it may contain rows that left it, and rows that returned twice. */
   rows: NodeRow[];
-  left: number;
-  isOrdered: boolean;
+  /** The number of rows that left the level since it was sorted. */
+  leftCount: number;
+  isSorted: boolean;
 }
 
 /** The open nodes by number of tasks, to find the least loaded ones. Levels are only sorted when needed. */
@@ -76,36 +76,35 @@ export type Levels = Map<number, Level>;
 
 const NO_LEVEL = -1;
 
-/** Moves a row to its level. Must be called whenever its counts have changed. */
-export function settleInLevels(levels: Levels, row: NodeRow): void {
+/** Must be called whenever the counts of the row have changed. */
+export function updateLevel(levels: Levels, row: NodeRow): void {
   row.freeShare = freeShare(row);
-  const isMoved = row.levelShare !== row.freeShare;
+  const isShareChanged = row.levelShare !== row.freeShare;
   row.levelShare = row.freeShare;
   const number = row.isOpen ? row.taskCount : NO_LEVEL;
   if (number !== row.level) {
-    leaveLevels(levels, row);
+    leaveLevel(levels, row);
     if (number === NO_LEVEL) return;
     const level = levels.get(number);
-    if (level === undefined) levels.set(number, { rows: [row], left: 0, isOrdered: true });
+    if (level === undefined) levels.set(number, { rows: [row], leftCount: 0, isSorted: true });
     else {
       level.rows.push(row);
-      level.isOrdered = false;
+      level.isSorted = false;
     }
     row.level = number;
-  } else if (isMoved) {
+  } else if (isShareChanged) {
     const level = levels.get(number);
-    if (level !== undefined) level.isOrdered = false;
+    if (level !== undefined) level.isSorted = false;
   }
 }
 
-/** Removes a row from its level. */
-export function leaveLevels(levels: Levels, row: NodeRow): void {
+export function leaveLevel(levels: Levels, row: NodeRow): void {
   const level = levels.get(row.level);
   row.level = NO_LEVEL;
   if (level === undefined) return;
-  level.left += 1;
-  // Removed rows are skipped on each read, so they must not become the majority.
-  if (2 * level.left > level.rows.length) level.isOrdered = false;
+  level.leftCount += 1;
+  // Each read skips the rows that left, so they must not become the majority.
+  if (2 * level.leftCount > level.rows.length) level.isSorted = false;
 }
 
 /** Returns the open nodes: fewest tasks first, then most free resources, then ID. */
@@ -113,17 +112,17 @@ export function* leastLoadedFirst(levels: Levels): Generator<NodeRow, undefined>
   for (const number of [...levels.keys()].sort((left, right) => left - right)) {
     const level = levels.get(number);
     if (level === undefined) continue;
-    if (!level.isOrdered) putInOrder(level, number);
+    if (!level.isSorted) sortLevel(level, number);
     if (level.rows.length === 0) levels.delete(number);
     for (const row of level.rows) if (row.level === number) yield row;
   }
 }
 
-function putInOrder(level: Level, number: number): void {
+function sortLevel(level: Level, number: number): void {
   const rows = level.rows.filter((row) => row.level === number).sort(compareByRoom);
-  level.rows = level.left === 0 ? rows : rows.filter((row, place) => row !== rows[place - 1]);
-  level.left = 0;
-  level.isOrdered = true;
+  level.rows = level.leftCount === 0 ? rows : rows.filter((row, index) => row !== rows[index - 1]);
+  level.leftCount = 0;
+  level.isSorted = true;
 }
 
 /** A binary heap in an array, with the first item in order at index 0. */
@@ -178,8 +177,8 @@ export function addToHeap<T>(heap: Heap<T>, item: T): void {
   siftUp(heap, heap.items.length - 1);
 }
 
-/** Adds, moves or removes an item after a change. Fast for the first one. */
-export function settleInHeap<T>(heap: Heap<T>, item: T, stays: boolean): void {
+/** Adds, moves or removes an item after a change. Fast for the first item of the heap. */
+export function updateHeap<T>(heap: Heap<T>, item: T, stays: boolean): void {
   const { items } = heap;
   const index = items.indexOf(item);
   if (index < 0) {

@@ -1,14 +1,14 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
-import { nodeName } from '../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, Task, TaskStatus } from '../../lib/domain/objects.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import { affinitiesOf } from '../../lib/placement/placement.ts';
 import {
-  createSlotMates,
+  createSiblingsOf,
   HELP_FOR_START_FIRST,
   isHeldUp,
-  type SlotMates,
-} from '../../lib/services/slot-mates.ts';
+  type SiblingsOf,
+} from '../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { arrivingVolume } from '../store/core/volume-places.ts';
 import type { Decide, Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
@@ -29,19 +29,25 @@ import {
   type NodeRows,
   rowHolding,
   setRow,
-  withGenericWish,
   withNodeRows,
+  withRequestedGeneric,
   withWholeRows,
 } from './node-rows.ts';
 import type { PlacementRule } from './placement-rules.ts';
-import { nodesWithFailures, settleInLevels } from './ranking.ts';
-import { hasLowerPriority, isOn, occupyInTurn, rowInTurn, withoutTasks } from './taking-turns.ts';
+import { nodesWithFailures, updateLevel } from './ranking.ts';
+import {
+  hasLowerPriority,
+  isOn,
+  occupyReplacing,
+  rowWithoutReplaced,
+  withoutTasks,
+} from './replacement-rows.ts';
 
 export interface SchedulingPass {
   readonly view: StoreView;
   readonly context: DecisionContext;
   readonly rows: NodeRows;
-  readonly matesOf: SlotMates;
+  readonly siblingsOf: SiblingsOf;
   readonly budget: ChangeBudget;
   readonly decided: DecidedTasks;
   /** The status of all tasks placed in this pass. */
@@ -88,7 +94,7 @@ function assign(
   { demand }: Group,
   task: Task,
   row: NodeRow,
-  mates: readonly Task[],
+  siblings: readonly Task[],
 ): void {
   const placed = {
     ...task,
@@ -96,12 +102,12 @@ function assign(
     status: pass.assigned,
     statusAppliedAtMs: pass.context.nowMs,
   };
-  const given = chooseGeneric(rowInTurn(row, task, mates).freeGeneric, demand.generic);
-  const whole = given === undefined ? placed : { ...placed, assignedGeneric: given };
+  const generic = chooseGeneric(rowWithoutReplaced(row, task, siblings).freeGeneric, demand.generic);
+  const assigned = generic === undefined ? placed : { ...placed, assignedGeneric: generic };
   touch(pass, row);
-  occupyInTurn(row, whole, mates);
+  occupyReplacing(row, assigned, siblings);
   for (const rule of pass.rules) rule.note(row);
-  putWithin(pass.budget, whole);
+  putWithin(pass.budget, assigned);
 }
 
 /** Records why a task is waiting if that changed, with a hint when the running task that it replaces blocks it. */
@@ -112,29 +118,28 @@ function keepWaiting(pass: SchedulingPass, task: Task, problem: string): void {
   const isRelated =
     affinity !== undefined || antiAffinity !== undefined || antiAffine.size + priorities.size > 0;
   pass.waitsFor = isRelated ? 'anything' : (pass.waitsFor ?? 'nodes');
-  const reason = isBlockedByMate(pass, task) ? `${problem}; ${HELP_FOR_START_FIRST}` : problem;
+  const reason = isBlockedBySibling(pass, task) ? `${problem}; ${HELP_FOR_START_FIRST}` : problem;
   if (task.status.message === reason && task.status.error === reason) return;
   const status: TaskStatus = { ...task.status, message: reason, error: reason };
   putWithin(pass.budget, { ...task, status, statusAppliedAtMs: pass.context.nowMs });
 }
 
-function isBlockedByMate(pass: SchedulingPass, task: Task): boolean {
-  return pass.matesOf(task).some((mate) => {
-    const row = pass.rows.byId.get(mate.nodeId);
-    if (row === undefined || !isOn(row, mate) || !isHeldUp(task, mate)) return false;
-    return groupOf(pass, task).refusalOf(withoutTasks(row, [mate])) === undefined;
+function isBlockedBySibling(pass: SchedulingPass, task: Task): boolean {
+  return pass.siblingsOf(task).some((sibling) => {
+    const row = pass.rows.byId.get(sibling.nodeId);
+    if (row === undefined || !isOn(row, sibling) || !isHeldUp(task, sibling)) return false;
+    return groupOf(pass, task).refusalOf(withoutTasks(row, [sibling])) === undefined;
   });
 }
 
-/** Returns the message of a task that waits for preempted tasks to stop. */
-function waitsForRoom(node: Node): string {
+function roomMessage(node: Node): string {
   return `waiting for room on ${nodeName(node)}, where other tasks are stopping`;
 }
 
-function preemptionContext({ view, matesOf, decided, rows }: SchedulingPass): PreemptionContext {
+function preemptionContext({ view, siblingsOf, decided, rows }: SchedulingPass): PreemptionContext {
   const { priorities } = rows.services;
   return {
-    matesOf,
+    siblingsOf,
     decided,
     priorityOf: (serviceId) => priorities.get(serviceId) ?? 0,
     affinityChecksOf: ({ spec }) =>
@@ -142,7 +147,7 @@ function preemptionContext({ view, matesOf, decided, rows }: SchedulingPass): Pr
         .near.filter(({ isSoft }) => !isSoft)
         .map((rule) => ({ serviceId }) => {
           const service = view.services.get(serviceId);
-          return service !== undefined && rule.isOf(service.spec);
+          return service !== undefined && rule.matches(service.spec);
         }),
   };
 }
@@ -172,7 +177,7 @@ function preempt(pass: SchedulingPass, task: Task, search: PreemptionSearch | un
     const status = { ...victim.status, message };
     putWithin(pass.budget, { ...victim, desiredState: 'SHUTDOWN', status, madeRoomFor });
   }
-  const message = waitsForRoom(plan.node);
+  const message = roomMessage(plan.node);
   const status = { ...task.status, message, error: message };
   const nominated: Task = {
     ...task,
@@ -183,7 +188,7 @@ function preempt(pass: SchedulingPass, task: Task, search: PreemptionSearch | un
   };
   putWithin(pass.budget, nominated);
   touch(pass, row);
-  occupy(row, withGenericWish(nominated));
+  occupy(row, withRequestedGeneric(nominated));
   for (const rule of pass.rules) rule.note(row);
   pass.waitsFor ??= 'nodes';
   return true;
@@ -192,33 +197,33 @@ function preempt(pass: SchedulingPass, task: Task, search: PreemptionSearch | un
 /** Assigns a task to its reserved node once the preempted tasks have stopped. */
 function scheduleNominated(pass: SchedulingPass, task: Task): void {
   const { rows, budget } = pass;
-  const kept = rows.byId.get(task.nodeId);
+  const reserved = rows.byId.get(task.nodeId);
   const group = groupOf(pass, task);
-  if (kept !== undefined) {
+  if (reserved !== undefined) {
     const others = pass.decided.tasksOnNode(task.nodeId).filter(({ id }) => id !== task.id);
-    const row = rowHolding(kept.node, others, pass.matesOf);
+    const row = rowHolding(reserved.node, others, pass.siblingsOf);
     row.taskCountOfService = others.filter((other) => isCounted(other, task.serviceId)).length;
     if (group.refusalOf(row) === undefined) {
-      const place = rows.counted.indexOf(kept);
-      if (place >= 0) rows.counted.splice(place, 1);
+      const index = rows.counted.indexOf(reserved);
+      if (index >= 0) rows.counted.splice(index, 1);
       if (row.taskCountOfService > 0) rows.counted.push(row);
       setRow(rows, row);
-      const { awaitsRoom: _over, ...ready } = task;
+      const { awaitsRoom: _, ...ready } = task;
       assign(pass, group, ready, row, []);
       return;
     }
-    const plan = planPreemption(preemptionContext(pass), kept.node, task, group.refusalOf);
+    const plan = planPreemption(preemptionContext(pass), reserved.node, task, group.refusalOf);
     if (plan?.victims.length === 0) {
-      keepWaiting(pass, task, waitsForRoom(kept.node));
+      keepWaiting(pass, task, roomMessage(reserved.node));
       return;
     }
-    // The row includes this reservation until the next pass.
-    rows.touched.push(kept);
-    kept.isTouched = true;
+    // The row still includes this reservation, so the next pass computes it again.
+    rows.touched.push(reserved);
+    reserved.isTouched = true;
   }
   // The reservation is no longer valid: look for another node.
-  const { awaitsRoom: _broken, ...free } = task;
-  putWithin(budget, task.slot === 0 ? free : { ...free, nodeId: '' });
+  const { awaitsRoom: _, ...others } = task;
+  putWithin(budget, task.slot === 0 ? others : { ...others, nodeId: '' });
 }
 
 /** Checks the given node of a global service's task. */
@@ -229,32 +234,36 @@ function schedulePreassigned(pass: SchedulingPass, task: Task): void {
     return;
   }
   const group = groupOf(pass, task);
-  const mates = pass.matesOf(task);
-  const reason = group.refusalOf(rowInTurn(row, task, mates));
-  if (reason === undefined) assign(pass, group, task, row, mates);
+  const siblings = pass.siblingsOf(task);
+  const reason = group.refusalOf(rowWithoutReplaced(row, task, siblings));
+  if (reason === undefined) assign(pass, group, task, row, siblings);
   else if (!preempt(pass, task, startPreemptionSearch(pass, task, group.refusalOf, [row])))
     keepWaiting(pass, task, explain(countRefusals([reason])));
 }
 
 /** Returns the nodes of the tasks that this one replaces, without those tasks. */
-function placesInTurn(pass: SchedulingPass, task: Task, mates: readonly Task[]): readonly PlaceInTurn[] {
-  if (mates.length === 0) return NO_PLACES;
-  return [...new Set(mates.map(({ nodeId }) => nodeId))].flatMap((nodeId) => {
+function replacedPlaces(
+  pass: SchedulingPass,
+  task: Task,
+  siblings: readonly Task[],
+): readonly ReplacedPlace[] {
+  if (siblings.length === 0) return NO_PLACES;
+  return [...new Set(siblings.map(({ nodeId }) => nodeId))].flatMap((nodeId) => {
     const row = pass.rows.byId.get(nodeId);
     if (row === undefined) return [];
-    const alone = rowInTurn(row, task, mates);
-    return alone === row ? [] : [{ row, alone }];
+    const withoutReplaced = rowWithoutReplaced(row, task, siblings);
+    return withoutReplaced === row ? [] : [{ row, withoutReplaced }];
   });
 }
 
-interface PlaceInTurn {
+interface ReplacedPlace {
   readonly row: NodeRow;
-  readonly alone: NodeRow;
+  readonly withoutReplaced: NodeRow;
 }
 
-const NO_PLACES: readonly PlaceInTurn[] = [];
+const NO_PLACES: readonly ReplacedPlace[] = [];
 
-/** Returns the candidate nodes for a task. The tasks of its service must have been counted. */
+/** The tasks of the service must have been counted. */
 export function candidatesOf(
   { view, context, rows }: Pick<SchedulingPass, 'view' | 'context' | 'rows'>,
   { demand, refusalOf }: Group,
@@ -277,17 +286,17 @@ function scheduleGroup(pass: SchedulingPass, tasks: readonly Task[]): void {
   let search: PreemptionSearch | undefined;
   for (const task of tasks) {
     if (isBudgetSpent(pass.budget)) return;
-    const mates = pass.matesOf(task);
-    const places = placesInTurn(pass, task, mates);
+    const siblings = pass.siblingsOf(task);
+    const places = replacedPlaces(pass, task, siblings);
     const row = bestOf(candidates, places, refusalOf);
     if (row === undefined) {
       search ??= startPreemptionSearch(pass, task, refusalOf, pass.rows.byId.values());
       if (preempt(pass, task, search)) continue;
       refusals ??= countRefusals([...pass.rows.byId.values()].map(refusalOf));
-      keepWaiting(pass, task, explain(inTurn(refusals, refusalOf, places)));
+      keepWaiting(pass, task, explain(adjustRefusals(refusals, refusalOf, places)));
       continue;
     }
-    assign(pass, group, task, row, mates);
+    assign(pass, group, task, row, siblings);
     candidates.renew(row);
   }
 }
@@ -295,29 +304,30 @@ function scheduleGroup(pass: SchedulingPass, tasks: readonly Task[]): void {
 /** Returns the best candidate, or the node of a replaced task if that is at least as good. */
 function bestOf(
   candidates: Candidates,
-  places: readonly PlaceInTurn[],
+  places: readonly ReplacedPlace[],
   refusalOf: NodeCheck,
 ): NodeRow | undefined {
   const best = candidates.best();
   if (places.length === 0) return best;
-  const own = places.filter(({ alone }) => refusalOf(alone) === undefined);
-  for (const { alone } of own) candidates.rank(alone);
-  const [first] = own.sort((left, right) => candidates.compare(left.alone, right.alone));
-  return first !== undefined && (best === undefined || candidates.compare(first.alone, best) <= 0)
+  const own = places.filter(({ withoutReplaced }) => refusalOf(withoutReplaced) === undefined);
+  for (const { withoutReplaced } of own) candidates.rank(withoutReplaced);
+  const [first] = own.sort((left, right) => candidates.compare(left.withoutReplaced, right.withoutReplaced));
+  return first !== undefined && (best === undefined || candidates.compare(first.withoutReplaced, best) <= 0)
     ? first.row
     : best;
 }
 
 /** Adjusts the refusal counts for a task that replaces others on some nodes. */
-function inTurn(
+function adjustRefusals(
   refusals: ReadonlyMap<string, number>,
   refusalOf: NodeCheck,
-  places: readonly PlaceInTurn[],
+  places: readonly ReplacedPlace[],
 ): ReadonlyMap<string, number> {
   if (places.length === 0) return refusals;
   const counts = new Map(refusals);
-  for (const { row, alone } of places) {
-    const [before, after] = [refusalOf(row), refusalOf(alone)];
+  for (const { row, withoutReplaced } of places) {
+    const before = refusalOf(row);
+    const after = refusalOf(withoutReplaced);
     if (before === after || before === undefined || after === undefined) continue;
     counts.set(before, (counts.get(before) ?? 0) - 1);
     counts.set(after, (counts.get(after) ?? 0) + 1);
@@ -337,6 +347,7 @@ function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
   let last: Task | undefined;
   let group: Task[] = [];
   for (const task of tasks) {
+    // Most tasks belong to the same group as the previous one, so their key is not needed.
     const isSame = last?.specVersion === task.specVersion && last.ports === task.ports;
     if (!isSame) {
       const key = groupKey(task);
@@ -352,31 +363,31 @@ function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
 function scheduleService(pass: SchedulingPass, serviceId: string): void {
   const { rows } = pass;
   pass.rules.length = 0;
-  countTasksOf(pass.view, rows, pass.matesOf, serviceId);
+  countTasksOf(pass.view, rows, pass.siblingsOf, serviceId);
   const unplaced: Task[] = [];
   for (const task of pass.view.pendingTasks.of(serviceId)) {
     if (isBudgetSpent(pass.budget)) break;
-    const arriving = task.slot === 0 ? undefined : arrivingVolume(pass.view, task.spec);
-    // Only a task that is held until then may be prepared beside the incomplete volume.
-    if (arriving !== undefined && task.desiredState === 'RUNNING') {
-      keepWaiting(pass, task, `volume ${arriving.spec.name} is being moved to another node`);
+    const movingVolume = task.slot === 0 ? undefined : arrivingVolume(pass.view, task.spec);
+    // A task that only starts after the move may be prepared on the new node before the volume is complete.
+    if (movingVolume !== undefined && task.desiredState === 'RUNNING') {
+      keepWaiting(pass, task, `volume ${movingVolume.spec.name} is being moved to another node`);
     } else if (task.awaitsRoom === true) scheduleNominated(pass, task);
     else if (task.nodeId === '') unplaced.push(task);
     else schedulePreassigned(pass, task);
   }
   for (const tasks of groupsOf(unplaced)) {
-    for (const row of rows.counted) settleInLevels(rows.levels, row);
+    for (const row of rows.counted) updateLevel(rows.levels, row);
     if (!isBudgetSpent(pass.budget)) scheduleGroup(pass, tasks);
   }
-  for (const row of rows.counted) settleInLevels(rows.levels, row);
+  for (const row of rows.counted) updateLevel(rows.levels, row);
 }
 
-/** Returns the services with tasks to schedule. Any released resource may be what a waiting one needs. */
+/** Returns the services whose waiting tasks must be checked: all after a release of resources. */
 function servicesToPlace(view: StoreView, focus: Focus | undefined): readonly string[] {
   const waiting = [...view.pendingTasks.services()];
   if (focus === undefined || focus.isWide || waiting.length === 0) return waiting;
   const { services } = focus;
-  // A service with a lower priority than before may make room for any other.
+  // The tasks of a service with negative priority may make room for those of any other.
   if ([...services].some((id) => (view.services.get(id)?.spec.priority ?? 0) < 0)) return waiting;
   return waiting.filter((id) => services.has(id));
 }
@@ -395,17 +406,20 @@ function byPriority(serviceIds: readonly string[], { services }: NodeRows): read
 export const decideScheduling: Decide = (view, context, focus) => {
   const services = servicesToPlace(view, focus);
   if (services.length === 0) return { changes: [] };
-  const matesOf = createSlotMates((serviceId) => view.tasksOfService(serviceId));
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const budget = emptyBudget();
   const unfinished: string[] = [];
-  let waitsFor: Decision['waitsFor'];
   const run = focus === undefined ? withWholeRows : withNodeRows;
-  run(view, matesOf, (rows) => {
-    const { nowMs } = context;
-    const assigned: TaskStatus = { state: 'ASSIGNED', timestampMs: nowMs, message: 'assigned to a node' };
-    const groups = new Map<string, Group>();
+  return run(view, siblingsOf, (rows) => {
     const pass: SchedulingPass = {
-      ...{ view, context, rows, matesOf, budget, assigned, groups, waitsFor },
+      view,
+      context,
+      rows,
+      siblingsOf,
+      budget,
+      assigned: { state: 'ASSIGNED', timestampMs: context.nowMs, message: 'assigned to a node' },
+      groups: new Map(),
+      waitsFor: undefined,
       decided: createDecided(view, budget.changes),
       rules: [],
     };
@@ -413,7 +427,7 @@ export const decideScheduling: Decide = (view, context, focus) => {
       if (!isBudgetSpent(budget)) scheduleService(pass, serviceId);
       if (isBudgetSpent(budget)) unfinished.push(serviceId);
     }
-    waitsFor = pass.waitsFor;
+    const { waitsFor } = pass;
+    return { changes: budget.changes, unfinished, ...(waitsFor === undefined ? {} : { waitsFor }) };
   });
-  return { changes: budget.changes, unfinished, ...(waitsFor === undefined ? {} : { waitsFor }) };
 };

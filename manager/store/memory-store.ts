@@ -3,9 +3,8 @@ import { assert, describeError, ensureError, SkepError } from '../../lib/errors.
 import type { Log } from '../../lib/seams.ts';
 import { formatOfKind, LOG_FORMAT, SECOND_FORMAT } from '../../proto/log-format.ts';
 import { loggedTransactionCodec, type Transaction } from '../../proto/messages.ts';
-import { createPendingState, type PendingState } from './core/draft.ts';
 import { objectsOf } from './core/indexes.ts';
-import { type Before, readBack, readEntry, withEdits } from './core/logged-changes.ts';
+import { asReadFromLog, type PreviousState, readEntry, withEdits } from './core/logged-changes.ts';
 import { commonFormat, withoutLaterFields } from './core/manager-formats.ts';
 import {
   applyTransaction,
@@ -18,63 +17,69 @@ import {
 import {
   addChanges,
   createPendingEntry,
+  createPendingState,
   hasRoom,
   MAX_CHANGES_PER_ENTRY,
   MAX_ENTRY_BYTES,
-  moveEntry,
   type PendingEntry,
+  type PendingState,
+  reapplyEntry,
   type Waiter,
 } from './core/pending-entry.ts';
 import { decodePart, encodeParts, notLeading, type Restoration } from './replica.ts';
-import type { Proposer, Store, StoreView } from './store.ts';
+import { mayAffect, type Proposer, type Store, type StoreView } from './store.ts';
 
-/** The limit of proposed entries that are not applied yet. More would only wait for the disk. */
+/** The limit of proposed log entries that are not applied yet. More entries would only wait for the disk. */
 const MAX_ENTRIES_IN_FLIGHT = 8;
-/** The limit of entries that wait to be proposed; more updates are refused instead of held in memory. */
+/** The limit of log entries that wait to be proposed. When it is reached, updates are refused. */
 const MAX_ENTRIES_WAITING = 64;
 
 export interface StoreOptions {
-  /** Absent until {@link ReplicatedStore.connect}. */
+  /** Absent if {@link ReplicatedStore.connect} provides it later. */
   readonly proposer?: Proposer;
   readonly nowMs: () => number;
   readonly log: Log;
-  /** Runs the callback after the current turn; default: `setImmediate`. */
+  /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
   readonly defer?: (callback: () => void) => void;
 }
 
-/** The interface of the store for consensus. */
 export interface ReplicatedStore extends Store {
-  /** Connects the store to consensus, which first replays its log into it. Until then no changes are possible. */
+  /** Sets the proposer, which first applies the entries of its log. Before this call, no updates are possible. */
   connect(proposer: Proposer): void;
   /** Applies a committed entry; indexes must increase. Throws DATA_LOSS when the entry is invalid. */
   apply(entry: Uint8Array, index: number): void;
-  /** Returns the state at the last applied entry, encoded part by part as it is read. */
+  /** Returns the state after the last applied entry. Each part is encoded when it is read. */
   snapshot(): Iterable<Uint8Array>;
-  /** Starts to replace everything by a snapshot taken at `index`; pending updates are rejected at its end. */
+  /**
+   * Begins to replace the state by the snapshot of entry `index`. When it is complete, pending updates are rejected.
+   */
   restore(index: number): Restoration;
   /** Rejects waiting and future updates. */
   close(): void;
 }
 
 /**
- * Creates a store in memory, whose changes go through `proposer` first. The proposer must keep the order: an entry is
- * committed only after all those proposed before it.
+ * Creates a store in memory. Its changes are first proposed as log entries, and applied when these are committed. The
+ * proposer must keep the order: an entry is committed only after all those proposed before it.
  */
 export function createStore(options: StoreOptions): ReplicatedStore {
   const { nowMs, log, defer = setImmediate } = options;
   let { proposer } = options;
   let state: MemoryState = createState();
   let view: StoreView = viewOfState(state);
-  /** Only set on a leader that makes changes. Recreated after each entry that was not applied as proposed. */
-  let ahead: PendingState | undefined;
-  /** The format that every manager supports; undefined after a change of a node. */
-  let format: number | undefined;
+  /**
+   * Only set on a leader that makes changes. Created again when something else than the pending entries was applied.
+   */
+  let pendingState: PendingState | undefined;
+  /** The newest log format that every manager can read; undefined when it must be determined again. */
+  let commonLogFormat: number | undefined;
+  /** The entries that were proposed and are not applied yet. */
   let inFlight: PendingEntry[] = [];
-  /** Only the last one is still being filled. */
+  /** The entries to propose next. Updates are added to the last one. */
   let waiting: PendingEntry[] = [];
   let flushIsScheduled = false;
   let isClosed = false;
-  /** The newest time of any entry: the store's times never decrease, even if a clock does or the leader changes. */
+  /** Times in the store never decrease, even if a clock is set back or the leader changes. */
   let latestTimeMs = 0;
   const listeners = new Set<Parameters<Store['watch']>[0]>();
 
@@ -83,62 +88,65 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     return latestTimeMs;
   };
 
-  const currentAhead = (): PendingState => {
-    if (ahead === undefined) {
-      ahead = createPendingState(state);
-      format = undefined;
+  const currentPendingState = (): PendingState => {
+    if (pendingState === undefined) {
+      pendingState = createPendingState(state);
+      commonLogFormat = undefined;
       for (const entry of [...inFlight, ...waiting]) {
-        entry.index = ahead.view.index + 1;
-        // The state differs from the one used for the decision, so an edit may have another result.
-        if (entry.bytes === undefined) moveEntry(entry, ahead);
-        else entry.happened = [...ahead.add(decodeEntry(entry.bytes, entry.index, ahead.view), entry.index)];
+        const index = pendingState.view.index + 1;
+        entry.expectedIndex = index;
+        if (entry.bytes === undefined) {
+          reapplyEntry(entry, pendingState);
+          continue;
+        }
+        // A proposed entry can no longer change, but its task edits may have another result in the new state.
+        const transaction = decodeEntry(entry.bytes, index, pendingState.view);
+        entry.changes = [...pendingState.add(transaction, index)];
       }
     }
-    return ahead;
+    return pendingState;
   };
 
-  const entryWithRoom = (changeCount: number, weight: number, index: number): PendingEntry => {
+  const entryWithRoom = (changeCount: number, bytes: number, expectedIndex: number): PendingEntry => {
     const last = waiting.at(-1);
-    if (last !== undefined && hasRoom(last, changeCount, weight)) return last;
+    if (last !== undefined && hasRoom(last, changeCount, bytes)) return last;
     if (waiting.length >= MAX_ENTRIES_WAITING) {
       throw new SkepError(
         'RESOURCE_EXHAUSTED',
         `${waiting.length} log entries are already waiting for the disk`,
-        {
-          help: 'try again in a moment',
-        },
+        { help: 'try again in a moment' },
       );
     }
-    const entry = createPendingEntry(entryTimeMs(), index);
+    const entry = createPendingEntry(entryTimeMs(), expectedIndex);
     waiting.push(entry);
     return entry;
   };
 
-  const enqueue = (proposed: readonly Change[], waiter: Waiter): void => {
-    if (proposed.length > MAX_CHANGES_PER_ENTRY) throw tooManyChanges(proposed.length);
-    const current = currentAhead();
-    const known = mayWrite(LOG_FORMAT)
-      ? proposed
-      : proposed.map((change) => withoutLaterFields(current.view, change));
-    const { changes, weight } = readBack(known, current.view, mayWrite(SECOND_FORMAT));
-    if (weight > MAX_ENTRY_BYTES) throw tooManyBytes(weight, changes.length);
-    const entry = entryWithRoom(changes.length, weight, current.view.index + 1);
-    entry.weight += weight;
+  const enqueue = (decided: readonly Change[], waiter: Waiter): void => {
+    if (decided.length > MAX_CHANGES_PER_ENTRY) throw tooManyChanges(decided.length);
+    const pending = currentPendingState();
+    const readable = isReadableByAll(LOG_FORMAT)
+      ? decided
+      : decided.map((change) => withoutLaterFields(pending.view, change));
+    const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(SECOND_FORMAT));
+    if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
+    const entry = entryWithRoom(changes.length, bytes, pending.view.index + 1);
+    entry.estimatedBytes += bytes;
     entry.waiters.push(waiter);
-    addChanges(entry, changes, current);
-    if (changes.some(isOfNode)) format = undefined;
+    addChanges(entry, changes, pending);
+    if (mayAffect(changes, 'node')) commonLogFormat = undefined;
     scheduleFlush();
   };
 
-  const mayWrite = (wanted: number): boolean => {
-    format ??= commonFormat(currentAhead().view);
-    return format >= wanted;
+  const isReadableByAll = (format: number): boolean => {
+    commonLogFormat ??= commonFormat(currentPendingState().view);
+    return commonLogFormat >= format;
   };
 
-  /** Existing objects were written when every manager supported them, so they can always be removed. */
+  /** Throws if a manager cannot store one of the new objects. Existing objects can always be removed. */
   const checkKinds = (changes: readonly Change[]): void => {
     for (const change of changes) {
-      if (change.kind !== 'put' || mayWrite(formatOfKind(change.object.kind))) continue;
+      if (change.kind !== 'put' || isReadableByAll(formatOfKind(change.object.kind))) continue;
       const what = `cannot store a ${change.object.kind}: not every manager has reported support for it`;
       throw new SkepError('FAILED_PRECONDITION', what, {
         help: 'upgrade all managers; a manager that just joined reports it shortly',
@@ -146,9 +154,9 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     }
   };
 
-  const encodeEntry = ({ happened, before, proposedAtMs }: PendingEntry): Uint8Array => {
-    const changes = mayWrite(SECOND_FORMAT) ? withEdits(happened, before) : happened;
-    return loggedTransactionCodec.encode({ changes, proposedAtMs });
+  const encodeEntry = ({ changes, previousTasks, proposedAtMs }: PendingEntry): Uint8Array => {
+    const logged = isReadableByAll(SECOND_FORMAT) ? withEdits(changes, previousTasks) : changes;
+    return loggedTransactionCodec.encode({ changes: logged, proposedAtMs });
   };
 
   const scheduleFlush = (): void => {
@@ -183,50 +191,53 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     if (!isClosed) flush();
   };
 
-  /** Rejects the entry and every later one: they were decided on a state that was never reached. */
+  /** Rejects the updates of the entry and of all later ones, because these are based on a state that does not exist. */
   const failFrom = (entry: PendingEntry, error: Error): void => {
-    const place = inFlight.indexOf(entry);
-    const lost = place < 0 ? [entry] : [...inFlight.slice(place), ...waiting];
-    if (place >= 0) {
-      inFlight = inFlight.slice(0, place);
+    const position = inFlight.indexOf(entry);
+    const lost = position < 0 ? [entry] : [...inFlight.slice(position), ...waiting];
+    if (position >= 0) {
+      inFlight = inFlight.slice(0, position);
       waiting = [];
-      ahead = undefined;
+      pendingState = undefined;
     }
-    for (const { waiters } of lost) for (const waiter of waiters) waiter.reject(error);
+    rejectEntries(lost, error);
   };
 
   const failAll = (error: Error): void => {
     const lost = [...inFlight, ...waiting];
     inFlight = [];
     waiting = [];
-    ahead = undefined;
-    for (const { waiters } of lost) for (const waiter of waiters) waiter.reject(error);
+    pendingState = undefined;
+    rejectEntries(lost, error);
   };
 
-  /** Reuses the changes computed for the proposal, because all earlier entries were applied as proposed. */
-  const applyOwn = (own: PendingEntry, current: PendingState, index: number): readonly Change[] => {
+  /**
+   * Applies an entry of this manager. The changes in the pending state are correct, because all earlier entries were
+   * applied as proposed.
+   */
+  const applyOwn = (own: PendingEntry, pending: PendingState, index: number): readonly Change[] => {
     latestTimeMs = Math.max(latestTimeMs, own.proposedAtMs);
-    if (own.index === index) {
-      copyChanges(state, own.happened, index);
-      return own.happened;
+    if (own.expectedIndex === index) {
+      copyChanges(state, own.changes, index);
+      return own.changes;
     }
-    const happened = own.happened.map((change) => withVersion(change, index));
-    copyChanges(state, happened, index);
-    current.confirm(happened, own.index, index, inFlight.length + waiting.length);
-    return happened;
+    const changes = own.changes.map((change) => withVersion(change, index));
+    copyChanges(state, changes, index);
+    pending.confirm(changes, own.expectedIndex, index, inFlight.length + waiting.length);
+    return changes;
   };
 
   const applyOther = (transaction: Transaction, index: number): readonly Change[] => {
     latestTimeMs = Math.max(latestTimeMs, transaction.proposedAtMs);
-    // Later decisions must see the new state.
-    ahead = undefined;
+    // The pending state does not contain these changes.
+    pendingState = undefined;
     return applyTransaction(state, transaction, index);
   };
 
-  const notify = (changes: readonly Change[], index: number, decidedAtMs: number): void => {
+  const notify = (changes: readonly Change[], index: number, proposedAtMs: number): void => {
     for (const listener of [...listeners]) {
       try {
-        listener(changes, index, decidedAtMs);
+        listener(changes, index, proposedAtMs);
       } catch (thrown) {
         log('error', 'A store listener failed.', { index, error: describeError(thrown) });
       }
@@ -244,39 +255,40 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       new Promise((resolve, reject) => {
         if (isClosed) throw new SkepError('UNAVAILABLE', 'this manager is stopping');
         if (proposer?.isLeader() !== true) throw notLeading();
-        const current = currentAhead().view;
-        const changes = decide(current);
-        checkChanges(changes, current);
+        const pendingView = currentPendingState().view;
+        const changes = decide(pendingView);
+        checkChanges(changes, pendingView);
         checkKinds(changes);
         if (changes.length > 0) {
           enqueue(changes, { resolve, reject });
           return;
         }
-        // The decision may depend on pending changes, so "nothing to do" is only certain once those are durable.
-        const newest = waiting.at(-1) ?? inFlight.at(-1);
-        if (newest === undefined) resolve(state.index);
-        else newest.waiters.push({ resolve, reject });
+        // The decision to change nothing may depend on pending entries, so wait until these are applied.
+        const lastEntry = waiting.at(-1) ?? inFlight.at(-1);
+        if (lastEntry === undefined) resolve(state.index);
+        else lastEntry.waiters.push({ resolve, reject });
       }),
 
     watch(listener) {
-      const own: typeof listener = (...change) => listener(...change);
-      listeners.add(own);
-      return () => listeners.delete(own);
+      // A new function, so that the same listener can be added twice.
+      const added: typeof listener = (...change) => listener(...change);
+      listeners.add(added);
+      return () => listeners.delete(added);
     },
 
     apply(bytes, index) {
-      const first = inFlight[0];
-      const own = first?.bytes !== undefined && Buffer.compare(first.bytes, bytes) === 0 ? first : undefined;
-      if (own !== undefined) inFlight.shift();
-      if (own !== undefined && ahead !== undefined) {
-        notify(applyOwn(own, ahead, index), index, own.proposedAtMs);
+      const [first] = inFlight;
+      const isOwn = first?.bytes !== undefined && Buffer.compare(first.bytes, bytes) === 0;
+      if (isOwn) inFlight.shift();
+      if (isOwn && pendingState !== undefined) {
+        notify(applyOwn(first, pendingState, index), index, first.proposedAtMs);
         return;
       }
       const transaction = decodeEntry(bytes, index, view);
       notify(applyOther(transaction, index), index, transaction.proposedAtMs);
     },
 
-    // Objects never change, so a list of the current ones is enough.
+    // Objects are replaced and never modified, so a list of the current ones is enough.
     snapshot: () => encodeParts([...objectsOf(view)]),
 
     restore(index) {
@@ -305,6 +317,10 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   };
 }
 
+function rejectEntries(entries: readonly PendingEntry[], error: Error): void {
+  for (const { waiters } of entries) for (const waiter of waiters) waiter.reject(error);
+}
+
 function checkChanges(changes: readonly Change[], view: StoreView): void {
   for (const change of changes) {
     const id = change.kind === 'put' ? change.object.id : change.id;
@@ -324,25 +340,21 @@ function tooManyChanges(count: number): SkepError {
   );
 }
 
-function tooManyBytes(weight: number, count: number): SkepError {
+function tooManyBytes(bytes: number, count: number): SkepError {
   return new SkepError(
     'RESOURCE_EXHAUSTED',
-    `a transaction of ${weight} bytes in ${count} changes exceeds the log entry limit of ${MAX_ENTRY_BYTES} bytes`,
+    `a transaction of ${bytes} bytes in ${count} changes exceeds the log entry limit of ${MAX_ENTRY_BYTES} bytes`,
     { help: 'use smaller objects or split the request' },
   );
-}
-
-function isOfNode(change: Change): boolean {
-  return (change.kind === 'put' ? change.object.kind : change.objectKind) === 'node';
 }
 
 function withVersion(change: Change, version: number): Change {
   return change.kind === 'put' ? { kind: 'put', object: { ...change.object, version } } : change;
 }
 
-function decodeEntry(bytes: Uint8Array, index: number, before: Before): Transaction {
+function decodeEntry(bytes: Uint8Array, index: number, previous: PreviousState): Transaction {
   try {
-    return readEntry(bytes, before);
+    return readEntry(bytes, previous);
   } catch (cause) {
     throw new SkepError('DATA_LOSS', `cannot read log entry ${index}`, { cause });
   }

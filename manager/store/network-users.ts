@@ -1,8 +1,11 @@
 import { hasReached, isTerminal, type Network } from '../../lib/domain/objects.ts';
-import { fewOf } from '../../lib/lists.ts';
+import { shortList } from '../../lib/lists.ts';
 import type { StoreView } from './store.ts';
 
-/** Describes the users of the network: services that need it or have tasks with an address in it, and containers. */
+/**
+ * Describes what uses the network: services that are connected to it or still have tasks with an address in it, and
+ * standalone containers.
+ */
 export function* networkUsers(view: StoreView, network: Network): Generator<string, void> {
   for (const { spec } of view.services.values()) {
     const isAttached = spec.task.networks.some(({ target }) => target === network.id);
@@ -20,12 +23,12 @@ export function* networkUsers(view: StoreView, network: Network): Generator<stri
   }
 }
 
-/** Reports whether only ending tasks use the network, because their service was removed or left it. */
-export function isBeingLeft(view: StoreView, network: Network): boolean {
-  const isNamed = [...view.services.values()].some(({ spec }) =>
+/** Reports whether the network will soon be unused: only tasks that are stopping still have an address in it. */
+export function isSoonUnused(view: StoreView, network: Network): boolean {
+  const hasServices = [...view.services.values()].some(({ spec }) =>
     spec.task.networks.some(({ target }) => target === network.id),
   );
-  if (isNamed || network.spec.ingress) return false;
+  if (hasServices || network.spec.ingress) return false;
   if ([...view.attachments.values()].some(({ networkId }) => networkId === network.id)) return false;
   const tasks = [...view.tasksOfNetwork(network.id)].filter(({ status }) => !isTerminal(status.state));
   return (
@@ -36,7 +39,7 @@ export function isBeingLeft(view: StoreView, network: Network): boolean {
   );
 }
 
-/** Lists some of the users and the number of the others; empty when there are none. */
-export function usersInWords(all: Iterable<string>): string {
-  return fewOf([...new Set(all)]);
+/** Returns the names of some users and the number of the others, for a message; empty when there are none. */
+export function describeUsers(all: Iterable<string>): string {
+  return shortList([...new Set(all)]);
 }

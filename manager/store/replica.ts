@@ -13,35 +13,40 @@ export interface ReplicaLeadership {
   readonly term: number;
 }
 
-/** This manager's copy of the store, with its replication. */
+/** The copy of the store on this manager, and the replication that keeps it up to date. */
 export interface Replica {
   readonly store: Store;
   leadership(): ReplicaLeadership;
-  /** Adds a listener for changes of leadership; returns the function that removes it. */
   onLeadership(listener: (leadership: ReplicaLeadership) => void): () => void;
-  /** Resolves once the view has everything acknowledged before by any manager. UNAVAILABLE without a leader. */
+  /**
+   * Resolves once the store here has every change that any manager acknowledged before the call. Rejects with
+   * UNAVAILABLE if there is no leader.
+   */
   readBarrier(): Promise<void>;
   /** Transfers leadership if possible, then stops. */
   close(): Promise<void>;
 }
 
-/** The size at which a part is complete: a few milliseconds of encoding. */
+/** The minimum size of each part of a snapshot except the last one. Encoding a part takes a few milliseconds. */
 const PART_BYTES = 256 * 1024;
 
-/** A new state while it arrives. The old one stays active until `finish`. */
+/** Replaces the state by a snapshot, which arrives in parts. The old state stays in use until `finish`. */
 export interface Restoration {
-  /** Adds the next part of a snapshot. Throws DATA_LOSS when it is invalid. */
+  /** Throws DATA_LOSS when the part is invalid. */
   add(part: Uint8Array): void;
-  /** Activates the new state. */
+  /** Makes the new state the current one. */
   finish(): void;
 }
 
-/** Encodes objects as parts of about 256 KiB, on demand. Each is a transaction message in its own buffer. */
+/**
+ * Encodes objects as the parts of a snapshot, each about 256 KiB large and in its own buffer. A part is encoded when it
+ * is requested. It has the format of a log entry that adds its objects.
+ */
 export function* encodeParts(objects: readonly StoreObject[]): Generator<Uint8Array, void> {
   let pieces: Uint8Array[] = [];
   let byteLength = 0;
   for (const object of objects) {
-    // Concatenated messages decode as one message with all changes, see pending-entry.ts.
+    // Encoded messages in a row decode as one message with all changes, because Protocol Buffers merge them.
     const piece = transactionCodec.encode({ changes: [{ kind: 'put', object }], proposedAtMs: 0 });
     pieces.push(piece);
     byteLength += piece.byteLength;
@@ -62,23 +67,23 @@ export function decodePart(part: Uint8Array): readonly StoreObject[] {
 
 function joinPieces(pieces: readonly Uint8Array[], byteLength: number): Uint8Array {
   const part = new Uint8Array(byteLength);
-  let at = 0;
+  let offset = 0;
   for (const piece of pieces) {
-    part.set(piece, at);
-    at += piece.byteLength;
+    part.set(piece, offset);
+    offset += piece.byteLength;
   }
   return part;
 }
 
-/** Returns the same error for every kind of replication, because callers need not know the difference. */
+/** The error of an update on a manager that is not the leader. It is the same for Raft and etcd. */
 export function notLeading(): SkepError {
   return new SkepError('NOT_LEADER', 'this manager is not the leader; nothing was changed', {
     help: 'try again in a moment',
   });
 }
 
-/** Returns the error for an entry that another leader's entry replaced. */
-export function replaced(): SkepError {
+/** The error of an update whose entry was never committed, because the leader changed. */
+export function leaderReplaced(): SkepError {
   return new SkepError('NOT_LEADER', 'another manager became the leader; nothing was changed', {
     help: 'try again',
   });

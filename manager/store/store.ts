@@ -1,10 +1,11 @@
-import type { Change, Cluster, Revision, Task } from '../../lib/domain/objects.ts';
+import type { Change, Cluster, Revision, StoreObjectKind, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import type { ObjectTables, ServiceLookup } from './core/indexes.ts';
 import type { Journal } from './core/journal.ts';
 import type { NodeUse } from './core/node-use.ts';
 
-/** The state at one log index. Reads are synchronous. */
+/** The state of the cluster after one log entry. Reads are synchronous. */
 export interface StoreView extends ObjectTables {
   /** Index of the last applied entry. */
   readonly index: number;
@@ -13,25 +14,30 @@ export interface StoreView extends ObjectTables {
   tasksOfNode(nodeId: string): readonly Task[];
   /** Returns the tasks that have an address in the network, or had one when they ended. */
   tasksOfNetwork(networkId: string): readonly Task[];
-  /** Returns IDs, including removed nodes. */
+  /** Returns the IDs of nodes, including removed ones. */
   nodesWithTasks(): Iterable<string>;
   servicesWithTasks(): Iterable<string>;
-  /** Wanted tasks without addresses. */
+  /** The tasks in the state NEW, which wait for the allocator. */
   readonly newTasks: WaitingTasks;
-  /** Wanted tasks with addresses that wait for the scheduler. */
+  /** The tasks in the state PENDING, which have their addresses and wait for the scheduler. */
   readonly pendingTasks: WaitingTasks;
   /** Returns the resources used on a node; undefined when it never had a task. */
   useOfNode(nodeId: string): NodeUse | undefined;
   /** Returns the revisions in the order of their numbers. */
   revisionsOfService(serviceId: string): readonly Revision[];
-  /** Returns IDs, including removed services. */
+  /** Returns the IDs of services, including removed ones. */
   servicesWithRevisions(): Iterable<string>;
   readonly journal: Journal;
 }
 
-/** Wanted tasks in one state, in table order. */
+/** A listener gets an empty list after a snapshot replaced the whole state, which may affect everything. */
+export function mayAffect(changes: readonly Change[], kind: StoreObjectKind): boolean {
+  const kindOf = (change: Change) => (change.kind === 'put' ? change.object.kind : change.objectKind);
+  return changes.length === 0 || changes.some((change) => kindOf(change) === kind);
+}
+
+/** The tasks that should run but are still in the same early state, in order of creation. */
 export interface WaitingTasks {
-  /** Returns the services with such tasks. */
   services(): Iterable<string>;
   of(serviceId: string): readonly Task[];
 }
@@ -39,31 +45,35 @@ export interface WaitingTasks {
 /** The result of one pass of a controller. */
 export interface Decision {
   readonly changes: readonly Change[];
-  /** The time of the next pass if nothing changes; absent if only a change matters. */
+  /** The time of the next pass if nothing changes; absent if only a change can cause one. */
   readonly wakeAtMs?: number;
   /** Separate times for services or nodes, by ID. */
   readonly wakes?: ReadonlyMap<string, number>;
   /** IDs of services and nodes to continue with in the next pass. */
   readonly unfinished?: readonly string[];
-  /** Something waits for resources: check it again after `anything` changed, or the resource usage of `nodes`. */
+  /**
+   * Set when something waits for resources. It must be checked again after `anything` has changed, or after the
+   * resource usage of any of the `nodes` has changed.
+   */
   readonly waitsFor?: 'anything' | 'nodes';
 }
 
-/** The objects that may need a decision. Checking more has no effect on the result. */
+/** The objects that a controller must check. Checking others too does not change its decisions. */
 export interface Focus {
-  /** IDs of services, including removed ones, that changed, have changed tasks or nodes, or are due. */
+  /** IDs of services, including removed ones: they, their tasks or their nodes changed, or their time has come. */
   readonly services: ReadonlySet<string>;
   readonly nodes: ReadonlySet<string>;
-  /** True when shared resources may have become available for anything that waits. */
+  /** True when resources may have become available, so that everything that waits must be checked too. */
   readonly isWide: boolean;
-  /** True when the pass may end early, to avoid blocking others. */
+  /** True when the controller may stop before the end to let other work run, and continue in its next pass. */
   readonly isSliced: boolean;
 }
 
-/** The context of a decision besides the state. */
 export interface DecisionContext {
   readonly nowMs: number;
   readonly newId: () => string;
+  /** The load of services for which `needsLoad` is true. Absent in forecasts. */
+  readonly loads?: LoadWindows;
 }
 
 /**
@@ -72,9 +82,12 @@ export interface DecisionContext {
  */
 export type Decide = (view: StoreView, context: DecisionContext, focus?: Focus) => Decision;
 
-/** The interface of consensus for the store. */
+/** What the store needs from the replication: Raft or etcd. */
 export interface Proposer {
-  /** Resolves with the entry's index once it is durable on a quorum and applied here. Rejects with UNAVAILABLE. */
+  /**
+   * Resolves with the index of the entry once the entry is durable on a quorum and applied here. Rejects with
+   * UNAVAILABLE if that is not certain, and with NOT_LEADER if it never happens.
+   */
   propose(entry: Uint8Array): Promise<number>;
   /** Returns the index of the last applied entry. */
   version(): number;
@@ -83,22 +96,22 @@ export interface Proposer {
 }
 
 export interface Store {
-  /** Returns the live state; read it synchronously and do not keep it across an await. */
+  /** The view changes with each applied entry, so do not keep it across an `await`. */
   view(): StoreView;
   /**
-   * Runs `decide` on the newest state, including pending transactions, and proposes its changes as one transaction;
-   * transactions of the same turn share a log entry. Resolves with the index of the changes, or the current index
-   * without changes. An error in `decide` changes nothing.
+   * Runs `decide` on the newest state, which includes changes that are not committed yet, and proposes the returned
+   * changes as one transaction. Resolves with the index of the log entry that contains them or, without changes, with
+   * the current index. An error in `decide` changes nothing.
    */
   update(decide: (view: StoreView) => readonly Change[]): Promise<number>;
   /**
-   * Adds a listener that is called after each applied entry with its changes and their time, which may be long ago for
-   * entries replayed at the start. Returns the function that removes it.
+   * Adds a listener that is called after each applied entry with its changes and their time, which may be
+   * long ago for entries replayed at the start.
    */
-  watch(listener: (changes: readonly Change[], index: number, decidedAtMs: number) => void): () => void;
+  watch(listener: (changes: readonly Change[], index: number, proposedAtMs: number) => void): () => void;
 }
 
-/** Returns the cluster, which a manager knows once it has received the state. */
+/** Throws UNAVAILABLE on a new manager that has not received the state yet. */
 export function requireCluster({ cluster }: Pick<StoreView, 'cluster'>): Cluster {
   if (cluster !== undefined) return cluster;
   throw new SkepError('UNAVAILABLE', 'this manager has not received the cluster state yet', {

@@ -1,4 +1,3 @@
-import type { Change } from '../../lib/domain/objects.ts';
 import { SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { TunnelFrame, TunnelOpening, TunnelTarget } from '../../proto/messages.ts';
@@ -12,9 +11,9 @@ import {
   stopNodeStreams,
   streamToNode,
 } from '../node-streams/node-streams.ts';
-import type { Store } from '../store/store.ts';
+import { mayAffect, type Store } from '../store/store.ts';
 
-export interface TunnelBrokerOptions {
+interface TunnelBrokerOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly newId: () => string;
@@ -37,17 +36,15 @@ export interface TunnelBroker {
 
 export function createTunnelBroker(options: TunnelBrokerOptions): TunnelBroker {
   const table: TunnelTable = { ...options, listeners: new Map(), tunnels: new Map(), stopped: undefined };
-  const touchesNode = (change: Change) =>
-    (change.kind === 'put' ? change.object.kind : change.objectKind) === 'node';
   const unwatch = options.store.watch((changes) => {
-    if (table.tunnels.size > 0 && changes.some(touchesNode)) dropUnreachable(table);
+    if (table.tunnels.size > 0 && mayAffect(changes, 'node')) dropUnreachable(table);
   });
   return {
     listen: (caller) =>
       streamToNode(table, caller, {
         subject: 'tunnels',
-        joined: (listener) => askForWaiting(table, listener),
-        left: (listener) => loseTunnels(table, listener),
+        onConnected: (listener) => notifyOfWaiting(table, listener),
+        onDisconnected: (listener) => loseTunnels(table, listener),
       }),
     serve: (answers, caller) => serveTunnel(table, answers, caller),
     open: (requests, signal) => openTunnel(table, requests, signal),
@@ -97,7 +94,7 @@ async function* openTunnel(
       if (tunnel.answers !== undefined) {
         yield { ...BLANK_FRAME, accepted: true };
         const source = { frames: tunnel.answers, lost: nodeIsLost(table, target.nodeId) };
-        // The reader of the last response may not ask for more.
+        // The reader of the last response may not read further.
         yield* relay(tunnel, source, () => endTunnel(table, tunnel, null));
       }
       if (tunnel.ended?.reason) throw tunnel.ended.reason;
@@ -175,11 +172,11 @@ function nextFrame(
     if (tunnel.ended !== undefined) return resolve(undefined);
     const giveUp = () => resolve(undefined);
     tunnel.waiting.add(giveUp);
-    const settle = (next: IteratorResult<TunnelFrame> | 'broken'): void => {
+    const finish = (next: IteratorResult<TunnelFrame> | 'broken'): void => {
       tunnel.waiting.delete(giveUp);
       resolve(next);
     };
-    source.next().then(settle, () => settle('broken'));
+    source.next().then(finish, () => finish('broken'));
   });
 }
 
@@ -205,19 +202,15 @@ interface Tunnel {
   /** From the node, once connected. */
   answers: AsyncIterator<TunnelFrame> | undefined;
   /** The node's listener that received the request. */
-  asked: Listener | undefined;
+  notifiedListener: Listener | undefined;
   ended: TunnelEnd | undefined;
   /** Called once at the next change: the node connected, or the tunnel ended. */
   readonly waiting: Set<() => void>;
   cancelTimer: () => void;
 }
 
-/** The state of the broker. The functions of this file keep its two tables consistent. */
-interface TunnelTable extends NodeStreams<TunnelOpening> {
-  readonly store: Store;
-  readonly clock: Clock;
-  readonly newId: () => string;
-  /** Open tunnels by ID. */
+/** The functions of this file keep its two tables consistent. */
+interface TunnelTable extends TunnelBrokerOptions, NodeStreams<TunnelOpening> {
   readonly tunnels: Map<string, Tunnel>;
 }
 
@@ -231,23 +224,22 @@ function unavailable(message: string, help: string = TRY_AGAIN): SkepError {
   return new SkepError('UNAVAILABLE', message, { help });
 }
 
-/** Returns the error for callers of a node whose agent disconnected. */
 function nodeIsLost(table: TunnelTable, nodeId: string): SkepError {
   return unavailable(`the connection to node ${nameOf(table, nodeId)} was lost`);
 }
 
 /** Returns why a node is not available for tunnels; undefined if it may be. */
-function whyOutOfReach(table: TunnelTable, nodeId: string): SkepError | undefined {
+function whyUnreachable(table: TunnelTable, nodeId: string): SkepError | undefined {
   const node = table.store.view().nodes.get(nodeId);
   if (node === undefined) return new SkepError('NOT_FOUND', `node ${nodeId} was removed from the cluster`);
   if (node.status.state !== 'down') return undefined;
   return unavailable(`node ${nameOf(table, nodeId)} is down`, 'skep node ls lists the nodes');
 }
 
-/** Adds a tunnel and asks its node to connect. Throws when that is impossible. */
+/** Adds a tunnel and notifies its node, which then connects. Throws when that is impossible. */
 function addTunnel(table: TunnelTable, target: TunnelTarget, requests: AsyncIterator<TunnelFrame>): Tunnel {
   if (table.stopped !== undefined) throw table.stopped;
-  const refusal = whyOutOfReach(table, target.nodeId);
+  const refusal = whyUnreachable(table, target.nodeId);
   if (refusal !== undefined) throw refusal;
   if (table.tunnels.size >= MAX_TUNNELS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${MAX_TUNNELS} calls to other nodes are already in progress`, {
@@ -259,7 +251,7 @@ function addTunnel(table: TunnelTable, target: TunnelTarget, requests: AsyncIter
     target,
     requests,
     answers: undefined,
-    asked: undefined,
+    notifiedListener: undefined,
     ended: undefined,
     waiting: new Set(),
     cancelTimer: () => undefined,
@@ -267,7 +259,7 @@ function addTunnel(table: TunnelTable, target: TunnelTarget, requests: AsyncIter
   table.tunnels.set(tunnel.id, tunnel);
   const listener = table.listeners.get(target.nodeId);
   if (listener !== undefined) {
-    ask(table, tunnel, listener);
+    notifyNode(table, tunnel, listener);
     return tunnel;
   }
   tunnel.cancelTimer = table.clock.schedule(LISTENER_PATIENCE_MS, () =>
@@ -276,10 +268,10 @@ function addTunnel(table: TunnelTable, target: TunnelTarget, requests: AsyncIter
   return tunnel;
 }
 
-function ask(table: TunnelTable, tunnel: Tunnel, listener: Listener): void {
+function notifyNode(table: TunnelTable, tunnel: Tunnel, listener: Listener): void {
   const { id, target } = tunnel;
   tunnel.cancelTimer();
-  tunnel.asked = listener;
+  tunnel.notifiedListener = listener;
   tunnel.cancelTimer = table.clock.schedule(ANSWER_PATIENCE_MS, () =>
     endTunnel(table, tunnel, unavailable(`node ${nameOf(table, target.nodeId)} does not respond`)),
   );
@@ -297,7 +289,7 @@ function joinTunnel(
   if (tunnel === undefined || tunnel.answers !== undefined) {
     throw new SkepError('NOT_FOUND', `tunnel "${id}" has ended`);
   }
-  if (tunnel.asked?.nodeId !== nodeId) {
+  if (tunnel.notifiedListener?.nodeId !== nodeId) {
     throw new SkepError('PERMISSION_DENIED', `tunnel "${id}" does not belong to node ${nodeId}`);
   }
   tunnel.cancelTimer();
@@ -323,31 +315,31 @@ function endTunnel(table: TunnelTable, tunnel: Tunnel, reason: SkepError | null)
 }
 
 /** A node that does not read its stream may miss the end, so notify it through its listener. */
-function recall(table: TunnelTable, { id, asked, target }: Tunnel): void {
-  if (asked === undefined || table.listeners.get(target.nodeId) !== asked) return;
-  const place = asked.outbox.findIndex((message) => message.id === id);
-  if (place >= 0) asked.outbox.splice(place, 1);
-  else sendToNode(asked, { id, method: target.method, close: true });
+function recall(table: TunnelTable, { id, notifiedListener, target }: Tunnel): void {
+  if (notifiedListener === undefined || table.listeners.get(target.nodeId) !== notifiedListener) return;
+  const position = notifiedListener.outbox.findIndex((message) => message.id === id);
+  if (position >= 0) notifiedListener.outbox.splice(position, 1);
+  else sendToNode(notifiedListener, { id, method: target.method, close: true });
 }
 
 /** Sends waiting tunnel requests to a node that has just connected. */
-function askForWaiting(table: TunnelTable, listener: Listener): void {
+function notifyOfWaiting(table: TunnelTable, listener: Listener): void {
   for (const tunnel of table.tunnels.values()) {
-    if (tunnel.target.nodeId === listener.nodeId && tunnel.asked === undefined) ask(table, tunnel, listener);
+    if (tunnel.target.nodeId === listener.nodeId && tunnel.notifiedListener === undefined)
+      notifyNode(table, tunnel, listener);
   }
 }
 
-/** Ends the tunnels of a listener that disconnected. */
 function loseTunnels(table: TunnelTable, listener: Listener): void {
   for (const tunnel of [...table.tunnels.values()]) {
-    if (tunnel.asked === listener) endTunnel(table, tunnel, nodeIsLost(table, listener.nodeId));
+    if (tunnel.notifiedListener === listener) endTunnel(table, tunnel, nodeIsLost(table, listener.nodeId));
   }
 }
 
 /** Ends the tunnels of nodes that are down or removed. */
 function dropUnreachable(table: TunnelTable): void {
   for (const tunnel of [...table.tunnels.values()]) {
-    const reason = whyOutOfReach(table, tunnel.target.nodeId);
+    const reason = whyUnreachable(table, tunnel.target.nodeId);
     if (reason !== undefined) endTunnel(table, tunnel, reason);
   }
 }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs Skep from this folder, or another version over it: for Linux distributions without Debian's packages. Needs
-# root, glibc 2.28 or newer, libstdc++ and nft. With DESTDIR, it only lays the files out there.
+# Installs or upgrades Skep from this folder, for Linux distributions without Debian packages. Requires root, glibc 2.28
+# or newer, libstdc++ and nft. With DESTDIR, it only copies the files to that folder.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 root=${DESTDIR:-}
@@ -10,11 +10,11 @@ fail() {
   exit 1
 }
 
-[ "$(id -u)" = 0 ] || fail "it writes to /usr and /etc, and needs root for it"
+[ "$(id -u)" = 0 ] || fail "only root can install Skep: run this as root"
 if [ -z "$root" ]; then
-  if dpkg-query -W skep >/dev/null 2>&1; then fail "Skep is installed as a Debian package: apt-get install ./skep_VERSION.deb brings another version"; fi
-  command -v nft >/dev/null || fail "nft is missing, which Skep sets up networks with: install your distribution's package nftables"
-  "$here/root/usr/lib/skep/bin/node" --version >/dev/null || fail "the Node that comes with Skep does not run on this machine"
+  if dpkg-query -W skep >/dev/null 2>&1; then fail "Skep is installed as a Debian package: upgrade it with apt-get install ./skep_VERSION.deb"; fi
+  command -v nft >/dev/null || fail "nft is missing: install the package nftables of your distribution"
+  "$here/root/usr/lib/skep/bin/node" --version >/dev/null || fail "the included Node.js does not run on this machine: it needs glibc 2.28 or newer, and libstdc++"
 fi
 
 if [ -e "$root/usr/lib/skep/remove.sh" ]; then DESTDIR=$root "$root/usr/lib/skep/remove.sh" --files-only; fi
@@ -26,11 +26,11 @@ cp "$here/remove.sh" "$root/usr/lib/skep/remove.sh"
 [ -z "$root" ] || exit 0
 
 getent group skep >/dev/null || groupadd --system skep
-/usr/lib/skep/packaging/selinux.sh load || echo "install.sh: the SELinux policy does not take what skepd needs there" >&2
+/usr/lib/skep/packaging/selinux.sh load || echo "install.sh: cannot load the SELinux policy for Skep" >&2
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   systemctl enable --quiet skepd.service
   systemctl restart skepd.service
 else
-  echo "install.sh: systemd does not run here: start skepd by what does" >&2
+  echo "install.sh: systemd is not running: start skepd with the init system of this machine" >&2
 fi

@@ -1,14 +1,15 @@
 #!/bin/sh
-# Removes what install.sh installed, and ends its containers. Data and settings stay: /var/lib/skep and /etc/skep.
+# Stops all containers, and removes the files that install.sh installed. Keeps the data in /var/lib/skep and the settings
+# in /etc/skep.
 set -eu
 root=${DESTDIR:-}
 folder=$root/usr/lib/skep
-[ "$(id -u)" = 0 ] || { echo "remove.sh: it removes files from /usr, and needs root for it" >&2; exit 1; }
-[ -e "$folder/installed" ] || { echo "remove.sh: nothing that install.sh installed is in ${root:-/}" >&2; exit 1; }
+[ "$(id -u)" = 0 ] || { echo "remove.sh: only root can remove Skep: run this as root" >&2; exit 1; }
+[ -e "$folder/installed" ] || { echo "remove.sh: install.sh has not installed Skep in ${root:-/}" >&2; exit 1; }
 
 if [ -z "$root" ] && [ "${1:-}" != --files-only ]; then
   if [ -d /run/systemd/system ]; then systemctl disable --quiet skepd.service; fi
-  # What is left is named, and holds up no removal.
+  # Both scripts print their errors, which do not stop the removal.
   "$folder/packaging/end-node.sh" || true
   "$folder/packaging/selinux.sh" unload || true
 fi

@@ -14,6 +14,7 @@ export const FLAG_WORDS: Readonly<Record<string, Readonly<Record<string, string>
     '--endpoint-mode': 'vip|dnsrr',
     '--health-on-unhealthy': 'restart|drop',
     '--image-policy': 'pinned|track|always',
+    '--overlap': 'skip|replace|allow',
   },
   node: { '--availability': 'active|pause|drain', '--role': 'worker|manager' },
   'swarm init': { '--availability': 'active|pause|drain' },

@@ -4,17 +4,17 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { wholeProgram } from '../../cli/program.ts';
 import { clientVersion } from '../../cli/project.ts';
-import { describeCommands, joinSameCommands } from '../../cli/reference/main.ts';
+import { describeCommands, joinSameCommands } from '../../cli/reference/commands-page.ts';
 import { processTerminal } from '../../cli/terminal.ts';
 import { daemonCommand } from '../../daemon/options.ts';
 import { completionTable } from './completion-table.ts';
 import { commandPages, type ManPage, pageNameOf, programPage } from './man-page.ts';
 
 const EXIT_CODES = [
-  ['0', 'done'],
-  ['1', 'failed'],
-  ['2', 'not understood'],
-  ['130', 'interrupted'],
+  ['0', 'success'],
+  ['1', 'error'],
+  ['2', 'invalid usage'],
+  ['130', 'interrupted with Ctrl-C'],
 ] as const;
 
 const [folder] = process.argv.slice(2);
@@ -42,7 +42,7 @@ const pages: readonly ManPage[] = [
           commands.map(({ paths: [path = ''], description }) => [`${pageNameOf(path)}(1)`, description]),
         ],
         ['EXIT STATUS', EXIT_CODES],
-        ['ENVIRONMENT', [['SKEP_HOST', 'The socket of the daemon, as --host says it']]],
+        ['ENVIRONMENT', [['SKEP_HOST', 'The address of the daemon, as for --host']]],
       ],
     },
     version,
@@ -53,14 +53,17 @@ const pages: readonly ManPage[] = [
       section: 8,
       description: daemon.description(),
       flags: daemon.options.map(({ flags, description, defaultValue, defaultValueDescription }) => {
-        const usual = defaultValueDescription ?? (typeof defaultValue === 'string' ? defaultValue : '');
-        return { flags, description: usual === '' ? description : `${description} (default ${usual})` };
+        const defaultText = defaultValueDescription ?? (typeof defaultValue === 'string' ? defaultValue : '');
+        return {
+          flags,
+          description: defaultText === '' ? description : `${description} (default ${defaultText})`,
+        };
       }),
       sections: [
         [
           'FILES',
           [
-            ['/etc/skep/skepd.conf', 'The options that skepd.service starts it with'],
+            ['/etc/skep/skepd.conf', 'The options of skepd in skepd.service'],
             ['/var/lib/skep', 'Images, volumes, containers and the state of the swarm'],
             ['/run/skep', 'Sockets: skep.sock for skep, docker.sock for clients of Docker'],
           ],

@@ -1,4 +1,8 @@
-import type { DescribedArgument, DescribedCommand, DescribedFlag } from '../../cli/reference/main.ts';
+import type {
+  DescribedArgument,
+  DescribedCommand,
+  DescribedFlag,
+} from '../../cli/reference/commands-page.ts';
 
 /** A manual page: its file name, and its text in the format of man(7). */
 export interface ManPage {
@@ -48,7 +52,7 @@ function commandPage(command: DescribedCommand, path: string, version: string): 
     `${plain(pageNameOf(path))} \\- ${plain(command.description)}`,
     '.SH SYNOPSIS',
     `\\fB${plain(path)}\\fR ${plain(usage.join(' '))}`.trimEnd(),
-    ...(others.length === 0 ? [] : ['.SH "ALSO CALLED"', plain(others.join(', '))]),
+    ...(others.length === 0 ? [] : ['.SH ALIASES', plain(others.join(', '))]),
     ...(explained.length === 0 ? [] : ['.SH ARGUMENTS']),
     ...tagged(explained.map((argument) => [usageOf(argument), argument.description])),
     ...flagSection('OPTIONS', command.flags),

@@ -1,11 +1,11 @@
 import { fromByteString, paddingFor, renamedHeader, TAR_END } from './core/tar-codec.ts';
 import { readTar } from './tar-reader.ts';
 
-/** Small pieces are joined to this size: a write for each header would cost more than the file. */
+/** Small pieces are joined to this size, because a write for each header would be slow. */
 const PIECE_BYTES = 256 * 1024;
 
 /** Files that the node adds to every running container. */
-const OF_THE_NODE: readonly string[] = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf', '.dockerenv'];
+const FILES_OF_NODE: readonly string[] = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf', '.dockerenv'];
 const SYSTEM_FOLDERS: readonly string[] = ['dev', 'proc', 'sys'];
 
 function relative(name: string): string {
@@ -23,7 +23,7 @@ async function* parts(
     const name = relative(member.name);
     const text = fromByteString(name);
     const isMounted = mounted.some((folder) => text.startsWith(`${folder}/`) && text !== `${folder}/`);
-    if (name === '' || isMounted || OF_THE_NODE.includes(text)) continue;
+    if (name === '' || isMounted || FILES_OF_NODE.includes(text)) continue;
     // Only hard links name another member.
     const linkName = member.type === '1' ? relative(member.linkName) : member.linkName;
     yield renamedHeader(header, records, { name, linkName });
@@ -41,15 +41,15 @@ export async function* exportArchive(
   archive: AsyncIterable<Uint8Array>,
   mountTargets: readonly string[],
 ): AsyncGenerator<{ readonly data: Uint8Array }> {
-  let gathered: Buffer[] = [];
-  let gatheredBytes = 0;
+  let pending: Buffer[] = [];
+  let pendingBytes = 0;
   for await (const part of parts(archive, mountTargets)) {
-    gathered.push(part);
-    gatheredBytes += part.length;
-    if (gatheredBytes < PIECE_BYTES) continue;
-    yield { data: Buffer.concat(gathered) };
-    gathered = [];
-    gatheredBytes = 0;
+    pending.push(part);
+    pendingBytes += part.length;
+    if (pendingBytes < PIECE_BYTES) continue;
+    yield { data: Buffer.concat(pending) };
+    pending = [];
+    pendingBytes = 0;
   }
-  yield { data: Buffer.concat(gathered) };
+  yield { data: Buffer.concat(pending) };
 }

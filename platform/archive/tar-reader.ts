@@ -1,9 +1,10 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import {
   decodeHeader,
   decodePaxRecords,
   TAR_BLOCK_BYTES,
   type TarMember,
+  textAt,
   withPaxRecords,
 } from './core/tar-codec.ts';
 
@@ -13,7 +14,7 @@ const NO_RECORDS: ReadonlyMap<string, string> = new Map();
 
 /** Reads a stream in pieces of the requested size. */
 interface ByteSource {
-  /** Returns up to `most` bytes as soon as there are any; null at the end. */
+  /** Returns between one and `most` bytes; null at the end. */
   some(most: number): Promise<Buffer | null>;
   /** Returns exactly `count` bytes; null at the end. Throws INVALID_ARGUMENT when the stream ends in between. */
   exactly(count: number): Promise<Buffer | null>;
@@ -37,7 +38,7 @@ function createByteSource(bytes: AsyncIterable<Uint8Array>): ByteSource {
     for (let missing = count; missing > 0; ) {
       const part = await some(missing);
       if (part === null && parts.length === 0) return null;
-      if (part === null) throw new SkepError('INVALID_ARGUMENT', 'the archive is truncated');
+      if (part === null) throw invalidArgument('the archive is truncated');
       parts.push(part);
       missing -= part.length;
     }
@@ -50,7 +51,7 @@ function padded(sizeBytes: number): number {
   return Math.ceil(sizeBytes / TAR_BLOCK_BYTES) * TAR_BLOCK_BYTES;
 }
 
-async function extension(source: ByteSource, { sizeBytes }: TarMember): Promise<Buffer> {
+async function readExtension(source: ByteSource, { sizeBytes }: TarMember): Promise<Buffer> {
   if (sizeBytes > MAX_EXTENSION_BYTES) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
@@ -59,12 +60,6 @@ async function extension(source: ByteSource, { sizeBytes }: TarMember): Promise<
   }
   const bytes = await source.exactly(padded(sizeBytes));
   return (bytes ?? Buffer.alloc(0)).subarray(0, sizeBytes);
-}
-
-function untilZero(bytes: Buffer): string {
-  const text = bytes.toString('latin1');
-  const end = text.indexOf('\0');
-  return end < 0 ? text : text.slice(0, end);
 }
 
 /** A member with its data, which are skipped unless read before the next member. */
@@ -76,13 +71,13 @@ export interface TarPart {
   readonly records: ReadonlyMap<string, string>;
 }
 
-/** Types without data, whatever their size field says. */
+/** The size field of these types is ignored. */
 const WITHOUT_DATA = '123456';
 
 async function* dataOf(source: ByteSource, left: { bytes: number }): AsyncGenerator<Buffer> {
   while (left.bytes > 0) {
     const part = await source.some(left.bytes);
-    if (part === null) throw new SkepError('INVALID_ARGUMENT', 'the archive is truncated');
+    if (part === null) throw invalidArgument('the archive is truncated');
     left.bytes -= part.length;
     yield part;
   }
@@ -97,15 +92,15 @@ export async function* readTar(bytes: AsyncIterable<Uint8Array>): AsyncGenerator
     const block = await source.exactly(TAR_BLOCK_BYTES);
     const header = block === null ? null : decodeHeader(block);
     if (header === null) break;
-    if (header.type === 'x') records = decodePaxRecords(await extension(source, header));
-    else if (header.type === 'g') await extension(source, header);
+    if (header.type === 'x') records = decodePaxRecords(await readExtension(source, header));
+    else if (header.type === 'g') await readExtension(source, header);
     else if (header.type === 'L')
-      longNames = { ...longNames, name: untilZero(await extension(source, header)) };
+      longNames = { ...longNames, name: textAt(await readExtension(source, header)) };
     else if (header.type === 'K')
-      longNames = { ...longNames, linkName: untilZero(await extension(source, header)) };
+      longNames = { ...longNames, linkName: textAt(await readExtension(source, header)) };
     else {
-      const whole = withPaxRecords({ ...header, ...longNames }, records);
-      const member = WITHOUT_DATA.includes(whole.type) ? { ...whole, sizeBytes: 0 } : whole;
+      const complete = withPaxRecords({ ...header, ...longNames }, records);
+      const member = WITHOUT_DATA.includes(complete.type) ? { ...complete, sizeBytes: 0 } : complete;
       const left = { bytes: member.sizeBytes };
       yield { member, data: dataOf(source, left), header: block ?? Buffer.alloc(0), records };
       const padding = padded(member.sizeBytes) - member.sizeBytes;

@@ -1,6 +1,6 @@
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import type { PortHolder } from '../../lib/host-check/host-facts.ts';
-import { type WaitingSocket, waitingSockets } from '../../lib/host-check/machine-texts.ts';
+import { type ListeningSocket, listeningSockets } from '../../lib/host-check/machine-texts.ts';
 import type { NodePort } from '../../lib/network/ports.ts';
 import { textOrNull } from './text-or-null.ts';
 
@@ -30,7 +30,7 @@ async function findOwners(inodes: ReadonlySet<string>): Promise<ReadonlyMap<stri
 }
 
 async function describeHolder(
-  { protocol, port, address, inode }: WaitingSocket,
+  { protocol, port, address, inode }: ListeningSocket,
   owners: ReadonlyMap<string, number>,
 ): Promise<PortHolder> {
   const pid = owners.get(inode) ?? null;
@@ -52,7 +52,7 @@ export async function readPortHolders(
     (['tcp', 'udp'] as const).flatMap((protocol) => {
       const ports = wanted.filter((each) => each.protocol === protocol).map(({ port }) => port);
       return ['', '6'].map(async (family) =>
-        waitingSockets((await textOrNull(`/proc/net/${protocol}${family}`)) ?? '', protocol, ports),
+        listeningSockets((await textOrNull(`/proc/net/${protocol}${family}`)) ?? '', protocol, ports),
       );
     }),
   );

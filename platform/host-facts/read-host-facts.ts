@@ -8,13 +8,13 @@ import type {
   FirewallFacts,
   HostFacts,
   KernelFacts,
-  NeighbourFacts,
+  OtherProgramFacts,
 } from '../../lib/host-check/host-facts.ts';
 import { controlGroupsOf, kernelFactsOf } from '../../lib/host-check/kernel-texts.ts';
 import {
   firewallOf,
   networkdKeepsRules,
-  networkManagerKeepsOff,
+  networkManagerIgnoresTasks,
 } from '../../lib/host-check/machine-texts.ts';
 import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
@@ -36,7 +36,6 @@ async function ask(program: string, ...words: string[]): Promise<ProgramEnd | nu
   return runToEnd(program, words, options).catch(() => null);
 }
 
-/** Returns the active firewalls of this machine. */
 export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts> {
   const [nftVersion, listing, iptables, ufwRules, trustedZone] = await Promise.all([
     readNftVersion(),
@@ -48,11 +47,11 @@ export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts>
   const found =
     listing?.code === 0
       ? firewallOf({ listing: listing.stdout, ufwRules, trustedZone }, api)
-      : { chains: null, ufwCloses: false, firewalldCloses: false };
+      : { chains: null, ufwBlocks: false, firewalldBlocks: false };
   return { nftVersion, hasIptables: iptables?.code === 0, ...found };
 }
 
-async function isClockKept(): Promise<boolean | null> {
+async function isClockSynced(): Promise<boolean | null> {
   const answer = await ask('timedatectl', 'show', '--property=NTPSynchronized', '--value');
   return answer?.code === 0 ? answer.stdout.trim() === 'yes' : null;
 }
@@ -71,7 +70,7 @@ async function readConfiguration(main: string, folders: readonly string[]): Prom
 }
 
 /** Returns other programs that manage the same parts of this machine. */
-export async function readNeighbours(): Promise<NeighbourFacts> {
+export async function readOtherPrograms(): Promise<OtherProgramFacts> {
   const names = await Promise.all((await readPids()).map((pid) => textOrNull(`/proc/${pid}/comm`)));
   const running = new Set(names.map((name) => name?.trim()));
   const places = (name: string) => ['/usr/lib', '/run', '/etc'].map((root) => `${root}/${name}`);
@@ -84,51 +83,26 @@ export async function readNeighbours(): Promise<NeighbourFacts> {
     docker: running.has('dockerd'),
     // The kernel limits names to fifteen characters.
     networkdRemovesRules: running.has('systemd-network') && !networkdKeepsRules(networkd),
-    networkManagerTakesLinks: running.has('NetworkManager') && !networkManagerKeepsOff(manager),
+    networkManagerTakesInterfaces: running.has('NetworkManager') && !networkManagerIgnoresTasks(manager),
   };
 }
 
 export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promise<HostFacts> {
-  const [
-    kernel,
-    controlGroups,
-    isKept,
-    disk,
-    portHolders,
-    firewall,
-    neighbours,
-    appArmor,
-    selinux,
-    haproxyVersion,
-    routes4,
-    routes6,
-  ] = await Promise.all([
-    readKernelFacts(),
-    readControlGroups(),
-    isClockKept(),
-    readDiskFacts(dataRoot),
-    readPortHolders(nodePorts(ports)),
-    readFirewall(ports),
-    readNeighbours(),
-    readAppArmor(),
-    readSelinux(),
-    readHaproxyVersion(),
-    textOrNull('/proc/net/route'),
-    textOrNull('/proc/net/ipv6_route'),
-  ]);
+  const routes4 = (await textOrNull('/proc/net/route')) ?? '';
+  const routes6 = (await textOrNull('/proc/net/ipv6_route')) ?? '';
   return {
     isRoot: process.getuid?.() === 0,
-    kernel,
-    controlGroups,
-    isClockKept: isKept,
-    disk,
-    portHolders,
-    firewall,
-    neighbours,
-    appArmor,
-    selinux,
-    haproxyVersion,
-    routes: hostRoutesOf(routes4 ?? '', routes6 ?? ''),
+    kernel: await readKernelFacts(),
+    controlGroups: await readControlGroups(),
+    isClockSynchronized: await isClockSynced(),
+    disk: await readDiskFacts(dataRoot),
+    portHolders: await readPortHolders(nodePorts(ports)),
+    firewall: await readFirewall(ports),
+    otherPrograms: await readOtherPrograms(),
+    appArmor: await readAppArmor(),
+    selinux: await readSelinux(),
+    haproxyVersion: await readHaproxyVersion(),
+    routes: hostRoutesOf(routes4, routes6),
   };
 }
 
@@ -158,10 +132,8 @@ async function readControlGroups(): Promise<ControlGroupFacts> {
   return controlGroupsOf(mountinfo, await textOrNull('/sys/fs/cgroup/cgroup.controllers'));
 }
 
-const HAPROXY_TIMEOUT_MS = 10_000;
-
 /** Returns the version of HAProxy, such as `2.6.12`; empty when unknown, null when it cannot run. */
 export async function readHaproxyVersion(): Promise<string | null> {
-  const end = await runToEnd('haproxy', ['-v'], { timeoutMs: HAPROXY_TIMEOUT_MS }).catch(() => null);
+  const end = await runToEnd('haproxy', ['-v'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
   return end === null ? null : (/\bversion (\d[\d.]*)/.exec(end.stdout)?.[1] ?? '');
 }

@@ -1,4 +1,4 @@
-import { access, open } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import {
   type ContainerContexts,
   contextsOf,
@@ -8,6 +8,7 @@ import {
   type SelinuxContext,
 } from '../../lib/containers/security-modules.ts';
 import type { AppArmorFacts, SelinuxFacts } from '../../lib/host-check/host-facts.ts';
+import { pathExists } from '../files.ts';
 import { runToEnd } from '../run-program.ts';
 import { textOrNull } from './text-or-null.ts';
 
@@ -31,21 +32,17 @@ async function hasLoader(): Promise<boolean> {
 export async function readAppArmor(): Promise<AppArmorFacts | null> {
   const enabled = await textOrNull('/sys/module/apparmor/parameters/enabled');
   if (enabled?.startsWith('Y') !== true) return null;
-  const isReachable = await access(POLICY_FOLDER).then(
-    () => true,
-    () => false,
-  );
-  // Some containers see that AppArmor is on but cannot access it: their programs are confined with them.
-  return isReachable ? { hasLoader: await hasLoader() } : null;
+  // In some containers, AppArmor is on but not accessible. Programs there are confined like the container.
+  return (await pathExists(POLICY_FOLDER)) ? { hasLoader: await hasLoader() } : null;
 }
 
-const FOLDER = '/sys/fs/selinux';
+const SELINUX = '/sys/fs/selinux';
 const CONFIGURATION = '/etc/selinux';
 const ANSWER_BYTES = 256;
 
 /** Queries the kernel's policy through one of its files; null when it refuses. */
 async function ask(file: string, question: string): Promise<string | null> {
-  const handle = await open(`${FOLDER}/${file}`, 'r+').catch(() => null);
+  const handle = await open(`${SELINUX}/${file}`, 'r+').catch(() => null);
   if (handle === null) return null;
   try {
     await handle.write(question);
@@ -58,11 +55,11 @@ async function ask(file: string, question: string): Promise<string | null> {
   }
 }
 
-/** Returns true also for permissions that the policy does not have, because it cannot deny them. */
+/** Reports whether the policy allows an access. No policy can deny permissions that it does not define. */
 async function allows(source: string, target: string, kind: string, permission: string): Promise<boolean> {
   const [index, place] = await Promise.all([
-    textOrNull(`${FOLDER}/class/${kind}/index`),
-    textOrNull(`${FOLDER}/class/${kind}/perms/${permission}`),
+    textOrNull(`${SELINUX}/class/${kind}/index`),
+    textOrNull(`${SELINUX}/class/${kind}/perms/${permission}`),
   ]);
   if (index === null || place === null) return true;
   const answer = await ask('access', `${source} ${target} ${index.trim()}`);
@@ -89,8 +86,8 @@ async function readContexts(): Promise<ContainerContexts | undefined> {
 }
 
 /**
- * Reports whether containers can run and use the pipes of a daemon with this process's type. The user and role of an
- * administrator differ, and may not be allowed to start them.
+ * Reports whether a daemon with the SELinux type of this process can start containers with this context, and whether they
+ * can use its pipes. An administrator who runs the check has another user and role than the daemon, so only the type counts.
  */
 async function canStart(context: SelinuxContext): Promise<boolean> {
   const program = contextText(context);
@@ -110,7 +107,7 @@ async function ownLabel(): Promise<string> {
 
 /** Reports whether SELinux is on and has a policy, enforcing or not. */
 export async function hasSelinux(): Promise<boolean> {
-  return (await textOrNull(`${FOLDER}/enforce`)) !== null && parseContext(await ownLabel()) !== undefined;
+  return (await textOrNull(`${SELINUX}/enforce`)) !== null && parseContext(await ownLabel()) !== undefined;
 }
 
 export async function readSelinux(): Promise<SelinuxFacts | null> {
@@ -122,6 +119,6 @@ export async function readSelinux(): Promise<SelinuxFacts | null> {
     if (await canStart(contexts.program)) return { contexts, canStart: true };
     known ??= contexts;
   }
-  const isEnforcing = (await textOrNull(`${FOLDER}/enforce`))?.trim() === '1';
+  const isEnforcing = (await textOrNull(`${SELINUX}/enforce`))?.trim() === '1';
   return { contexts: known, canStart: known !== null && !isEnforcing };
 }

@@ -48,7 +48,6 @@ interface ContractService {
 export interface Contract {
   readonly messages: readonly ContractMessage[];
   readonly services: readonly ContractService[];
-  /** The names in each enumeration. */
   readonly enumerations: ReadonlyMap<string, readonly string[]>;
   /** The number of each name, by enumeration. */
   readonly enumerationNumbers: ReadonlyMap<string, Readonly<Record<string, number>>>;
@@ -59,7 +58,7 @@ export async function readContract(folder: string): Promise<Contract> {
   return parseContract(await Promise.all(names.map((name) => readFile(path.join(folder, name), 'utf8'))));
 }
 
-/** Parses a set of `.proto` files. Throws for an invalid one. */
+/** Throws for an invalid file. */
 export function parseContract(texts: readonly string[]): Contract {
   const leading = parseAll(texts, false);
   // The parser returns only one comment of a field: the one above or the one behind it.

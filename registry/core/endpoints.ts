@@ -13,7 +13,6 @@ import type { RegistrySettings } from '../registry-client.ts';
 /** How a server is authenticated. */
 export type Trust = 'checked' | 'unchecked' | 'plain';
 
-/** An address of a registry. */
 export interface Endpoint {
   /** The base URL, such as `https://registry.example:5000`, with a mirror's path and without a final slash. */
   readonly base: string;
@@ -53,26 +52,25 @@ function readHost(hostAndPort: string): Host {
   return { name, port, address: parseAddress(name), address6 };
 }
 
-/** Reports whether the host is this machine, by its name or address. */
 export function isLoopback(hostAndPort: string): boolean {
   const { name, address } = readHost(hostAndPort);
   return name === 'localhost' || name === '::1' || (address !== undefined && address >>> 24 === 127);
 }
 
-function means(entry: string, { name, port, address, address6 }: Host): boolean {
+function matchesHost(entry: string, { name, port, address, address6 }: Host): boolean {
   const block = parseBlock(entry);
   if (block !== undefined) return address !== undefined && blockContains(block, address);
   const block6 = parseBlock6(entry);
   if (block6 !== undefined) return address6 !== undefined && blockContains6(block6, address6);
-  const meant = readHost(entry);
-  return meant.name === name && (meant.port === '' || meant.port === port);
+  const pattern = readHost(entry);
+  return pattern.name === name && (pattern.port === '' || pattern.port === port);
 }
 
 /** Reports whether a host may be contacted without verified TLS. */
 export function isInsecure(hostAndPort: string, settings: RegistrySettings): boolean {
   if (isLoopback(hostAndPort)) return true;
   const host = readHost(hostAndPort);
-  return settings.insecure.some((entry) => means(entry, host));
+  return settings.insecure.some((entry) => matchesHost(entry, host));
 }
 
 function ownEndpoints(host: string, settings: RegistrySettings): readonly Endpoint[] {
@@ -96,9 +94,7 @@ export function trustOf(url: URL, settings: RegistrySettings): Trust {
   throw new SkepError(
     'FAILED_PRECONDITION',
     `refusing an unencrypted connection to ${url.protocol}//${url.host}`,
-    {
-      help: `to allow it, start skepd with --insecure-registry ${url.host}`,
-    },
+    { help: `to allow it, start skepd with --insecure-registry ${url.host}` },
   );
 }
 
@@ -106,7 +102,7 @@ export function trustOf(url: URL, settings: RegistrySettings): Trust {
  * Parses the URL of a layer outside the registry. Plain HTTP is allowed, because the digest identifies the layer and no
  * login is sent. Throws INVALID_ARGUMENT for other schemes.
  */
-export function placeElsewhere(text: string): { readonly url: URL; readonly endpoint: Endpoint } {
+export function endpointOfUrl(text: string): { readonly url: URL; readonly endpoint: Endpoint } {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '') {
     throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(text.slice(0, 200))} is not an HTTP address`);
@@ -115,7 +111,6 @@ export function placeElsewhere(text: string): { readonly url: URL; readonly endp
   return { url, endpoint: { base: url.origin, trust, isMirror: false } };
 }
 
-/** Returns the host of a reference's domain. */
 export function hostOf(domain: string): string {
   return domain === DOCKER_HUB || domain === 'index.docker.io' ? DOCKER_HUB_HOST : domain;
 }
@@ -136,10 +131,7 @@ export function endpointsOf(
   return [...mirrors, ...own];
 }
 
-/**
- * Checks the settings. Throws INVALID_ARGUMENT with the invalid entry. Mirrors are `https://host[:port][/path]`; plain
- * HTTP requires an insecure host.
- */
+/** Throws INVALID_ARGUMENT. Mirrors are `https://host[:port][/path]`; plain HTTP requires an insecure host. */
 export function checkRegistrySettings(settings: RegistrySettings): void {
   for (const entry of settings.insecure) {
     const isNetwork = parseBlock(entry) !== undefined || parseBlock6(entry) !== undefined;

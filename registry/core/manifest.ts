@@ -25,7 +25,7 @@ const MAX_LISTED_PLATFORMS = 20;
 
 export interface IndexEntry {
   readonly descriptor: BlobDescriptor;
-  /** Null when the index does not tell. */
+  /** Null when the index does not specify it. */
   readonly platform: Platform | null;
 }
 
@@ -88,22 +88,22 @@ function readIndex(record: JsonRecord, what: string): Manifest {
 }
 
 /**
- * Returns the kind of a document. Ambiguous documents, and those that contradict the registry's media type, are
- * refused: two readers could see different images under one digest (CVE-2021-41190).
+ * Ambiguous documents, and those that contradict the registry's media type, are refused: two readers could see
+ * different images under one digest (CVE-2021-41190).
  */
 function kindOf(record: JsonRecord, mediaType: string, what: string): ManifestKind {
-  const inside = bareMediaType(textOrEmpty(record.mediaType, `mediaType of ${what}`));
-  const told = manifestKind(bareMediaType(mediaType));
-  if (told === 'schema1' || record.schemaVersion === 1) return 'schema1';
-  if (inside !== '' && told !== 'unknown' && inside !== bareMediaType(mediaType)) {
-    refuse(`${what} has the media type ${inside}, but the registry sent it as ${bareMediaType(mediaType)}`);
+  const ownType = bareMediaType(textOrEmpty(record.mediaType, `mediaType of ${what}`));
+  const sentType = bareMediaType(mediaType);
+  const declared = manifestKind(sentType);
+  if (declared === 'schema1' || record.schemaVersion === 1) return 'schema1';
+  if (ownType !== '' && declared !== 'unknown' && ownType !== sentType) {
+    refuse(`${what} has the media type ${ownType}, but the registry sent it as ${sentType}`);
   }
   if (record.manifests !== undefined && (record.layers !== undefined || record.config !== undefined)) {
     refuse(`${what} has the fields of both an image and an index`);
   }
-  if (told !== 'unknown') return told;
-  const said = manifestKind(inside);
-  if (said !== 'unknown' || inside !== '') return said;
+  if (declared !== 'unknown') return declared;
+  if (ownType !== '') return manifestKind(ownType);
   // A document in an OCI layout without a mediaType.
   return record.manifests === undefined ? 'image' : 'index';
 }
@@ -134,23 +134,20 @@ export function parseManifest(bytes: Uint8Array, mediaType: string, what: string
   }
 }
 
-/** Attestations and signatures have no platform. `platform: {}` means unknown. */
-function kindOfEntry({ platform }: IndexEntry): 'program' | 'unsaid' | 'other' {
-  if (platform === null || (platform.os === '' && platform.architecture === '')) return 'unsaid';
-  return platform.os === 'unknown' || platform.architecture === 'unknown' ? 'other' : 'program';
+/** Attestations have the platform `unknown`. An entry without a platform can be an image for any platform. */
+function kindOfEntry({ platform }: IndexEntry): 'image' | 'without platform' | 'attestation' {
+  if (platform === null || (platform.os === '' && platform.architecture === '')) return 'without platform';
+  return platform.os === 'unknown' || platform.architecture === 'unknown' ? 'attestation' : 'image';
 }
 
-/**
- * Returns the best entry for a platform. An entry without a platform is used when there is no other image. Throws
- * NOT_FOUND with the available platforms.
- */
+/** An entry without a platform is used when there is no other image. Throws NOT_FOUND with the available platforms. */
 export function choosePlatform(
   entries: readonly IndexEntry[],
   wanted: Platform,
   what: string,
 ): BlobDescriptor {
-  const programs = entries.filter((entry) => kindOfEntry(entry) === 'program');
-  const ranked = programs.flatMap(({ descriptor, platform }) => {
+  const images = entries.filter((entry) => kindOfEntry(entry) === 'image');
+  const ranked = images.flatMap(({ descriptor, platform }) => {
     const rank = platform === null ? undefined : platformRank(wanted, platform);
     return rank === undefined ? [] : [{ descriptor, rank }];
   });
@@ -158,18 +155,22 @@ export function choosePlatform(
   if (first !== undefined) {
     return others.reduce((best, next) => (next.rank < best.rank ? next : best), first).descriptor;
   }
-  const unsaid = entries.filter((entry) => kindOfEntry(entry) === 'unsaid');
-  if (unsaid.length === 1 && unsaid[0] !== undefined) return unsaid[0].descriptor;
-  const offered = programs.flatMap(({ platform }) => (platform === null ? [] : [formatPlatform(platform)]));
-  const listed = [...new Set(offered)].slice(0, MAX_LISTED_PLATFORMS).join(', ');
-  const nameless = `${unsaid.length} images without a platform, which can only be selected by digest, such as ${unsaid[0]?.descriptor.digest ?? ''}`;
-  const there = [listed, unsaid.length === 0 ? '' : nameless].filter((text) => text !== '').join(', and ');
+  const unspecified = entries.filter((entry) => kindOfEntry(entry) === 'without platform');
+  if (unspecified.length === 1 && unspecified[0] !== undefined) return unspecified[0].descriptor;
+  const platforms = images.flatMap(({ platform }) => (platform === null ? [] : [formatPlatform(platform)]));
+  const listed = [...new Set(platforms)].slice(0, MAX_LISTED_PLATFORMS).join(', ');
+  const available = [listed];
+  if (unspecified[0] !== undefined) {
+    available.push(
+      `${unspecified.length} images without a platform, which can only be selected by digest, such as ${unspecified[0].descriptor.digest}`,
+    );
+  }
+  const choices = available.filter((text) => text !== '').join(', and ');
   throw new SkepError('NOT_FOUND', `${what} has no image for ${formatPlatform(wanted)}`, {
-    help: there === '' ? 'its index lists no platforms' : `available: ${there}`,
+    help: choices === '' ? 'its index lists no platforms' : `available: ${choices}`,
   });
 }
 
-/** Refuses layers in unsupported formats. */
 export function requireUsableLayers(layers: readonly BlobDescriptor[], what: string): void {
   for (const [index, { mediaType }] of layers.entries()) {
     if (layerKind(mediaType) === 'unknown') {
@@ -230,8 +231,10 @@ export function layerKind(mediaType: string): LayerKind {
   return mediaType === OCI_LAYER_ZSTD || mediaType === DOCKER_LAYER_ZSTD ? 'zstd' : 'unknown';
 }
 
+/** Returns the OCI type that is equivalent to a Docker type. */
 export function ociLayerType(mediaType: string): string {
   const kind = layerKind(mediaType);
   if (kind === 'foreign') return FOREIGN_LAYERS[mediaType] ?? mediaType;
-  return kind === 'zstd' ? OCI_LAYER_ZSTD : kind === 'none' ? OCI_LAYER : OCI_LAYER_GZIP;
+  if (kind === 'zstd') return OCI_LAYER_ZSTD;
+  return kind === 'none' ? OCI_LAYER : OCI_LAYER_GZIP;
 }

@@ -8,13 +8,10 @@ export function isRedirect(status: number): boolean {
   return REDIRECTS.includes(status);
 }
 
-/**
- * Reports whether a redirected request keeps its method. Requests that write do so only after 307 and 308 (RFC 9110,
- * 15.4.8 and 15.4.9).
- */
-export function isSentOn(status: number, method: string): boolean {
-  const isLook = method === 'GET' || method === 'HEAD';
-  return isLook ? isRedirect(status) : status === 307 || status === 308;
+/** Requests that write keep their method only after 307 and 308 (RFC 9110, 15.4.8 and 15.4.9). */
+export function keepsMethod(status: number, method: string): boolean {
+  const isRead = method === 'GET' || method === 'HEAD';
+  return isRead ? isRedirect(status) : status === 307 || status === 308;
 }
 
 /** Reports whether two URLs have the same scheme, host and port, so that both may see the same credentials. */
@@ -22,23 +19,23 @@ export function isSameOrigin(left: URL, right: URL): boolean {
   return left.origin === right.origin;
 }
 
-/** Keeps TLS for redirects to the same host. A registry behind a TLS proxy may not know about it. */
-export function overSameTls(from: URL, named: URL): URL {
-  const isSamePlace = named.hostname === from.hostname && ['', from.port].includes(named.port);
-  if (from.protocol !== 'https:' || named.protocol !== 'http:' || !isSamePlace) return named;
-  const kept = new URL(named);
-  kept.protocol = from.protocol;
-  kept.port = from.port;
-  return kept;
+/** Keeps TLS for a redirect to the same host: a registry behind a TLS proxy may redirect to `http://`. */
+export function keepTls(from: URL, target: URL): URL {
+  const isSameHost = target.hostname === from.hostname && ['', from.port].includes(target.port);
+  if (from.protocol !== 'https:' || target.protocol !== 'http:' || !isSameHost) return target;
+  const secure = new URL(target);
+  secure.protocol = from.protocol;
+  secure.port = from.port;
+  return secure;
 }
 
-/** Returns the target of a redirect. Throws UNAVAILABLE when it is missing, drops TLS, or contains credentials. */
+/** Throws UNAVAILABLE when the target is missing, drops TLS, or contains credentials. */
 export function redirectTarget(from: URL, location: string | undefined): URL {
   const what = `${from.host} redirects to another address`;
   if (location === undefined || !URL.canParse(location, from.href)) {
     throw new SkepError('UNAVAILABLE', `${from.host} sent a redirect without a valid address`);
   }
-  const target = overSameTls(from, new URL(location, from));
+  const target = keepTls(from, new URL(location, from));
   if (target.protocol !== 'https:' && target.protocol !== from.protocol) {
     throw new SkepError('UNAVAILABLE', `${what} without encryption: ${target.protocol}//${target.host}`, {
       help: 'configure the registry with its external https:// address',
@@ -57,7 +54,7 @@ export function redirectTarget(from: URL, location: string | undefined): URL {
  * Returns the path and query of the next page (RFC 8288); null at the end. The link's scheme and host are ignored,
  * because a registry behind a proxy may not know its public name.
  */
-export function nextTagPage(link: string | undefined, from: URL): string | null {
+export function nextPage(link: string | undefined, from: URL): string | null {
   const target = /<([^>]*)>\s*(?:;[^,]*)?;\s*rel\s*=\s*"?next\b/i.exec(link ?? '')?.[1];
   if (target === undefined || !URL.canParse(target, from.href)) return null;
   const { pathname, search } = new URL(target, from);

@@ -1,7 +1,6 @@
 import { type ErrorCode, SkepError } from '../../lib/errors.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 
-/** An answer with an error status. */
 export interface RefusedAnswer {
   readonly status: number;
   readonly body: Uint8Array;
@@ -19,21 +18,20 @@ export interface Question {
 const MAX_QUOTED_LENGTH = 200;
 
 function oneLine(text: string): string {
-  // The text reaches a terminal, so that only printable characters are kept.
+  // Keeps only printable characters, because the text is shown in a terminal.
   const line = text.replace(/[\p{Cc}\p{Cf}\s]+/gu, ' ').trim();
   return line.length > MAX_QUOTED_LENGTH ? `${line.slice(0, MAX_QUOTED_LENGTH)}…` : line;
 }
 
-function wordsOfError(entry: unknown): string {
+function messageOfError(entry: unknown): string {
   if (typeof entry !== 'object' || entry === null) return '';
   const { code, message, detail } = entry as Record<string, unknown>;
-  const words =
-    typeof message === 'string' && message !== '' ? message : typeof code === 'string' ? code : '';
-  return typeof detail === 'string' && detail !== '' ? `${words}: ${detail}` : words;
+  const [text = ''] = [message, code].filter((value) => typeof value === 'string' && value !== '');
+  return typeof detail === 'string' && detail !== '' ? `${text}: ${detail}` : String(text);
 }
 
 /** Returns the messages of a registry's `errors` document, or of a token server. */
-export function wordsOf(body: Uint8Array): string {
+export function messageOf(body: Uint8Array): string {
   let document: unknown;
   try {
     document = JSON.parse(new TextDecoder().decode(body));
@@ -48,7 +46,7 @@ export function wordsOf(body: Uint8Array): string {
     error,
     error_description: description,
   } = document as Record<string, unknown>;
-  const listed = Array.isArray(errors) ? errors.map(wordsOfError).filter((words) => words !== '') : [];
+  const listed = Array.isArray(errors) ? errors.map(messageOfError).filter((text) => text !== '') : [];
   if (listed.length > 0) return oneLine(listed.slice(0, 3).join('; '));
   const single = [description, details, message, error].find(
     (text) => typeof text === 'string' && text !== '',
@@ -79,11 +77,12 @@ function helpOf({ status, retryAfterMs }: RefusedAnswer, { registry, hasLogin }:
 
 /** Describes an error answer in one line: the request, the registry, its message, and what would help. */
 export function errorOfAnswer(answer: RefusedAnswer, question: Question): SkepError {
-  const words = wordsOf(answer.body);
-  const said = words === '' ? `answered with status ${answer.status}` : `says "${words}" (${answer.status})`;
+  const message = messageOf(answer.body);
+  const reason =
+    message === '' ? `answered with status ${answer.status}` : `says "${message}" (${answer.status})`;
   return new SkepError(
     codeOf(answer.status),
-    `cannot ${question.what}: registry ${question.registry} ${said}`,
+    `cannot ${question.what}: registry ${question.registry} ${reason}`,
     { help: helpOf(answer, question) },
   );
 }
@@ -116,12 +115,12 @@ function plainFailure(
 export function errorOfFailure(failure: Error, failureCode: string, { registry, what }: Question): SkepError {
   const plain = plainFailure(registry, failureCode);
   if (plain !== undefined) return new SkepError('UNAVAILABLE', plain[0], { help: plain[1] });
-  const certificate = /^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_)/.test(failureCode);
-  const help = certificate
-    ? `save the certificate of its CA as /etc/skep/certs.d/${registry}/ca.crt`
-    : failureCode === 'EPROTO' || failureCode.startsWith('ERR_SSL')
-      ? `if it uses plain HTTP, start skepd with --insecure-registry ${registry}`
-      : 'check that it is running and reachable from this node';
+  let help = 'check that it is running and reachable from this node';
+  if (/^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_)/.test(failureCode)) {
+    help = `save the certificate of its CA as /etc/skep/certs.d/${registry}/ca.crt`;
+  } else if (failureCode === 'EPROTO' || failureCode.startsWith('ERR_SSL')) {
+    help = `if it uses plain HTTP, start skepd with --insecure-registry ${registry}`;
+  }
   return new SkepError('UNAVAILABLE', `cannot reach registry ${registry} to ${what}`, {
     help,
     cause: new Error(oneLine(failure.message === '' ? failureCode : failure.message)),

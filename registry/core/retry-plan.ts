@@ -13,10 +13,7 @@ export type RetryDecision =
   | { readonly kind: 'retry'; readonly delayMs: number }
   | { readonly kind: 'giveUp' };
 
-/**
- * Parses Retry-After, in seconds or as a date (RFC 9110, 10.2.3); null when it is invalid. `readDate` returns
- * milliseconds since the epoch, or NaN.
- */
+/** Parses seconds or a date (RFC 9110, 10.2.3). `readDate` returns milliseconds since the epoch, or NaN. */
 export function retryAfterMs(
   header: string | undefined,
   nowMs: number,
@@ -30,10 +27,7 @@ export function retryAfterMs(
   return Number.isNaN(atMs) ? null : Math.max(0, atMs - nowMs);
 }
 
-/**
- * Returns the pause before the next attempt. Its maximum doubles from half a second to ten seconds. Half of it is random,
- * so that nodes do not all retry at the same time.
- */
+/** The maximum doubles from 0.5 to 10 s. Half of the pause is random, so that not all nodes retry at the same time. */
 export function pauseMs(attempt: number, fraction: number): number {
   const maxMs = pauseAfterMs(PAUSES, attempt);
   return Math.round(maxMs / 2 + (maxMs / 2) * fraction);
@@ -45,9 +39,9 @@ export function afterStatus(
   answer: { readonly retryAfterMs: number | null; readonly attempt: number; readonly fraction: number },
 ): RetryDecision {
   if (!RETRIED_STATUSES.includes(status) || answer.attempt >= MAX_ATTEMPTS) return { kind: 'giveUp' };
-  const asked = answer.retryAfterMs;
-  if (asked !== null && asked > MAX_RETRY_AFTER_MS) return { kind: 'giveUp' };
-  return { kind: 'retry', delayMs: Math.max(asked ?? 0, pauseMs(answer.attempt, answer.fraction)) };
+  const requestedMs = answer.retryAfterMs;
+  if (requestedMs !== null && requestedMs > MAX_RETRY_AFTER_MS) return { kind: 'giveUp' };
+  return { kind: 'retry', delayMs: Math.max(requestedMs ?? 0, pauseMs(answer.attempt, answer.fraction)) };
 }
 
 /** Returns whether to retry after a failed connection. Unknown names and invalid certificates are not retried. */

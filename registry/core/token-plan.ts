@@ -31,14 +31,13 @@ export function basicAuthorization({ username, password }: RegistryLogin): strin
   return `Basic ${btoa(binary)}`;
 }
 
-/** Combines the scopes of the challenge with additional ones. */
 function scopesOf(
   challenge: Challenge,
   wanted: readonly string[],
   extra: readonly string[],
 ): readonly string[] {
-  const told = (challenge.parameters.scope ?? '').split(' ').filter((scope) => scope !== '');
-  return [...new Set([...(told.length > 0 ? told : wanted), ...extra])];
+  const named = (challenge.parameters.scope ?? '').split(' ').filter((scope) => scope !== '');
+  return [...new Set([...(named.length > 0 ? named : wanted), ...extra])];
 }
 
 /**
@@ -47,7 +46,7 @@ function scopesOf(
  */
 export function planTokenRequest(
   challenge: Challenge,
-  want: {
+  access: {
     readonly scopes: readonly string[];
     readonly extraScopes: readonly string[];
     readonly login: RegistryLogin | null;
@@ -61,13 +60,13 @@ export function planTokenRequest(
     );
   }
   const url = new URL(realm);
-  const scopes = scopesOf(challenge, want.scopes, want.extraScopes);
-  if (want.login !== null && want.login.identityToken !== '') {
+  const scopes = scopesOf(challenge, access.scopes, access.extraScopes);
+  if (access.login !== null && access.login.identityToken !== '') {
     const body = new URLSearchParams({
       grant_type: 'refresh_token',
       service,
       client_id: CLIENT_ID,
-      refresh_token: want.login.identityToken,
+      refresh_token: access.login.identityToken,
     });
     if (scopes.length > 0) body.set('scope', scopes.join(' '));
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
@@ -75,13 +74,13 @@ export function planTokenRequest(
   }
   if (service !== '') url.searchParams.set('service', service);
   for (const scope of scopes) url.searchParams.append('scope', scope);
-  if (want.login === null) return { method: 'GET', url: url.href, headers: {}, body: null };
-  url.searchParams.set('account', want.login.username);
-  const headers = { authorization: basicAuthorization(want.login) };
+  if (access.login === null) return { method: 'GET', url: url.href, headers: {}, body: null };
+  url.searchParams.set('account', access.login.username);
+  const headers = { authorization: basicAuthorization(access.login) };
   return { method: 'GET', url: url.href, headers, body: null };
 }
 
-/** Parses a token server's answer. Throws UNAUTHENTICATED without a valid token. */
+/** Throws UNAUTHENTICATED without a valid token. */
 export function parseToken(bytes: Uint8Array, server: string): Token {
   const what = `the answer of the token server ${server}`;
   const record = asRecord(parseJson(bytes, what), what);
@@ -126,7 +125,7 @@ function skipSpace(reader: Reader): void {
   take(reader, /[ \t]+/y);
 }
 
-function quoted(reader: Reader): string {
+function readQuoted(reader: Reader): string {
   let value = '';
   for (reader.at += 1; reader.at < reader.text.length; reader.at++) {
     const character = reader.text.charAt(reader.at);
@@ -151,11 +150,11 @@ function parameter(reader: Reader): readonly [string, string] | null {
   }
   reader.at += 1;
   skipSpace(reader);
-  const value = reader.text.charAt(reader.at) === '"' ? quoted(reader) : (take(reader, TOKEN) ?? '');
+  const value = reader.text.charAt(reader.at) === '"' ? readQuoted(reader) : (take(reader, TOKEN) ?? '');
   return [name.toLowerCase(), value];
 }
 
-function separators(reader: Reader): void {
+function skipSeparators(reader: Reader): void {
   take(reader, /[ \t,]+/y);
 }
 
@@ -167,7 +166,7 @@ function challenge(reader: Reader): Challenge {
   // A single word is the next scheme after a comma, or a token68, which none of the supported schemes use.
   if (token68 !== null) return { scheme: scheme.toLowerCase(), parameters: {} };
   for (;;) {
-    separators(reader);
+    skipSeparators(reader);
     const pair = parameter(reader);
     if (pair === null) break;
     // The first value wins, so that appended text cannot replace it.
@@ -184,10 +183,10 @@ export function parseChallenges(header: string): readonly Challenge[] {
   if (header.length > MAX_HEADER_LENGTH) refuse(`it has ${header.length} characters`);
   const reader: Reader = { text: header, at: 0 };
   const challenges: Challenge[] = [];
-  separators(reader);
+  skipSeparators(reader);
   while (reader.at < header.length) {
     challenges.push(challenge(reader));
-    separators(reader);
+    skipSeparators(reader);
   }
   return challenges;
 }

@@ -1,7 +1,6 @@
 import { outsideId } from '../../agent/executor/core/user-namespace-plan.ts';
 import type { IdMap, IdRange } from '../../agent/executor/executor.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { readHookList } from './hook-reader.ts';
 import {
   entryOf,
   isBlank,
@@ -9,15 +8,144 @@ import {
   numberOr,
   type Read,
   readFlag,
+  readNumber,
   readText,
   readTextMap,
   readTexts,
   unsupported,
 } from './json-reader.ts';
 import { readProcess } from './process-reader.ts';
-import { readResources } from './resources-reader.ts';
 
 /** Parses and validates the config.json of a bundle (OCI runtime-spec 1.0 and 1.1, Linux). */
+
+const DEVICE_RULE_TYPES = ['a', 'b', 'c'];
+
+/** Parses a number. Returns null also for zero, which means "not set" in most of these fields, as in runc. */
+function readAmount(where: string, value: unknown): number | null {
+  const amount = readNumber(where, value);
+  return amount === 0 ? null : amount;
+}
+
+/** Parses a major or minor number; null = any. */
+function readDeviceNumber(where: string, value: unknown): number | null {
+  const number = readNumber(where, value);
+  return number === null || number < 0 ? null : number;
+}
+
+function textOr(defaultText: string): Read<string> {
+  return (where, value) => readText(where, value) || defaultText;
+}
+
+const readRuleEntry = entryOf({
+  allow: readFlag,
+  /** `a`, `b` or `c`. */
+  type: textOr('a'),
+  major: readDeviceNumber,
+  minor: readDeviceNumber,
+  access: textOr('rwm'),
+});
+
+export type DeviceRule = ReturnType<typeof readRuleEntry>;
+
+function readDeviceRule(where: string, value: unknown): DeviceRule {
+  const rule = readRuleEntry(where, value);
+  const { type, access } = rule;
+  if (!DEVICE_RULE_TYPES.includes(type) || !/^[rwm]{1,3}$/.test(access))
+    throw new SkepError('INVALID_ARGUMENT', `${where} is not a valid device rule: ${type} ${access}`);
+  return rule;
+}
+
+/** Like runc, ignores `kernel` and `kernelTCP`, which current kernels do not support. */
+const readMemory = entryOf({
+  limitBytes: ['limit', readAmount],
+  reservationBytes: ['reservation', readAmount],
+  /** Memory and swap together; -1 = no limit. */
+  swapBytes: ['swap', readAmount],
+  swappiness: readNumber,
+  disableOomKiller: ['disableOOMKiller', readFlag],
+});
+
+const readCpu = entryOf(
+  {
+    shares: readAmount,
+    quotaUs: ['quota', readAmount],
+    periodUs: ['period', readAmount],
+    burstUs: ['burst', readAmount],
+    realtimeRuntimeUs: ['realtimeRuntime', readAmount],
+    realtimePeriodUs: ['realtimePeriod', readAmount],
+    cpus: readText,
+    mems: readText,
+  },
+  ['idle'],
+);
+
+/** A value for a device such as `8:0`. */
+export interface DeviceValue {
+  readonly device: string;
+  readonly value: number;
+}
+
+function deviceValues(field: 'rate' | 'weight'): Read<readonly DeviceValue[]> {
+  const numbers = { major: numberOr(0), minor: numberOr(0), value: [field, numberOr(0)] } as const;
+  const read = entryOf(numbers, ['leafWeight']);
+  return listOf((where, entry) => {
+    const { major, minor, value } = read(where, entry);
+    return { device: `${major}:${minor}`, value };
+  });
+}
+
+const readRates = deviceValues('rate');
+
+const readBlockIo = entryOf(
+  {
+    weight: readAmount,
+    weightDevices: ['weightDevice', deviceValues('weight')],
+    readBps: ['throttleReadBpsDevice', readRates],
+    writeBps: ['throttleWriteBpsDevice', readRates],
+    readIops: ['throttleReadIOPSDevice', readRates],
+    writeIops: ['throttleWriteIOPSDevice', readRates],
+  },
+  ['leafWeight'],
+);
+
+const readPids = entryOf({ limit: readAmount });
+
+/** Parses `linux.resources`. Null and empty text mean "not set". */
+export const readResources = entryOf(
+  {
+    devices: listOf(readDeviceRule),
+    memory: readMemory,
+    cpu: readCpu,
+    pids: (where, value) => readPids(where, value).limit,
+    blockIo: ['blockIO', readBlockIo],
+    hugepages: [
+      'hugepageLimits',
+      listOf(entryOf({ size: ['pageSize', readText], limitBytes: ['limit', numberOr(0)] })),
+    ],
+    /** Content for any files of a version 2 group, by file name. */
+    unified: readTextMap,
+  },
+  ['network', 'rdma'],
+);
+
+export type BundleResources = ReturnType<typeof readResources>;
+
+const readEntry = entryOf({
+  path: readText,
+  args: readTexts,
+  env: readTexts,
+  /** In seconds; null = no limit. */
+  timeout: readNumber,
+});
+
+export type BundleHook = ReturnType<typeof readEntry>;
+
+/** Parses the hooks of one kind, in order. Throws INVALID_ARGUMENT. */
+export const readHookList = listOf((where, value): BundleHook => {
+  const hook = readEntry(where, value);
+  if (!hook.path.startsWith('/')) throw new SkepError('INVALID_ARGUMENT', `${where}.path must be absolute`);
+  return hook;
+});
 
 export const NAMESPACE_KINDS = ['pid', 'network', 'ipc', 'uts', 'mount', 'cgroup', 'user'] as const;
 export type NamespaceKind = (typeof NAMESPACE_KINDS)[number];
@@ -26,11 +154,11 @@ export type NamespaceKind = (typeof NAMESPACE_KINDS)[number];
 const UNSUPPORTED = ['intelRdt', 'personality', 'timeOffsets', 'netDevices', 'memoryPolicy'];
 const DEVICE_TYPES = ['c', 'u', 'b', 'p'];
 const DEFAULT_DEVICE_MODE = 0o666;
-/** Accepted without effect: it asks for the filter in all threads, and there is only one when the filter is loaded. */
+/** Accepted without effect: it loads the filter in all threads, and the process has only one at that time. */
 const IGNORED_FILTER_FLAG = 'SECCOMP_FILTER_FLAG_TSYNC';
 
-function invalid(what: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', what);
+function invalid(message: string): SkepError {
+  return new SkepError('INVALID_ARGUMENT', message);
 }
 
 const readMountEntry = entryOf(
@@ -182,7 +310,7 @@ const readLinux = entryOf(
   UNSUPPORTED,
 );
 
-const readWhole = entryOf({
+const readConfig = entryOf({
   ociVersion: readVersion,
   root: readRoot,
   linux: readLinux,
@@ -202,19 +330,19 @@ export function readBundle(text: string) {
   } catch (cause) {
     throw new SkepError('INVALID_ARGUMENT', 'config.json is not JSON', { cause });
   }
-  const { root, linux, domain, hooks, ...rest } = readWhole('', value);
-  const { users, groups, ...ofLinux } = linux;
-  const { prestart, createRuntime, ...late } = hooks;
+  const { root, linux, domain, hooks, ...rest } = readConfig('', value);
+  const { users, groups, ...linuxRest } = linux;
+  const { prestart, createRuntime, poststart, poststop } = hooks;
   if (rest.hostname !== '' && !linux.namespaces.some(({ kind }) => kind === 'uts'))
     throw invalid('hostname needs a new uts namespace');
   return {
     ...rest,
     ...root,
-    ...ofLinux,
-    /** The IDs of the container's new user namespace; null = it has none. */
+    ...linuxRest,
+    /** The IDs of the container's new user namespace; null = the node's users. */
     idMap: idMapOf(users, groups, linux.namespaces),
     sysctls: { ...linux.sysctls, ...(domain === '' ? {} : { 'kernel.domainname': domain }) },
-    hooks: { create: [...prestart, ...createRuntime], ...late },
+    hooks: { create: [...prestart, ...createRuntime], poststart, poststop },
   };
 }
 

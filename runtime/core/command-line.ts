@@ -1,8 +1,10 @@
 import { SkepError } from '../../lib/errors.ts';
 
-/** Parses the command line like runc: options before the arguments, as `-name value`, `--name value` or `--name=value`. */
+/**
+ * Parses the command line like runc: options before the arguments, as `-name value`, `--name value` or `--name=value`.
+ */
 
-export interface OptionForm {
+export interface OptionDefinition {
   readonly name: string;
   readonly short?: string;
   readonly kind: 'flag' | 'text' | 'list';
@@ -15,34 +17,46 @@ export interface ReadOptions {
 }
 
 /** Throws INVALID_ARGUMENT for an unknown option or a missing value. */
-export function readOptions(args: readonly string[], forms: readonly OptionForm[]): ReadOptions {
+export function readOptions(args: readonly string[], definitions: readonly OptionDefinition[]): ReadOptions {
   const flags = new Set<string>();
   const values = new Map<string, readonly string[]>();
-  let at = 0;
-  for (; at < args.length; at++) {
-    const word = args[at] ?? '';
-    if (word === '--') return { flags, values, rest: args.slice(at + 1) };
+  let index = 0;
+  for (; index < args.length; index++) {
+    const word = args[index] ?? '';
+    if (word === '--') return { flags, values, rest: args.slice(index + 1) };
     if (!word.startsWith('-') || word === '-') break;
     const [, name = '', inline] = /^--?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
-    const form = forms.find((known) => known.name === name || known.short === name);
-    if (form === undefined) throw new SkepError('INVALID_ARGUMENT', `flag provided but not defined: ${word}`);
-    if (form.kind === 'flag') {
-      if (inline === 'false') flags.delete(form.name);
-      else flags.add(form.name);
+    const definition = definitions.find((known) => known.name === name || known.short === name);
+    if (definition === undefined)
+      throw new SkepError('INVALID_ARGUMENT', `flag provided but not defined: ${word}`);
+    if (definition.kind === 'flag') {
+      if (inline === 'false') flags.delete(definition.name);
+      else flags.add(definition.name);
       continue;
     }
-    const value = inline ?? args[++at];
+    const value = inline ?? args[++index];
     if (value === undefined) throw new SkepError('INVALID_ARGUMENT', `flag needs an argument: ${word}`);
-    values.set(form.name, form.kind === 'list' ? [...(values.get(form.name) ?? []), value] : [value]);
+    values.set(
+      definition.name,
+      definition.kind === 'list' ? [...(values.get(definition.name) ?? []), value] : [value],
+    );
   }
-  return { flags, values, rest: args.slice(at) };
+  return { flags, values, rest: args.slice(index) };
+}
+
+export function flag(name: string, short?: string): OptionDefinition {
+  return short === undefined ? { name, kind: 'flag' } : { name, short, kind: 'flag' };
+}
+
+export function text(name: string, short?: string): OptionDefinition {
+  return short === undefined ? { name, kind: 'text' } : { name, short, kind: 'text' };
 }
 
 export function textOption({ values }: ReadOptions, name: string): string | undefined {
   return values.get(name)?.at(-1);
 }
 
-/** Returns the option as a whole number. Throws INVALID_ARGUMENT for any other text. */
+/** Throws INVALID_ARGUMENT for text that is not a whole number. */
 export function numberOption(options: ReadOptions, name: string): number | undefined {
   const text = textOption(options, name);
   if (text === undefined) return undefined;

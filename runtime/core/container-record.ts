@@ -1,5 +1,5 @@
 import { SkepError } from '../../lib/errors.ts';
-import { readHookList } from './hook-reader.ts';
+import { readHookList } from './bundle-reader.ts';
 import { entryOf, numberOr, readEntry, readText, readTextMap, readTexts } from './json-reader.ts';
 
 const readStored = entryOf({

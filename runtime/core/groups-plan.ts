@@ -1,15 +1,15 @@
 import { weightOfBlockWeight, weightOfShares, writeLimit } from '../../agent/executor/core/cgroup-limits.ts';
 import {
   type CgroupLayout,
+  cgroupFolders,
   delegateControllers,
   filterDevices,
-  groupFolders,
 } from '../../agent/executor/core/cgroup-plan.ts';
-import { USUAL_RULES } from '../../agent/executor/core/device-plan.ts';
+import { DEFAULT_DEVICE_RULES } from '../../agent/executor/core/device-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { SkepError } from '../../lib/errors.ts';
+import type { BundleResources, DeviceRule, DeviceValue } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
-import type { BundleResources, DeviceRule, DeviceValue } from './resources-reader.ts';
 
 /** A limit, as a control group's file and its new content. If `optional`, a missing file is no error. */
 export interface LimitWrite {
@@ -51,8 +51,8 @@ const VERSION_2_CONTROLLERS: readonly string[] = ['cpu', 'cpuset', 'memory', 'pi
 
 const DEFAULT_PERIOD_US = 100_000;
 
-/** Devices that every container may use, as in runc: the usual ones without the console. */
-const ALWAYS_ALLOWED = USUAL_RULES.filter((rule) => rule !== 'c 5:1 rwm');
+/** Devices that every container may use, as in runc: Docker's defaults without the console. */
+const ALWAYS_ALLOWED = DEFAULT_DEVICE_RULES.filter((rule) => rule !== 'c 5:1 rwm');
 
 /**
  * Returns the path of the container's group below the mount point of each hierarchy, such as `/docker/abc`. Without a
@@ -128,7 +128,7 @@ function limitsOfController(folder: string, controller: string, resources: Bundl
   }
 }
 
-/** Returns the limit of swap alone, which version 2 wants; the bundle limits the sum of memory and swap. */
+/** Returns the limit of swap alone, as in version 2. The bundle limits the sum of memory and swap. */
 function swapOnly(memory: BundleResources['memory']): string | null {
   if (memory.swapBytes === null) return null;
   if (memory.swapBytes === -1) return 'max';
@@ -147,8 +147,8 @@ function ioMax(folder: string, blockIo: BundleResources['blockIo']): LimitWrite[
     ['riops', blockIo.readIops],
     ['wiops', blockIo.writeIops],
   ];
-  return rates.flatMap(([word, values]) =>
-    values.flatMap(({ device, value }) => limit(folder, 'io.max', `${device} ${word}=${value}`)),
+  return rates.flatMap(([key, values]) =>
+    values.flatMap(({ device, value }) => limit(folder, 'io.max', `${device} ${key}=${value}`)),
   );
 }
 
@@ -164,9 +164,9 @@ function version2Limits(folder: string, resources: BundleResources): LimitWrite[
   const weight = cpu.shares === null || cpu.shares === 0 ? null : weightOfShares(cpu.shares);
   const blockWeight =
     blockIo.weight === null || blockIo.weight === 0 ? null : weightOfBlockWeight(blockIo.weight);
-  const quota = cpu.quotaUs === null ? null : cpu.quotaUs > 0 ? cpu.quotaUs : 'max';
+  const quota = cpu.quotaUs !== null && cpu.quotaUs > 0 ? cpu.quotaUs : 'max';
   const cpuMax =
-    quota === null && cpu.periodUs === null ? null : `${quota ?? 'max'} ${cpu.periodUs ?? DEFAULT_PERIOD_US}`;
+    cpu.quotaUs === null && cpu.periodUs === null ? null : `${quota} ${cpu.periodUs ?? DEFAULT_PERIOD_US}`;
   return [
     ...limit(folder, 'memory.max', unlimited(memory.limitBytes)),
     ...limit(folder, 'memory.swap.max', swapOnly(memory), memory.swapBytes === -1),
@@ -204,8 +204,8 @@ export function planLimits(
   if (layout.version === 2) return version2Limits(`${layout.mountPoint}${path}`, resources);
   if (Object.keys(resources.unified).length > 0)
     throw unsupported('linux.resources.unified', 'the node uses cgroup v1');
-  const present = layout.hierarchies.flatMap(({ controllers }) => controllers);
-  const missing = resources.hugepages.length > 0 && !present.includes('hugetlb');
+  const available = layout.hierarchies.flatMap(({ controllers }) => controllers);
+  const missing = resources.hugepages.length > 0 && !available.includes('hugetlb');
   if (missing) throw unsupported('linux.resources.hugepageLimits', 'hugetlb is not mounted');
   return layout.hierarchies.flatMap(({ mountPoint, controllers }) =>
     controllers.flatMap((controller) => limitsOfController(`${mountPoint}${path}`, controller, resources)),
@@ -246,10 +246,8 @@ function allowedDevices(rules: readonly DeviceRule[]): readonly string[] | null 
 }
 
 /** Copies processors and memory nodes from the parent, because no process can join an empty cpuset group. */
-function cpusetStart(folder: string, above: CpusetValues): Step[] {
-  return [...limit(folder, 'cpuset.cpus', above.cpus), ...limit(folder, 'cpuset.mems', above.mems)].map(
-    asStep,
-  );
+function copyCpuset(folder: string, { cpus, mems }: CpusetValues): Step[] {
+  return [...limit(folder, 'cpuset.cpus', cpus), ...limit(folder, 'cpuset.mems', mems)].map(asStep);
 }
 
 export interface CpusetValues {
@@ -257,14 +255,14 @@ export interface CpusetValues {
   readonly mems: string;
 }
 
-/** Plans a container's control groups with limits and device rules. `above` are the values of the parent cpuset (v1). */
+/** `parentCpuset` are the values of the parent group (v1). */
 export function planGroups(
   layout: CgroupLayout,
   path: string,
   resources: BundleResources,
-  above: CpusetValues,
+  parentCpuset: CpusetValues,
 ): GroupsPlan {
-  const folders = groupFolders(layout, path);
+  const folders = cgroupFolders(layout, path);
   const make = folders.map(
     (folder): Step => ({ kind: 'cgroup', name: `make the control group ${folder}`, path: folder }),
   );
@@ -282,7 +280,7 @@ export function planGroups(
     return { folders, keeperSteps: steps, birthFolder: folder, joinPaths: [`${folder}/cgroup.procs`] };
   }
   const start = layout.hierarchies.flatMap(({ mountPoint, controllers }) => [
-    ...(controllers.includes('cpuset') ? cpusetStart(`${mountPoint}${path}`, above) : []),
+    ...(controllers.includes('cpuset') ? copyCpuset(`${mountPoint}${path}`, parentCpuset) : []),
     ...(controllers.includes('devices') ? version1Devices(`${mountPoint}${path}`, resources.devices) : []),
   ]);
   return {

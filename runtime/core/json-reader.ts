@@ -1,14 +1,16 @@
 import { SkepError } from '../../lib/errors.ts';
 
-/** Parsers for the values of JSON files from other programs. `where` is the path of the value in the file, for errors. */
+/**
+ * Parsers for the values of JSON files from other programs. `where` is the path of the value in the file, for errors.
+ */
 
 export type Entry = Readonly<Record<string, unknown>>;
 export type Read<Value> = (where: string, value: unknown) => Value;
-/** The parser of a field, with its name in the file if that differs. */
-type Field = Read<unknown> | readonly [written: string, read: Read<unknown>];
-type ValueOf<One extends Field> = One extends readonly [string, Read<infer Value>]
+/** The parser of a field, with the name in the file if that differs. */
+type Field = Read<unknown> | readonly [nameInFile: string, read: Read<unknown>];
+type ValueOf<Parser extends Field> = Parser extends readonly [string, Read<infer Value>]
   ? Value
-  : One extends Read<infer Value>
+  : Parser extends Read<infer Value>
     ? Value
     : never;
 type EntryOf<Fields> = {
@@ -22,12 +24,12 @@ function show(value: unknown): string {
   return text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
 }
 
-function wrong(where: string, what: string, value: unknown): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${where} must be ${what}, not ${show(value)}`);
+function wrongType(where: string, expected: string, value: unknown): SkepError {
+  return new SkepError('INVALID_ARGUMENT', `${where} must be ${expected}, not ${show(value)}`);
 }
 
-export function unsupported(where: string, why = ''): SkepError {
-  return new SkepError('UNIMPLEMENTED', `${where} is not supported${why === '' ? '' : `: ${why}`}`);
+export function unsupported(where: string, reason = ''): SkepError {
+  return new SkepError('UNIMPLEMENTED', `${where} is not supported${reason === '' ? '' : `: ${reason}`}`);
 }
 
 /** Returns true for an unset field. Go programs write many of these as empty values. */
@@ -39,50 +41,51 @@ export function isBlank(value: unknown): boolean {
 
 export function readEntry(where: string, value: unknown): Entry {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw wrong(where, 'an object', value);
+    throw wrongType(where, 'an object', value);
   return Object.fromEntries(Object.entries(value));
 }
 
-/** Parses an object; empty when absent. Throws UNIMPLEMENTED if a field of `notDone` is set; ignores unknown fields. */
-export function readFields(where: string, value: unknown, notDone: readonly string[] = []): Entry {
+/** Parses an object; empty when absent. Throws UNIMPLEMENTED if one of the unsupported fields is set. */
+export function readFields(where: string, value: unknown, unsupportedNames: readonly string[] = []): Entry {
   if (value === undefined || value === null) return {};
   const entry = readEntry(where, value);
-  const asked = notDone.find((name) => !isBlank(entry[name]));
-  if (asked !== undefined) throw unsupported(where === '' ? asked : `${where}.${asked}`);
+  const unsupportedField = unsupportedNames.find((name) => !isBlank(entry[name]));
+  if (unsupportedField !== undefined)
+    throw unsupported(where === '' ? unsupportedField : `${where}.${unsupportedField}`);
   return entry;
 }
 
 /** Parses text; empty when absent. */
 export function readText(where: string, value: unknown): string {
   if (value === undefined || value === null) return '';
-  if (typeof value !== 'string') throw wrong(where, 'a text', value);
+  if (typeof value !== 'string') throw wrongType(where, 'a string', value);
   return value;
 }
 
 /** Parses a boolean; false when absent. */
 export function readFlag(where: string, value: unknown): boolean {
   if (value === undefined || value === null) return false;
-  if (typeof value !== 'boolean') throw wrong(where, 'true or false', value);
+  if (typeof value !== 'boolean') throw wrongType(where, 'true or false', value);
   return value;
 }
 
 /** Parses a whole number; null when absent. */
 export function readNumber(where: string, value: unknown): number | null {
   if (value === undefined || value === null) return null;
-  if (typeof value !== 'number' || !Number.isInteger(value)) throw wrong(where, 'a whole number', value);
+  if (typeof value !== 'number' || !Number.isInteger(value)) throw wrongType(where, 'a whole number', value);
   return value;
 }
 
 /** Parses a list; empty when absent. */
 export function readList(where: string, value: unknown): readonly unknown[] {
   if (value === undefined || value === null) return [];
-  if (!Array.isArray(value)) throw wrong(where, 'a list', value);
+  if (!Array.isArray(value)) throw wrongType(where, 'a list', value);
   return value;
 }
 
 export function readTexts(where: string, value: unknown): readonly string[] {
   return readList(where, value).map((text, index) => {
-    if (typeof text !== 'string') throw wrong(`${where}[${index}]`, 'a text', text);
+    if (typeof text !== 'string') throw wrongType(`${where}[${index}]`, 'a string', text);
     return text;
   });
 }
@@ -94,30 +97,29 @@ export function readTextMap(where: string, value: unknown): Readonly<Record<stri
   );
 }
 
-/** Returns a parser for numbers with a default. */
-export function numberOr(absent: number): Read<number> {
-  return (where, value) => readNumber(where, value) ?? absent;
+export function numberOr(defaultValue: number): Read<number> {
+  return (where, value) => readNumber(where, value) ?? defaultValue;
 }
 
 export function listOf<Value>(read: Read<Value>): Read<readonly Value[]> {
-  return (where, value) => readList(where, value).map((one, index) => read(`${where}[${index}]`, one));
+  return (where, value) => readList(where, value).map((item, index) => read(`${where}[${index}]`, item));
 }
 
-/** Returns a parser for objects with these fields. `notDone` are unsupported fields, as in `readFields`. */
+/** Returns a parser for objects with these fields. Unknown fields are ignored, unsupported ones refused. */
 export function entryOf<const Fields extends Readonly<Record<string, Field>>>(
   fields: Fields,
-  notDone: readonly string[] = [],
+  unsupportedNames: readonly string[] = [],
 ): Read<EntryOf<Fields>> {
   const table = Object.entries(fields).map(([name, field]) => {
-    const [written, read] = typeof field === 'function' ? [name, field] : field;
-    return { name, written, read };
+    const [nameInFile, read] = typeof field === 'function' ? [name, field] : field;
+    return { name, nameInFile, read };
   });
   return (where, value) => {
-    const entry = readFields(where, value, notDone);
-    const read = table.map((field) => {
-      const place = where === '' ? field.written : `${where}.${field.written}`;
-      return [field.name, field.read(place, entry[field.written])];
+    const entry = readFields(where, value, unsupportedNames);
+    const values = table.map(({ name, nameInFile, read }) => {
+      const path = where === '' ? nameInFile : `${where}.${nameInFile}`;
+      return [name, read(path, entry[nameInFile])];
     });
-    return Object.fromEntries(read) as EntryOf<Fields>;
+    return Object.fromEntries(values) as EntryOf<Fields>;
   };
 }

@@ -7,7 +7,7 @@ import {
   READ_ONLY,
   SEALED,
 } from '../../agent/executor/core/mount-flags.ts';
-import { DEVICE_LINKS, MAX_BINDS, mount, USUAL_DEVICES } from '../../agent/executor/core/mount-plan.ts';
+import { DEFAULT_DEVICES, DEVICE_LINKS, MAX_BINDS, mount } from '../../agent/executor/core/mount-plan.ts';
 import {
   ATTRIBUTES_PROPAGATION,
   CONSOLE_PLACE,
@@ -23,7 +23,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { lastName } from '../../lib/text/plain-path.ts';
 import type { Bundle, BundleDevice, BundleMount } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
-import { type MountWords, propagationBits, readMountWords } from './mount-words.ts';
+import { type MountOptions, propagationBits, readMountOptions } from './mount-options.ts';
 import type { BundleProcess } from './process-reader.ts';
 
 export interface BundleMountsPlan {
@@ -37,7 +37,7 @@ export interface BundleMountsPlan {
   readonly lastSteps: readonly Step[];
 }
 
-/** What a container sees of the control groups. */
+/** The control groups that are visible in a container. */
 export interface GroupsView {
   readonly layout: CgroupLayout;
   /** The path of the container's group below the mount point of each hierarchy. */
@@ -48,7 +48,7 @@ export interface GroupsView {
 /** Mounts below these folders do not follow symbolic links of the image. */
 const SYSTEM_FOLDERS: readonly string[] = ['proc', 'sys', 'dev'];
 
-const DEFAULT_DEVICES = USUAL_DEVICES.map(
+const DEFAULT_BUNDLE_DEVICES = DEFAULT_DEVICES.map(
   ([path, major, minor]): BundleDevice => ({
     path,
     type: 'c',
@@ -62,7 +62,7 @@ const DEFAULT_DEVICES = USUAL_DEVICES.map(
 const FILE_TYPES: Readonly<Record<string, number>> = { c: 0o020000, u: 0o020000, b: 0o060000, p: 0o010000 };
 
 /** Normalizes `/a//b/../c/` to `/a/c`. Throws INVALID_ARGUMENT for the root. */
-function cleanTarget(where: string, target: string): string {
+function normalizeTarget(where: string, target: string): string {
   const names: string[] = [];
   for (const name of target.split('/')) {
     if (name === '..') names.pop();
@@ -82,7 +82,7 @@ function planDevice(device: BundleDevice): Step {
   return {
     kind: 'device',
     name: `make ${device.path}`,
-    path: cleanTarget('linux.devices', device.path),
+    path: normalizeTarget('linux.devices', device.path),
     mode: BigInt((FILE_TYPES[device.type] ?? 0) | (device.mode & 0o7777)),
     number: deviceNumber(device.major, device.minor),
     flags: BigInt(device.userId) | (BigInt(device.groupId) << 32n),
@@ -96,39 +96,48 @@ function planDevices(bundle: Bundle): Step[] {
   const named = new Set(bundle.devices.map(({ path }) => path));
   return [
     ...bundle.devices.map(planDevice),
-    ...DEFAULT_DEVICES.filter(({ path }) => !named.has(path)).map(planDevice),
+    ...DEFAULT_BUNDLE_DEVICES.filter(({ path }) => !named.has(path)).map(planDevice),
     ...DEVICE_LINKS.map((link): Step => ({ ...link, tolerated: [EEXIST] })),
   ];
 }
 
 /** The steps of one mount, as in `BundleMountsPlan`. */
-interface PlacedMount {
+interface MountSteps {
   readonly openSteps: readonly Step[];
   readonly rootSteps: readonly Step[];
 }
 
-function attributeSteps(target: string, words: MountWords): Step[] {
+function attributeSteps(target: string, options: MountOptions): Step[] {
   const name = `set the options of ${target}`;
   // Like runc, ignore options that only clear flags unless others set some.
   const own: Step[] =
-    words.set === 0n
+    options.set === 0n
       ? []
-      : [{ kind: 'attributes', name, path: target, flags: words.set, mode: words.clear & ATIME_MASK }];
+      : [{ kind: 'attributes', name, path: target, flags: options.set, mode: options.clear & ATIME_MASK }];
   const all: Step[] =
-    words.setAll === 0n && words.clearAll === 0n
+    options.setAll === 0n && options.clearAll === 0n
       ? []
-      : [{ kind: 'attributes', name, path: target, flags: words.setAll, mode: words.clearAll, number: 1n }];
+      : [
+          {
+            kind: 'attributes',
+            name,
+            path: target,
+            flags: options.setAll,
+            mode: options.clearAll,
+            number: 1n,
+          },
+        ];
   return [...own, ...all];
 }
 
-/** Plans a bind. The keeper keeps the opened source in `slot` until it can be mounted below the root. */
-function placeTree(
+/** The keeper keeps the opened source in `slot` until it can be mounted below the root. */
+function planBind(
   source: string,
   target: string,
   slot: number,
   recursive: boolean,
   propagation: bigint,
-): PlacedMount {
+): MountSteps {
   if (slot >= MAX_BINDS)
     throw new SkepError('INVALID_ARGUMENT', `mounts: too many binds, the limit is ${MAX_BINDS}`);
   const number = BigInt(slot);
@@ -155,15 +164,15 @@ function placeTree(
   };
 }
 
-function planNew(
+function planFileSystem(
   where: string,
   { type, source }: BundleMount,
   target: string,
-  words: MountWords,
-): PlacedMount {
+  options: MountOptions,
+): MountSteps {
   if (type === '') throw new SkepError('INVALID_ARGUMENT', `${where}.type is missing`);
   // Like runc, keep the mode of the covered folder unless a mode is set.
-  const keepsMode = type === 'tmpfs' && !/(?:^|,)mode=/.test(words.data);
+  const keepsMode = type === 'tmpfs' && !/(?:^|,)mode=/.test(options.data);
   const isSystem = SYSTEM_FOLDERS.includes(target.split('/')[1] ?? '');
   const step: Step = {
     kind: 'mount',
@@ -171,17 +180,17 @@ function planNew(
     path: target,
     other: type,
     flags:
-      words.set |
-      words.setAll |
+      options.set |
+      options.setAll |
       MOUNT_MAKE_TARGET |
       (isSystem ? MOUNT_REFUSE_LINKS : 0n) |
       (keepsMode ? MOUNT_KEEP_MODE : 0n),
-    ...(words.data === '' ? {} : { text: words.data }),
+    ...(options.data === '' ? {} : { text: options.data }),
     ...(source === '' ? {} : { argv: [source] }),
   };
-  if (words.propagation === null) return { openSteps: [], rootSteps: [step] };
+  if (options.propagation === null) return { openSteps: [], rootSteps: [step] };
   const name = `set the propagation of ${target}`;
-  const flags = (words.propagation & ~MS_REC) << ATTRIBUTES_PROPAGATION;
+  const flags = (options.propagation & ~MS_REC) << ATTRIBUTES_PROPAGATION;
   return { openSteps: [], rootSteps: [step, { kind: 'attributes', name, path: target, flags }] };
 }
 
@@ -189,12 +198,9 @@ function cgroupMount(type: string, target: string, attributes: bigint, text?: st
   return mount(type, target, attributes | MOUNT_MAKE_TARGET | MOUNT_REFUSE_LINKS, text);
 }
 
-/**
- * Plans the mount of the container's own control groups. In a new cgroup namespace, the file system shows only these;
- * otherwise their folders are bound.
- */
-function planCgroupMount(target: string, words: MountWords, view: GroupsView, slot: number): PlacedMount {
-  const flags = SEALED & (words.set | ~READ_ONLY);
+/** In a new cgroup namespace, the file system shows only the container's own groups; otherwise these are bound. */
+function planCgroupMount(target: string, options: MountOptions, view: GroupsView, slot: number): MountSteps {
+  const flags = SEALED & (options.set | ~READ_ONLY);
   const seal = (path: string): Step => ({ kind: 'attributes', name: `seal ${path}`, path, flags });
   if (view.layout.version === 2) {
     const folder = `${view.layout.mountPoint}${view.path}`;
@@ -203,10 +209,10 @@ function planCgroupMount(target: string, words: MountWords, view: GroupsView, sl
         openSteps: [],
         rootSteps: [cgroupMount('cgroup2', target, flags)],
       };
-    const bind = placeTree(folder, target, slot, false, MS_PRIVATE);
+    const bind = planBind(folder, target, slot, false, MS_PRIVATE);
     return { ...bind, rootSteps: [...bind.rootSteps, seal(target)] };
   }
-  const parts = view.layout.hierarchies.map(({ mountPoint, controllers }, index): PlacedMount => {
+  const parts = view.layout.hierarchies.map(({ mountPoint, controllers }, index): MountSteps => {
     const name = lastName(mountPoint);
     const place = `${target}/${name}`;
     const links = controllers
@@ -224,12 +230,12 @@ function planCgroupMount(target: string, words: MountWords, view: GroupsView, sl
         openSteps: [],
         rootSteps: [cgroupMount('cgroup', place, flags, controllers.join(',')), ...links],
       };
-    const bind = placeTree(`${mountPoint}${view.path}`, place, slot + index, false, MS_PRIVATE);
+    const bind = planBind(`${mountPoint}${view.path}`, place, slot + index, false, MS_PRIVATE);
     return { ...bind, rootSteps: [...bind.rootSteps, seal(place), ...links] };
   });
   const base = cgroupMount('tmpfs', target, SEALED & ~READ_ONLY, 'mode=755');
   const last: Step[] =
-    (words.set & READ_ONLY) === 0n
+    (options.set & READ_ONLY) === 0n
       ? []
       : [{ kind: 'rootReadOnly', name: `make ${target} read-only`, path: target }];
   return {
@@ -238,26 +244,27 @@ function planCgroupMount(target: string, words: MountWords, view: GroupsView, sl
   };
 }
 
-function planOne(
+function planMount(
   mount: BundleMount,
   index: number,
   slot: number,
   bundlePath: string,
   inherited: bigint,
   view: GroupsView,
-): PlacedMount {
+): MountSteps {
   const where = `mounts[${index}]`;
-  const target = cleanTarget(where, mount.target);
-  const words = readMountWords(where, mount.options);
-  if (mount.type === 'cgroup' || mount.type === 'cgroup2') return planCgroupMount(target, words, view, slot);
-  if (mount.type !== 'bind') return planNew(where, mount, target, words);
-  if (words.data !== '') throw unsupported(`${where}: option ${words.data} of a bind`);
+  const target = normalizeTarget(where, mount.target);
+  const options = readMountOptions(where, mount.options);
+  if (mount.type === 'cgroup' || mount.type === 'cgroup2')
+    return planCgroupMount(target, options, view, slot);
+  if (mount.type !== 'bind') return planFileSystem(where, mount, target, options);
+  if (options.data !== '') throw unsupported(`${where}: option ${options.data} of a bind`);
   const source = mount.source.startsWith('/') ? mount.source : `${bundlePath}/${mount.source}`;
-  const bind = placeTree(source, target, slot, words.recursive, words.propagation ?? inherited);
-  return { ...bind, rootSteps: [...bind.rootSteps, ...attributeSteps(target, words)] };
+  const bind = planBind(source, target, slot, options.recursive, options.propagation ?? inherited);
+  return { ...bind, rootSteps: [...bind.rootSteps, ...attributeSteps(target, options)] };
 }
 
-/** Plans the terminal, if the process has one. `flags` are 0 or CONSOLE_PLACE. */
+/** `flags` are 0 or CONSOLE_PLACE. */
 export function planConsole({ terminal, consoleSize }: BundleProcess, flags: bigint): Step[] {
   if (!terminal) return [];
   const step: Step = { kind: 'console', name: 'open the terminal', flags };
@@ -265,21 +272,22 @@ export function planConsole({ terminal, consoleSize }: BundleProcess, flags: big
   return [{ ...step, number: BigInt(consoleSize.columns), mode: BigInt(consoleSize.rows) }];
 }
 
-/** Plans all mounts. `bundlePath` and `rootFolder` are absolute. Errors name the mount. */
+/** `bundlePath` and `rootFolder` are absolute. Errors name the mount. */
 export function planBundleMounts(
   bundle: Bundle,
   bundlePath: string,
   rootFolder: string,
   view: GroupsView,
 ): BundleMountsPlan {
-  const asked = bundle.rootPropagation === '' ? MS_SLAVE | MS_REC : propagationBits(bundle.rootPropagation);
-  if (asked === null)
+  const propagation =
+    bundle.rootPropagation === '' ? MS_SLAVE | MS_REC : propagationBits(bundle.rootPropagation);
+  if (propagation === null)
     throw new SkepError('INVALID_ARGUMENT', `unknown linux.rootfsPropagation ${bundle.rootPropagation}`);
-  const inherited = (asked & MS_PRIVATE) !== 0n ? asked : MS_SLAVE | MS_REC;
-  const mounts: PlacedMount[] = [];
+  const inherited = (propagation & MS_PRIVATE) !== 0n ? propagation : MS_SLAVE | MS_REC;
+  const mounts: MountSteps[] = [];
   for (const [index, mount] of bundle.mounts.entries()) {
     const slot = mounts.reduce((sum, { openSteps }) => sum + openSteps.length, 0);
-    mounts.push(planOne(mount, index, slot, bundlePath, inherited, view));
+    mounts.push(planMount(mount, index, slot, bundlePath, inherited, view));
   }
   return {
     openSteps: mounts.flatMap(({ openSteps }) => openSteps),
@@ -294,10 +302,17 @@ export function planBundleMounts(
       ),
       ...(bundle.rootReadOnly ? [{ kind: 'rootReadOnly' as const, name: 'make the root read-only' }] : []),
     ],
-    // Not earlier: a pivot into a shared mount and a bind of an unbindable one would fail.
+    // Last, because a pivot into a shared mount and a bind of an unbindable one would fail.
     lastSteps:
       bundle.rootPropagation === ''
         ? []
-        : [{ kind: 'propagation', name: `make the root ${bundle.rootPropagation}`, path: '/', flags: asked }],
+        : [
+            {
+              kind: 'propagation',
+              name: `make the root ${bundle.rootPropagation}`,
+              path: '/',
+              flags: propagation,
+            },
+          ],
   };
 }

@@ -15,7 +15,9 @@ export function planRlimits({ rlimits }: BundleProcess): Step[] {
   return rlimits.map(({ type, resource, soft, hard }) => planLimit(type, resource, soft, hard));
 }
 
-/** Omits, like runc, the capabilities that the kernel would refuse: an ambient one must be permitted and inheritable. */
+/**
+ * Omits, like runc, the capabilities that the kernel would refuse: an ambient one must be permitted and inheritable.
+ */
 function ambientOf({ ambient, inheritable, permitted }: BundleCapabilities): readonly string[] {
   return ambient.filter((name) => inheritable.includes(name) && permitted.includes(name));
 }
@@ -28,8 +30,8 @@ export function withOpenFiles(program: BundleProcess, soft: number | null, limit
   const [, hard] = /^Max open files\s+\d+\s+(\d+)/m.exec(limits) ?? [];
   if (soft === null || hard === undefined) return program;
   if (program.rlimits.some(({ resource }) => resource === OPEN_FILES)) return program;
-  const own = { type: 'RLIMIT_NOFILE', resource: OPEN_FILES, soft: BigInt(soft), hard: BigInt(hard) };
-  return { ...program, rlimits: [...program.rlimits, own] };
+  const limit = { type: 'RLIMIT_NOFILE', resource: OPEN_FILES, soft: BigInt(soft), hard: BigInt(hard) };
+  return { ...program, rlimits: [...program.rlimits, limit] };
 }
 
 function planCapabilities(sets: BundleCapabilities): Step {
@@ -56,7 +58,7 @@ function planUser({ userId, groupId, groups }: BundleProcess): Step {
   };
 }
 
-/** A created container waits here, after the check that its program can run. */
+/** Plans the wait of a created container for its start, after a check that its program can run. */
 function planGate(program: BundleProcess): Step {
   return {
     kind: 'awaitStart',
@@ -75,11 +77,11 @@ function planWithKeptRights(
   program: BundleProcess,
   filter: Uint8Array | null,
 ): ReturnType<typeof planConfinement> {
-  const keep: Step = { kind: 'keepRights', name: 'keep rights for the capability sets' };
+  const keepRights: Step = { kind: 'keepRights', name: 'keep rights for the capability sets' };
   const confinement = planConfinement(filter, program.noNewPrivileges);
-  if (program.noNewPrivileges || filter === null) return { ...confinement, beforeUser: [keep] };
-  const hold: Step = { kind: 'filterSyscalls', name: 'load the system call filter', bytes: filter };
-  return { beforeUser: [keep], afterUser: [hold], last: [] };
+  if (program.noNewPrivileges || filter === null) return { ...confinement, beforeUser: [keepRights] };
+  const loadFilter: Step = { kind: 'filterSyscalls', name: 'load the system call filter', bytes: filter };
+  return { beforeUser: [keepRights], afterUser: [loadFilter], last: [] };
 }
 
 /** Plans the steps from the container's root process to its program. If `gated`, the program waits for `start`. */

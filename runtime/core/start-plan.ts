@@ -3,7 +3,7 @@ import { loopbackUp, netlinkStep, planJoin } from '../../agent/executor/core/con
 import { MS_REC, MS_SLAVE } from '../../agent/executor/core/mount-flags.ts';
 import { CLONE_FLAGS } from '../../agent/executor/core/namespace-plan.ts';
 import { planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
-import { BORROWED_BACK, ONLY_NULL_STREAMS } from '../../agent/executor/core/step-flags.ts';
+import { ONLY_NULL_STREAMS, RETURN_TO_MOUNTS } from '../../agent/executor/core/step-flags.ts';
 import {
   mapDevices,
   mapEnteringUsers,
@@ -16,6 +16,7 @@ import type { Step } from '../../agent/executor/protocol.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { isIpcSysctl, isNetworkSysctl } from '../../lib/validation/process-options.ts';
 import type { Bundle, NamespaceKind } from './bundle-reader.ts';
+import { numberOption, type ReadOptions, textOption } from './command-line.ts';
 import { type CpusetValues, planGroups } from './groups-plan.ts';
 import { unsupported } from './json-reader.ts';
 import { type BundleMountsPlan, planBundleMounts, planConsole } from './mounts-plan.ts';
@@ -38,7 +39,7 @@ export interface BundleStart {
   readonly joinPaths: readonly string[];
 }
 
-/** Omits empty labels: the program keeps those of the caller. */
+/** Omits empty labels. The program then has those of the caller. */
 function labelsOfProgram({ apparmorProfile, selinuxLabel }: BundleProcess): SecurityLabels {
   return {
     ...(apparmorProfile === '' ? {} : { profile: apparmorProfile }),
@@ -53,7 +54,6 @@ function isNew(bundle: Bundle, kind: NamespaceKind): boolean {
   return bundle.namespaces.some((namespace) => namespace.kind === kind && namespace.path === '');
 }
 
-/** Returns the CLONE_NEW… flags of the namespaces that a clone creates. */
 function newNamespaces(bundle: Bundle): number {
   return bundle.namespaces
     .filter(({ kind, path }) => path === '' && kind !== 'cgroup' && kind !== 'user')
@@ -73,31 +73,33 @@ function planJoins(bundle: Bundle): Step[] {
     );
 }
 
-/** A step of its own, because the process's group at this moment becomes the root of the namespace. */
+/**
+ * Plans the cgroup namespace separately, because the process's group at this time becomes the root of the namespace.
+ */
 function planGroupsNamespace(bundle: Bundle): Step[] {
   if (!isNew(bundle, 'cgroup')) return [];
   return [{ kind: 'unshare', name: 'make a cgroup namespace', flags: BigInt(CLONE_FLAGS.cgroup) }];
 }
 
 /**
- * A container without a new mount namespace shares one with other processes. It leaves that namespace while its root is
- * mounted, so that the others do not see these mounts, and comes back for its program.
+ * Plans the mount namespace of a container that shares it with other processes. The container leaves this namespace
+ * while its root is mounted, so that the others do not see these mounts, and returns to it for its program.
  */
-function planForeignMounts(bundle: Bundle): { readonly leave: Step[]; readonly comeBack: Step[] } {
-  if (isNew(bundle, 'mount')) return { leave: [], comeBack: [] };
+function planSharedMounts(bundle: Bundle): { readonly leave: Step[]; readonly restore: Step[] } {
+  if (isNew(bundle, 'mount')) return { leave: [], restore: [] };
   const path = bundle.namespaces.find(({ kind }) => kind === 'mount')?.path;
-  const leave = { kind: 'borrowMounts', name: 'mount apart from others' } as const;
+  const leave = { kind: 'borrowMounts', name: 'leave the shared mount namespace' } as const;
   const name = path === undefined ? 'keep the mount namespace' : `join the mount namespace ${path}`;
   return {
     leave: [path === undefined ? leave : { ...leave, path }],
-    comeBack: [{ kind: 'borrowMounts', name, flags: BORROWED_BACK }],
+    restore: [{ kind: 'borrowMounts', name, flags: RETURN_TO_MOUNTS }],
   };
 }
 
 /** New mounts of the node still appear in the child's copy of its mounts, but no mount of the child on the node. */
-const APART: Step = {
+const RECEIVE_MOUNTS_ONLY: Step = {
   kind: 'propagation',
-  name: 'keep mounts from the node',
+  name: 'hide new mounts from the node',
   path: '/',
   flags: MS_SLAVE | MS_REC,
 };
@@ -117,54 +119,59 @@ function planUsers(bundle: Bundle, idMap: IdMap): Step[] {
   ];
 }
 
-export interface BundlePlace {
+export interface BundlePaths {
   readonly bundlePath: string;
   readonly rootFolder: string;
   /** The path of the container's control group below the mount point of each hierarchy. */
-  readonly path: string;
+  readonly groupsPath: string;
   readonly stateFolder: string;
 }
 
 /** Plans the container's namespaces, and its root with all mounts. */
-function planRoot(bundle: Bundle, mounts: BundleMountsPlan, place: BundlePlace): readonly Step[] {
+function planRoot(bundle: Bundle, mounts: BundleMountsPlan, paths: BundlePaths): readonly Step[] {
   const joins = planJoins(bundle);
-  const own = planGroupsNamespace(bundle);
-  const foreign = planForeignMounts(bundle);
+  const groupsNamespace = planGroupsNamespace(bundle);
+  const sharedMounts = planSharedMounts(bundle);
   const { idMap } = bundle;
-  if (idMap === null)
-    return [...joins, ...own, ...foreign.leave, APART, mounts.bindStep, ...mounts.rootSteps];
+  if (idMap === null) {
+    return [
+      ...joins,
+      ...groupsNamespace,
+      ...sharedMounts.leave,
+      RECEIVE_MOUNTS_ONLY,
+      mounts.bindStep,
+      ...mounts.rootSteps,
+    ];
+  }
   if (!isNew(bundle, 'mount'))
     throw unsupported('linux.namespaces: a user namespace without a new mount namespace');
-  const folder = `${place.stateFolder}/devices`;
-  const devices = mapDevices([...mounts.openSteps, ...mounts.rootSteps], place.stateFolder);
+  const folder = `${paths.stateFolder}/devices`;
+  const devices = mapDevices([...mounts.openSteps, ...mounts.rootSteps], paths.stateFolder);
   return [
     { kind: 'hostFolder', name: `make ${folder}`, path: folder, mode: 0o700n },
     ...joins,
     ...planUsers(bundle, idMap),
-    APART,
+    RECEIVE_MOUNTS_ONLY,
     mounts.bindStep,
     ...devices.open,
     { kind: 'enterUsers', name: 'enter the user namespace', flags: BigInt(newNamespaces(bundle)) },
-    ...own,
+    ...groupsNamespace,
     ...mounts.rootSteps.map((step) => devices.place.get(step) ?? step),
   ];
 }
 
-/**
- * Plans the start of a bundle as steps for the one-shot keeper. If `gated`, the program waits for `start`. Throws
- * INVALID_ARGUMENT for an invalid bundle, UNIMPLEMENTED for an unsupported one.
- */
+/** If `gated`, the program waits for `start`. Throws INVALID_ARGUMENT, or UNIMPLEMENTED for an unsupported bundle. */
 export function planBundle(
   bundle: Bundle,
-  place: BundlePlace,
+  paths: BundlePaths,
   host: BundleHost,
   filter: Uint8Array | null,
   gated: boolean,
 ): BundleStart {
-  const groups = planGroups(host.layout, place.path, bundle.resources, host.cpuset);
+  const groups = planGroups(host.layout, paths.groupsPath, bundle.resources, host.cpuset);
   const hasNamespace = bundle.namespaces.some(({ kind }) => kind === 'cgroup');
-  const view = { layout: host.layout, path: place.path, hasNamespace };
-  const mounts = planBundleMounts(bundle, place.bundlePath, place.rootFolder, view);
+  const view = { layout: host.layout, path: paths.groupsPath, hasNamespace };
+  const mounts = planBundleMounts(bundle, paths.bundlePath, paths.rootFolder, view);
   const { oomScoreAdj } = bundle.program;
   const program = bundle.idMap === null ? bundle.program : { ...bundle.program, rlimits: [] };
   const steps: Step[] = [
@@ -173,7 +180,7 @@ export function planBundle(
     ...(oomScoreAdj === null ? [] : [planOomScore(oomScoreAdj)]),
     ...planEntry(labelsOfProgram(bundle.program)),
     ...mounts.openSteps,
-    ...planRoot(bundle, mounts, place),
+    ...planRoot(bundle, mounts, paths),
     ...(bundle.hooks.create.length === 0
       ? []
       : [{ kind: 'awaitStart' as const, name: 'wait for the hooks' }]),
@@ -185,7 +192,7 @@ export function planBundle(
     ...mounts.lastSteps,
     ...(isNew(bundle, 'network') ? [netlinkStep('netlink', loopbackUp())] : []),
     ...planSettings(bundle),
-    ...planForeignMounts(bundle).comeBack,
+    ...planSharedMounts(bundle).restore,
     ...planBundleProgram(program, filter, gated),
   ];
   return {
@@ -197,7 +204,6 @@ export function planBundle(
   };
 }
 
-/** Plans a program that enters a running container with the first process `pid`. */
 export function planBundleExec(
   bundle: Bundle,
   program: BundleProcess,
@@ -219,7 +225,7 @@ export function planBundleExec(
 }
 
 /** Returns the kind of namespace that a sysctl belongs to; null if it belongs to the whole node. */
-function ownerOfSetting(name: string): NamespaceKind | null {
+function namespaceOfSysctl(name: string): NamespaceKind | null {
   const dotted = name.replaceAll('/', '.');
   if (isNetworkSysctl(dotted)) return 'network';
   if (isIpcSysctl(dotted)) return 'ipc';
@@ -229,11 +235,81 @@ function ownerOfSetting(name: string): NamespaceKind | null {
 /** Sets sysctls of the container's namespaces. Throws INVALID_ARGUMENT for one that would change the node. */
 function planSettings({ sysctls, namespaces }: Bundle): readonly Step[] {
   for (const name of Object.keys(sysctls)) {
-    const owner = ownerOfSetting(name);
+    const namespace = namespaceOfSysctl(name);
     const reason =
-      owner === null ? 'it does not belong to a namespace' : `the container uses its ${owner} namespace`;
-    if (!namespaces.some(({ kind }) => kind === owner))
+      namespace === null
+        ? 'it does not belong to a namespace'
+        : `the container uses the ${namespace} namespace of the host`;
+    if (!namespaces.some(({ kind }) => kind === namespace))
       throw new SkepError('INVALID_ARGUMENT', `linux.sysctl: ${name} would change the host: ${reason}`);
   }
   return planSysctls(sysctls);
+}
+
+/** Matches `1000` and `1000:100`. */
+const USER_PATTERN = /^(\d{1,10})(?::(\d{1,10}))?$/;
+
+function readGroup(text: string): number {
+  if (!/^\d{1,10}$/.test(text))
+    throw new SkepError('INVALID_ARGUMENT', `--additional-gids: ${text} is not a number`);
+  return Number(text);
+}
+
+/** Returns the process for `exec`: the container's process, changed by the options. Throws INVALID_ARGUMENT. */
+export function chooseProcess(
+  own: BundleProcess,
+  argv: readonly string[],
+  options: ReadOptions,
+): BundleProcess {
+  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
+  const user = textOption(options, 'user');
+  const [, userId, groupId] = USER_PATTERN.exec(user ?? '') ?? [];
+  if (user !== undefined && userId === undefined)
+    throw new SkepError('INVALID_ARGUMENT', `--user ${user} must have the form UID[:GID]`);
+  const added = options.values.get('cap') ?? [];
+  const { capabilities } = own;
+  return {
+    ...own,
+    argv,
+    env: [...own.env, ...(options.values.get('env') ?? [])],
+    workdir: textOption(options, 'cwd') ?? own.workdir,
+    terminal: options.flags.has('tty'),
+    noNewPrivileges: own.noNewPrivileges || options.flags.has('no-new-privs'),
+    ...(userId === undefined ? {} : { userId: Number(userId), groupId: Number(groupId ?? own.groupId) }),
+    groups: [...own.groups, ...(options.values.get('additional-gids') ?? []).map(readGroup)],
+    capabilities: {
+      ...capabilities,
+      bounding: [...capabilities.bounding, ...added],
+      effective: [...capabilities.effective, ...added],
+      permitted: [...capabilities.permitted, ...added],
+    },
+  };
+}
+
+/** The numeric options of `update`, with the fields of `linux.resources` that they set. */
+const RESOURCE_OPTIONS: readonly (readonly [option: string, group: string, field: string])[] = [
+  ['memory', 'memory', 'limit'],
+  ['memory-reservation', 'memory', 'reservation'],
+  ['memory-swap', 'memory', 'swap'],
+  ['cpu-share', 'cpu', 'shares'],
+  ['cpu-quota', 'cpu', 'quota'],
+  ['cpu-period', 'cpu', 'period'],
+  ['pids-limit', 'pids', 'limit'],
+  ['blkio-weight', 'blockIO', 'weight'],
+];
+
+export const RESOURCE_OPTION_NAMES: readonly string[] = RESOURCE_OPTIONS.map(([option]) => option);
+
+/** Converts the options of `update` to `linux.resources`. Throws INVALID_ARGUMENT. */
+export function resourcesOfOptions(options: ReadOptions): object {
+  const groups: Record<string, Record<string, number | string>> = {};
+  for (const [option, group, field] of RESOURCE_OPTIONS) {
+    const value = numberOption(options, option);
+    if (value !== undefined) groups[group] = { ...groups[group], [field]: value };
+  }
+  for (const field of ['cpus', 'mems']) {
+    const value = textOption(options, `cpuset-${field}`);
+    if (value !== undefined) groups.cpu = { ...groups.cpu, [field]: value };
+  }
+  return groups;
 }

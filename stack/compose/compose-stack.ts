@@ -1,3 +1,4 @@
+import { stringify } from 'yaml';
 import { ownEntry } from '../../lib/same-data.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { MAX_SERVICES } from '../bounds.ts';
@@ -15,9 +16,8 @@ import {
   type Value,
   valueAt,
 } from '../text/tree.ts';
-import { writeYaml } from '../text/write-yaml.ts';
 import { readEnvironmentText, type Variable } from '../variables/environment-text.ts';
-import { loadFiles, settle, withVariableFiles } from './load-file.ts';
+import { loadFiles, withoutTags, withVariableFiles } from './load-file.ts';
 import type { Project } from './open-file.ts';
 import { resolveFrom, shownPath } from './paths.ts';
 import { emptyMapping } from './shape.ts';
@@ -45,11 +45,11 @@ export interface ComposedStack {
 }
 
 function isActive(service: Value, profiles: readonly string[]): boolean {
-  const own = itemsOf(valueAt(service, 'profiles')).map(textOf);
+  const ownProfiles = itemsOf(valueAt(service, 'profiles')).map(textOf);
   return (
-    own.length === 0 ||
+    ownProfiles.length === 0 ||
     profiles.includes('*') ||
-    own.some((name) => name !== undefined && profiles.includes(name))
+    ownProfiles.some((name) => name !== undefined && profiles.includes(name))
   );
 }
 
@@ -58,17 +58,17 @@ function activeProfiles(request: ComposeRequest, lookUp: Project['lookUp']): rea
 }
 
 /** Removes dependencies on inactive services, with a warning unless they are optional. */
-function withoutAbsent(
+function withoutInactive(
   service: Mapping,
   activeNames: ReadonlySet<string>,
   all: Value,
   path: string,
   findings: Findings,
 ): Mapping {
-  const needed = valueAt(service, 'depends_on');
-  if (needed?.kind !== 'mapping') return service;
+  const dependencies = valueAt(service, 'depends_on');
+  if (dependencies?.kind !== 'mapping') return service;
   const kept = new Map<string, Entry>();
-  for (const [name, entry] of needed.entries) {
+  for (const [name, entry] of dependencies.entries) {
     if (activeNames.has(name)) kept.set(name, entry);
     else if (textOf(valueAt(entry.value, 'required')) !== 'false') {
       const why =
@@ -81,7 +81,7 @@ function withoutAbsent(
   }
   const entries = new Map(service.entries);
   if (kept.size === 0) entries.delete('depends_on');
-  else entries.set('depends_on', { keyPlace: needed.place, value: { ...needed, entries: kept } });
+  else entries.set('depends_on', { keyPlace: dependencies.place, value: { ...dependencies, entries: kept } });
   return { ...service, entries };
 }
 
@@ -95,8 +95,8 @@ function completeServices(services: Mapping, profiles: readonly string[], projec
   const entries = new Map<string, Entry>();
   for (const [name, service] of active) {
     if (service.kind !== 'mapping') continue;
-    const whole = withNamedFiles(service, project);
-    const value = withoutAbsent(whole, activeNames, services, `services.${name}`, project.findings);
+    const complete = withNamedFiles(service, project);
+    const value = withoutInactive(complete, activeNames, services, `services.${name}`, project.findings);
     entries.set(name, { keyPlace: services.entries.get(name)?.keyPlace ?? service.place, value });
   }
   return { ...services, entries };
@@ -113,7 +113,7 @@ export function composeStack(
   const [first = '-'] = paths;
   const place: Place = { file: request.files[0] ?? '-', line: 1, column: 1 };
   const folder = first === '-' ? start : resolveFrom(first, home, '..');
-  const outer = {
+  const context = {
     sources,
     findings,
     folder,
@@ -126,41 +126,47 @@ export function composeStack(
   const lookUp = withVariableFiles(
     variableFiles ?? [resolveFrom(folder, home, '.env')],
     place,
-    outer,
+    context,
     isOptional,
   );
-  const project = { ...outer, lookUp };
+  const project = { ...context, lookUp };
   const loaded = loadFiles(paths, place, project, 0, request.files);
   if (loaded === undefined) return undefined;
-  const whole = settle(loaded);
-  if (whole.kind !== 'mapping') return undefined;
-  const services = whole.entries.get('services');
+  const document = withoutTags(loaded);
+  if (document.kind !== 'mapping') return undefined;
+  const services = document.entries.get('services');
   if (services?.value.kind !== 'mapping') {
-    findings.refuse(whole.place, 'no services defined', 'add at least one service below "services:"');
-    return { content: whole, project };
+    findings.refuse(document.place, 'no services defined', 'add at least one service below "services:"');
+    return { content: document, project };
   }
-  const entries = new Map(whole.entries);
+  const entries = new Map(document.entries);
   const value = completeServices(services.value, activeProfiles(request, lookUp), project);
   entries.set('services', { ...services, value });
-  return { content: { ...whole, entries }, project };
+  return { content: { ...document, entries }, project };
 }
 
 const SECTIONS = ['name', 'services', 'networks', 'volumes', 'secrets', 'configs'];
 
-function sorted(data: unknown, isFilled: boolean): unknown {
-  if (typeof data === 'string') return isFilled ? data.replaceAll('$', '$$$$') : data;
-  if (Array.isArray(data)) return data.map((item) => sorted(item, isFilled));
+/** Sorts the keys of all mappings. `hasVariables` escapes dollar signs, because the reader replaces variables again. */
+function sorted(data: unknown, hasVariables: boolean): unknown {
+  if (typeof data === 'string') return hasVariables ? data.replaceAll('$', '$$$$') : data;
+  if (Array.isArray(data)) return data.map((item) => sorted(item, hasVariables));
   if (typeof data !== 'object' || data === null) return data;
   const pairs = Object.entries(data).sort(([left], [right]) => (left < right ? -1 : 1));
-  return Object.fromEntries(pairs.map(([key, value]) => [key, sorted(value, isFilled)]));
+  return Object.fromEntries(pairs.map(([key, value]) => [key, sorted(value, hasVariables)]));
 }
 
-/** Formats a stack as a single file that reads as the same stack. */
+/** Quotes strings that YAML 1.1 or 1.2 could read as another type, and does not fold lines. */
+function writeYaml(data: unknown): string {
+  return stringify(data, { compat: 'yaml-1.1', lineWidth: 0, aliasDuplicateObjects: false });
+}
+
+/** Formats a stack as a single file that defines the same stack. */
 export function formatStack({ content }: ComposedStack): string {
   const data = toData(content) as Readonly<Record<string, unknown>>;
-  const notes = Object.keys(data).filter((key) => key.startsWith('x-'));
-  const said = [...SECTIONS, ...notes.sort()].filter((key) => data[key] !== undefined);
-  return writeYaml(Object.fromEntries(said.map((key) => [key, sorted(data[key], !key.startsWith('x-'))])));
+  const extensions = Object.keys(data).filter((key) => key.startsWith('x-'));
+  const keys = [...SECTIONS, ...extensions.sort()].filter((key) => data[key] !== undefined);
+  return writeYaml(Object.fromEntries(keys.map((key) => [key, sorted(data[key], !key.startsWith('x-'))])));
 }
 
 interface NamedFile {
@@ -173,15 +179,15 @@ interface NamedFile {
 
 function rawVariables(file: string, text: string, findings: Findings): readonly Variable[] {
   return text.split('\n').flatMap((line, index) => {
-    const said = line.replace(/\r$/, '').trimStart();
-    if (said === '' || said.startsWith('#')) return [];
+    const content = line.replace(/\r$/, '').trimStart();
+    if (content === '' || content.startsWith('#')) return [];
     const place = { file, line: index + 1, column: 1 };
-    const equals = said.indexOf('=');
+    const equals = content.indexOf('=');
     if (equals === 0) findings.refuse(place, 'expected KEY=value');
     return [
       {
-        name: equals < 0 ? said : said.slice(0, equals),
-        value: equals < 0 ? undefined : said.slice(equals + 1),
+        name: equals < 0 ? content : content.slice(0, equals),
+        value: equals < 0 ? undefined : content.slice(equals + 1),
         place,
       },
     ];
@@ -202,23 +208,23 @@ function variablesOf(files: readonly NamedFile[], project: Project): ReadonlyMap
   return found;
 }
 
-/** Adds the variables of files. A name alone takes its value from `lookUp`, or stays alone. */
+/** Adds the variables of files. A name without a value gets that of `lookUp`, if there is one. */
 function withVariables(
   own: Value | undefined,
-  beneath: ReadonlyMap<string, Variable>,
+  fromFiles: ReadonlyMap<string, Variable>,
   lookUp: (name: string) => string | undefined,
   place: Place,
 ): Mapping {
   const entries = new Map<string, Entry>();
   const add = (name: string, value: Value): void => {
-    const isAlone = value.kind === 'scalar' && value.value === null;
-    const known = isAlone ? lookUp(name) : undefined;
+    const hasNoValue = value.kind === 'scalar' && value.value === null;
+    const found = hasNoValue ? lookUp(name) : undefined;
     entries.set(name, {
       keyPlace: value.place,
-      value: known === undefined ? value : scalar(known, value.place),
+      value: found === undefined ? value : scalar(found, value.place),
     });
   };
-  for (const { name, value, place: where } of beneath.values()) add(name, scalar(value ?? null, where));
+  for (const { name, value, place: where } of fromFiles.values()) add(name, scalar(value ?? null, where));
   if (own?.kind === 'mapping') for (const [name, { value }] of own.entries) add(name, value);
   return { ...emptyMapping(own ?? scalar(null, place)), entries };
 }

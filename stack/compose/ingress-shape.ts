@@ -1,9 +1,9 @@
 import { entriesOf, list, mapping, scalar, textOf, type Value } from '../text/tree.ts';
-import { duration, integer, readTextItem, sameText, text, textOrNumber, texts, truth } from './scalars.ts';
+import { boolean, duration, integer, readTextItem, sameText, text, textOrNumber, texts } from './scalars.ts';
 import { fields, listOf, type Reading, refuseKind, type Shape, shape } from './shape.ts';
 
 const domainFields = fields(
-  { host: text, path: text, port: integer(1), strip_path: truth },
+  { host: text, path: text, port: integer(1), strip_path: boolean },
   { required: ['host'] },
 );
 
@@ -23,9 +23,9 @@ const domains: Shape = listOf(
 function pairs(separator: string): Shape {
   const single = texts({ single: true, keyOf: (item) => sameText(item).split(':', 1)[0] ?? '' });
   const ofMapping = (value: Value, path: string, reading: Reading): readonly Value[] =>
-    entriesOf(value).flatMap(([key, own]) => {
-      const read = textOrNumber.read(own, `${path}.${key}`, reading);
-      return read === undefined ? [] : [scalar(`${key}${separator}${textOf(read) ?? ''}`, own.place)];
+    entriesOf(value).flatMap(([key, item]) => {
+      const read = textOrNumber.read(item, `${path}.${key}`, reading);
+      return read === undefined ? [] : [scalar(`${key}${separator}${textOf(read) ?? ''}`, item.place)];
     });
   return shape((value, path, reading) => {
     const items = value.kind === 'list' ? value.items : [value];
@@ -46,14 +46,14 @@ const names = texts({ single: true, keyOf: sameText });
 const settings = fields({
   domains,
   redirect: names,
-  http: truth,
+  http: boolean,
   auth: pairs(':'),
   allow: names,
   rate: textOrNumber,
   sticky,
   timeout: duration,
   headers: pairs(': '),
-  maintenance: truth,
+  maintenance: boolean,
 });
 
 /** The web requests that a service gets: settings, or only its domains. */

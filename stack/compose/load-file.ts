@@ -7,6 +7,7 @@ import {
   entriesOf,
   type Mapping,
   scalar,
+  textListOf,
   textOf,
   toData,
   type Value,
@@ -16,7 +17,7 @@ import { readEnvironmentText } from '../variables/environment-text.ts';
 import type { LookUp } from '../variables/substitute.ts';
 import { type OpenFile, openFile, type Project, readingOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
-import { filePath, keyValues, text, truth } from './scalars.ts';
+import { boolean, filePath, keyValues, text } from './scalars.ts';
 import { NAMES, service } from './service-shape.ts';
 import {
   anything,
@@ -34,17 +35,24 @@ import {
 
 const externalFields = fields({ name: text });
 
-/** `external: true`; older files have the name there. */
+/** `external: true`, or `external: {name: x}` in older files. */
 const external: Shape = shape((value, path, reading) =>
-  value.kind === 'mapping' ? externalFields.read(value, path, reading) : truth.read(value, path, reading),
+  value.kind === 'mapping' ? externalFields.read(value, path, reading) : boolean.read(value, path, reading),
 );
 
 const address = fields({ subnet: text, ip_range: text, gateway: text, aux_addresses: keyValues() });
 
 const network = fields(
   {
-    ...{ name: text, driver: text, driver_opts: keyValues(), external, internal: truth, attachable: truth },
-    ...{ enable_ipv4: truth, enable_ipv6: truth, labels: keyValues() },
+    name: text,
+    driver: text,
+    driver_opts: keyValues(),
+    external,
+    internal: boolean,
+    attachable: boolean,
+    enable_ipv4: boolean,
+    enable_ipv6: boolean,
+    labels: keyValues(),
     ipam: fields({
       driver: text,
       config: listOf(address.read, { keyOf: (item) => textOf(valueAt(item, 'subnet')) ?? '' }),
@@ -60,8 +68,15 @@ const volume = fields(
 );
 
 const file = {
-  ...{ name: text, file: filePath, environment: text, content: text, external, labels: keyValues() },
-  ...{ driver: text, driver_opts: keyValues(), template_driver: text },
+  name: text,
+  file: filePath,
+  environment: text,
+  content: text,
+  external,
+  labels: keyValues(),
+  driver: text,
+  driver_opts: keyValues(),
+  template_driver: text,
 };
 const secret = fields(file);
 const { driver: _driver, driver_opts: _options, ...fileOfConfig } = file;
@@ -69,22 +84,26 @@ const config = fields(fileOfConfig);
 
 /** Converts `external: {name: x}` to `external: true` and `name: x`, and sets the name of external objects. */
 function withExternalName(name: string, value: Value, path: string, reading: Reading): Value {
-  const outside = valueAt(value, 'external');
-  if (value.kind !== 'mapping' || outside === undefined) return value;
+  const isExternal = valueAt(value, 'external');
+  if (value.kind !== 'mapping' || isExternal === undefined) return value;
+  const { place } = isExternal;
   const entries = new Map<string, Entry>(value.entries);
-  if (outside.kind === 'scalar') {
-    if (outside.value !== true) entries.delete('external');
-    else if (!entries.has('name'))
-      entries.set('name', { keyPlace: outside.place, value: scalar(name, outside.place) });
+  if (isExternal.kind === 'scalar') {
+    if (isExternal.value !== true) entries.delete('external');
+    else if (!entries.has('name')) entries.set('name', { keyPlace: place, value: scalar(name, place) });
     return { ...value, entries };
   }
-  const inner = valueAt(outside, 'name') ?? scalar(name, outside.place);
-  const named = valueAt(value, 'name');
-  if (named !== undefined && textOf(named) !== textOf(inner)) {
-    reading.findings.refuse(named.place, `${path} has two names`, 'keep name, and use external: true');
+  const olderName = valueAt(isExternal, 'name') ?? scalar(name, place);
+  const newerName = valueAt(value, 'name');
+  if (newerName !== undefined && textOf(newerName) !== textOf(olderName)) {
+    reading.findings.refuse(
+      newerName.place,
+      `${path} has two names, ${quote(textOf(newerName) ?? '')} and ${quote(textOf(olderName) ?? '')}`,
+      'keep name, and use external: true',
+    );
   }
-  entries.set('name', { keyPlace: inner.place, value: inner });
-  entries.set('external', { keyPlace: outside.place, value: scalar(true, outside.place) });
+  entries.set('name', { keyPlace: olderName.place, value: olderName });
+  entries.set('external', { keyPlace: place, value: scalar(true, place) });
   return { ...value, entries };
 }
 
@@ -118,7 +137,6 @@ const fileFields: Shape = fields({
   models: anything,
 });
 
-/** Merges two files including their services. */
 function mergeFiles(base: Mapping, over: Mapping, services: Shape): Mapping {
   const merged = mergeMappings(base, over, (key) => {
     if (key === 'services') return services.merge;
@@ -174,43 +192,46 @@ function loadIncluded(item: Value, path: string, project: Project, depth: number
   const reading = readingOf(project);
   const isText = item.kind === 'scalar' && typeof item.value === 'string';
   const read = isText ? undefined : include.read(item, path, reading);
-  const files = isText ? [item] : (valueAt(read, 'path') ?? item);
-  const names = (Array.isArray(files) ? files : files.kind === 'list' ? files.items : []).flatMap(
-    (one) => textOf(one) ?? [],
-  );
+  const names = isText ? [textOf(item) ?? ''] : textListOf(valueAt(read, 'path'));
   const paths = names.map((name) => resolveFrom(project.folder, project.home, name));
   const [first] = paths;
   if (first === undefined) return undefined;
   const folder = textOf(valueAt(read, 'project_directory')) ?? folderOf(first);
-  const given = valueAt(read, 'env_file');
-  const variables =
-    given?.kind === 'list' ? given.items.flatMap((one) => textOf(one) ?? []) : [`${folder}/.env`];
-  const lookUp = withVariableFiles(variables, item.place, project, given === undefined);
+  const envFile = valueAt(read, 'env_file');
+  const variables = envFile === undefined ? [`${folder}/.env`] : textListOf(envFile);
+  const lookUp = withVariableFiles(variables, item.place, project, envFile === undefined);
   return loadFiles(paths, item.place, { ...project, folder, lookUp }, depth + 1);
 }
 
-/** Adds included definitions; duplicate names are an error. */
-function addIncluded(whole: Mapping, added: Mapping, findings: Findings): Mapping {
-  const entries = new Map<string, Entry>(whole.entries);
+function isSameValue(left: Value, right: Value): boolean {
+  return JSON.stringify(toData(left)) === JSON.stringify(toData(right));
+}
+
+/** Different definitions with the same name are an error. */
+function addIncluded(file: Mapping, added: Mapping, findings: Findings): Mapping {
+  const entries = new Map<string, Entry>(file.entries);
   for (const section of ['services', 'networks', 'volumes', 'secrets', 'configs']) {
-    const more = added.entries.get(section);
-    if (more === undefined) continue;
-    const before = entries.get(section)?.value;
-    const own = new Map(before?.kind === 'mapping' ? before.entries : []);
-    for (const [name, entry] of more.value.kind === 'mapping' ? more.value.entries : []) {
-      const same = own.get(name);
-      if (same !== undefined && JSON.stringify(toData(same.value)) !== JSON.stringify(toData(entry.value))) {
-        const where = `${entry.keyPlace.file}, line ${entry.keyPlace.line}`;
-        findings.refuse(
-          same.keyPlace,
-          `${section}.${name} conflicts with an included file`,
-          `also defined at ${where}`,
-        );
-      } else own.set(name, entry);
+    const included = added.entries.get(section);
+    if (included === undefined) continue;
+    const existing = entries.get(section)?.value;
+    const merged = new Map(existing?.kind === 'mapping' ? existing.entries : []);
+    for (const [name, entry] of included.value.kind === 'mapping' ? included.value.entries : []) {
+      const other = merged.get(name);
+      if (other === undefined || isSameValue(other.value, entry.value)) {
+        merged.set(name, entry);
+        continue;
+      }
+      const { file, line } = entry.keyPlace;
+      findings.refuse(
+        other.keyPlace,
+        `${section}.${name} conflicts with an included file`,
+        `also defined at ${file}, line ${line}`,
+      );
     }
-    entries.set(section, { keyPlace: more.keyPlace, value: { ...emptyMapping(more.value), entries: own } });
+    const value = { ...emptyMapping(included.value), entries: merged };
+    entries.set(section, { keyPlace: included.keyPlace, value });
   }
-  return { ...whole, entries };
+  return { ...file, entries };
 }
 
 function loadFile(
@@ -220,12 +241,12 @@ function loadFile(
   project: Project,
   depth: number,
 ): Mapping | undefined {
-  let whole: Mapping | undefined;
+  let merged: Mapping | undefined;
   for (const document of openFile(path, shown, place, project)) {
     const read = loadDocument(document, depth);
-    if (read !== undefined) whole = whole === undefined ? read : mergeFiles(whole, read, services);
+    if (read !== undefined) merged = merged === undefined ? read : mergeFiles(merged, read, services);
   }
-  return whole;
+  return merged;
 }
 
 function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
@@ -234,29 +255,29 @@ function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
   const read = fileFields.read(file.content, '', reading);
   if (read?.kind !== 'mapping') return undefined;
   const entries = new Map(read.entries);
-  const written = entries.get('services');
-  if (written?.value.kind === 'mapping' && written.value.entries.size > MAX_SERVICES) {
-    project.findings.refuse(written.keyPlace, `more than ${MAX_SERVICES} services`);
-    entries.set('services', { ...written, value: emptyMapping(written.value) });
-  } else if (written !== undefined) {
+  const section = entries.get('services');
+  if (section?.value.kind === 'mapping' && section.value.entries.size > MAX_SERVICES) {
+    project.findings.refuse(section.keyPlace, `more than ${MAX_SERVICES} services`);
+    entries.set('services', { ...section, value: emptyMapping(section.value) });
+  } else if (section !== undefined) {
     const reader = new ServiceReader();
-    const one: Shape = {
+    const serviceShape: Shape = {
       ...service,
       read: (_value, where) => reader.read(file, where.slice('services.'.length)),
     };
-    const value = record(one, { names: NAMES }).read(written.value, 'services', reading);
+    const value = record(serviceShape, { names: NAMES }).read(section.value, 'services', reading);
     if (value === undefined) entries.delete('services');
-    else entries.set('services', { ...written, value });
+    else entries.set('services', { ...section, value });
   }
   entries.delete('include');
-  let whole: Mapping = { ...read, entries };
+  let merged: Mapping = { ...read, entries };
   const included = valueAt(read, 'include');
   if (included !== undefined && included.kind !== 'list') refuseKind(included, 'include', 'a list', reading);
   for (const [index, item] of included?.kind === 'list' ? included.items.entries() : []) {
     const added = loadIncluded(item, `include.${index}`, project, depth);
-    if (added !== undefined) whole = addIncluded(whole, added, project.findings);
+    if (added !== undefined) merged = addIncluded(merged, added, project.findings);
   }
-  return whole;
+  return merged;
 }
 
 /** Reads files and merges each into the earlier ones; undefined when none could be read. */
@@ -271,22 +292,22 @@ export function loadFiles(
     project.findings.refuse(place, `includes are nested more than ${MAX_CHAIN} deep`);
     return undefined;
   }
-  let whole: Mapping | undefined;
+  let merged: Mapping | undefined;
   for (const [index, path] of paths.entries()) {
     const shown = shownNames[index] ?? shownPath(project.root, path);
     const read = loadFile(path, shown, place, project, depth);
-    if (read !== undefined) whole = whole === undefined ? read : mergeFiles(whole, read, services);
+    if (read !== undefined) merged = merged === undefined ? read : mergeFiles(merged, read, services);
   }
-  return whole;
+  return merged;
 }
 
 /** Removes tags, and values that they reset. */
-export function settle(value: Value): Value {
+export function withoutTags(value: Value): Value {
   if (value.kind === 'scalar') return untagged(value);
-  if (value.kind === 'list') return untagged({ ...value, items: value.items.map(settle) });
+  if (value.kind === 'list') return untagged({ ...value, items: value.items.map(withoutTags) });
   const entries = new Map<string, Entry>();
   for (const [key, entry] of value.entries) {
-    if (entry.value.tag !== 'reset') entries.set(key, { ...entry, value: settle(entry.value) });
+    if (entry.value.tag !== 'reset') entries.set(key, { ...entry, value: withoutTags(entry.value) });
   }
   return untagged({ ...value, entries });
 }
@@ -298,7 +319,6 @@ class ServiceReader {
   readonly #files = new Map<string, readonly OpenFile[]>();
   readonly #done = new Map<string, Value | undefined>();
 
-  /** The number of inherited values. */
   #total = 0;
   readonly #sizes = new Map<Value, number>();
 
@@ -325,52 +345,55 @@ class ServiceReader {
     const path = `services.${name}`;
     const reading = readingOf(file.project);
     if (found.kind !== 'mapping') return refuseKind(found, path, 'a mapping', reading);
-    const leading = valueAt(found, 'extends');
-    if (leading === undefined) return service.read(found, path, reading);
+    const extending = valueAt(found, 'extends');
+    if (extending === undefined) return service.read(found, path, reading);
     const entries = new Map(found.entries);
     entries.delete('extends');
     const own = service.read({ ...found, entries }, path, reading);
-    const base = leading.tag === 'reset' ? undefined : this.#base(file, leading, path, trail);
+    const base = extending.tag === 'reset' ? undefined : this.#readBase(file, extending, path, trail);
     if (base === undefined || own === undefined) return own;
     this.#total += this.#sizeOf(base);
     if (this.#total <= MAX_EXTENDED_VALUES) return service.merge(base, own);
     const message = `services inherit more than ${MAX_EXTENDED_VALUES} values with extends`;
-    file.project.findings.refuse(leading.place, message);
+    file.project.findings.refuse(extending.place, message);
     return undefined;
   }
 
-  #base(file: OpenFile, leading: Value, path: string, trail: readonly string[]): Value | undefined {
+  /** Reads the service that `extends` names: `extends: NAME`, or a mapping with `service` and `file`. */
+  #readBase(file: OpenFile, extending: Value, path: string, trail: readonly string[]): Value | undefined {
     const { findings } = file.project;
-    const read =
-      leading.kind === 'mapping'
-        ? extendsFields.read(leading, `${path}.extends`, readingOf(file.project))
-        : leading;
-    const name = textOf(leading.kind === 'mapping' ? valueAt(read, 'service') : leading);
+    const { place } = extending;
+    const isMapping = extending.kind === 'mapping';
+    const read = isMapping
+      ? extendsFields.read(extending, `${path}.extends`, readingOf(file.project))
+      : extending;
+    const name = textOf(isMapping ? valueAt(read, 'service') : extending);
     if (name === undefined) return undefined;
-    const written = textOf(valueAt(read, 'file'));
-    const target = written === undefined ? file : this.#open(file, written, name, leading.place);
+    const fileName = textOf(valueAt(read, 'file'));
+    const target = fileName === undefined ? file : this.#open(file, fileName, name, place);
     if (target === undefined) return undefined;
     if (trail.length > MAX_CHAIN) {
-      findings.refuse(leading.place, `extends is nested more than ${MAX_CHAIN} deep`);
+      findings.refuse(place, `extends is nested more than ${MAX_CHAIN} deep`);
       return undefined;
     }
     if (trail.includes(`${target.path}\0${name}`)) {
       const names = trail.map((step) => step.split('\0')[1]);
-      findings.refuse(leading.place, `${path} extends itself: ${[...names, name].join(' → ').slice(0, 300)}`);
+      findings.refuse(place, `${path} extends itself: ${[...names, name].join(' → ').slice(0, 300)}`);
       return undefined;
     }
     if (valueAt(target.content, 'services', name) === undefined) {
       const known = entriesOf(valueAt(target.content, 'services')).map(([known]) => known);
       const help = known.length === 0 ? '' : `available services: ${known.slice(0, 10).join(', ')}`;
-      findings.refuse(leading.place, `${path} extends the undefined service ${quote(name)}`, help);
+      findings.refuse(place, `${path} extends the undefined service ${quote(name)}`, help);
       return undefined;
     }
     return this.read(target, name, trail);
   }
 
-  #open(from: OpenFile, written: string, name: string, place: Place): OpenFile | undefined {
+  /** Returns the document of a file that defines the service, or else the first document. */
+  #open(from: OpenFile, fileName: string, name: string, place: Place): OpenFile | undefined {
     const { project } = from;
-    const path = resolveFrom(project.folder, project.home, written);
+    const path = resolveFrom(project.folder, project.home, fileName);
     if (!this.#files.has(path)) {
       const inner = { ...project, folder: folderOf(path) };
       this.#files.set(path, openFile(path, shownPath(project.root, path), place, inner));

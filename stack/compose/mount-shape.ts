@@ -4,7 +4,7 @@ import { parseVolume, RELABELS } from '../../lib/specification/mount.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
 import { type Mapping, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
-import { byteCount, fileMode, keyValues, text, truth, word } from './scalars.ts';
+import { boolean, byteCount, fileMode, keyValues, text, word } from './scalars.ts';
 import { fields, listOf, type Reading, type Shape } from './shape.ts';
 
 const long = fields(
@@ -12,10 +12,10 @@ const long = fields(
     type: word,
     source: text,
     target: text,
-    read_only: truth,
+    read_only: boolean,
     consistency: text,
-    bind: fields({ propagation: word, create_host_path: truth, recursive: word, selinux: text }),
-    volume: fields({ nocopy: truth, subpath: text, labels: keyValues() }),
+    bind: fields({ propagation: word, create_host_path: boolean, recursive: word, selinux: text }),
+    volume: fields({ nocopy: boolean, subpath: text, labels: keyValues() }),
     tmpfs: fields({ size: byteCount, mode: fileMode }),
     image: fields({ subpath: text }),
     cluster: fields({}),
@@ -37,12 +37,12 @@ function longForm(mount: Mount, place: Place): Value {
   if (mount.kind === 'bind') {
     const { propagation, recursive, relabel } = mount;
     const [word] = [...RELABELS].find(([, meant]) => meant === relabel) ?? [];
-    const said = [
+    const options = [
       ...(propagation === undefined ? [] : [['propagation', scalar(propagation, place)] as const]),
       ...(recursive === undefined ? [] : [['recursive', scalar(recursive, place)] as const]),
       ...(word === undefined ? [] : [['selinux', scalar(word, place)] as const]),
     ];
-    if (said.length > 0) own.push(['bind', mapping(said, place)]);
+    if (options.length > 0) own.push(['bind', mapping(options, place)]);
   }
   return mapping(own, place);
 }
@@ -57,9 +57,9 @@ function isKnownOption(word: string): boolean {
 }
 
 /** Docker and Compose ignore unknown options. */
-function withoutUnknownOptions(said: string, place: Place, path: string, reading: Reading): string {
-  const [source, target, words, ...rest] = said.split(':');
-  if (words === undefined || rest.length > 0) return said;
+function withoutUnknownOptions(written: string, place: Place, path: string, reading: Reading): string {
+  const [source, target, words, ...rest] = written.split(':');
+  if (words === undefined || rest.length > 0) return written;
   const known = words.split(',').filter((word) => {
     const isKnown = isKnownOption(word);
     if (!isKnown) reading.findings.warn(place, `${path}: unknown volume option ${quote(word)}`);
@@ -68,11 +68,12 @@ function withoutUnknownOptions(said: string, place: Place, path: string, reading
   return [source, target, ...(known.length === 0 ? [] : [known.join(',')])].join(':');
 }
 
-function readShort(said: string, place: Place, path: string, reading: Reading): Value | undefined {
+function readShort(written: string, place: Place, path: string, reading: Reading): Value | undefined {
   try {
-    const isHome = said === '~' || said.startsWith('~/');
-    const colon = said.indexOf(':');
-    const plain = isHome && colon > 0 ? reading.resolvePath(said.slice(0, colon)) + said.slice(colon) : said;
+    const isHome = written === '~' || written.startsWith('~/');
+    const colon = written.indexOf(':');
+    const plain =
+      isHome && colon > 0 ? reading.resolvePath(written.slice(0, colon)) + written.slice(colon) : written;
     return longForm(
       parseVolume(withoutUnknownOptions(plain, place, path, reading), reading.resolvePath),
       place,
@@ -87,10 +88,14 @@ function readShort(said: string, place: Place, path: string, reading: Reading): 
 /** Makes the source of a bind mount absolute, relative to the file. */
 function withWholePath(mount: Mapping, reading: Reading): Mapping {
   const source = valueAt(mount, 'source');
-  const said = textOf(source);
-  if (textOf(valueAt(mount, 'type')) !== 'bind' || source === undefined || said === undefined) return mount;
+  const written = textOf(source);
+  if (textOf(valueAt(mount, 'type')) !== 'bind' || source === undefined || written === undefined)
+    return mount;
   const entries = new Map(mount.entries);
-  entries.set('source', { keyPlace: source.place, value: scalar(reading.resolvePath(said), source.place) });
+  entries.set('source', {
+    keyPlace: source.place,
+    value: scalar(reading.resolvePath(written), source.place),
+  });
   return { ...mount, entries };
 }
 

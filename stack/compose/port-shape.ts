@@ -24,8 +24,8 @@ const long = fields(
 export const EVERY_ADDRESS: readonly string[] = ['', '0.0.0.0', '::'];
 
 /** Splits `127.0.0.1:80:80` and `[::1]:80:80` after the address. */
-function splitAddress(said: string): { readonly address: string; readonly ports: string } {
-  const [, address = '', ports = said] = /^(\[[^\]]*\]|[^:[\]]*):([^:]*:[^:]*)$/.exec(said) ?? [];
+function splitAddress(written: string): { readonly address: string; readonly ports: string } {
+  const [, address = '', ports = written] = /^(\[[^\]]*\]|[^:[\]]*):([^:]*:[^:]*)$/.exec(written) ?? [];
   return { address, ports };
 }
 
@@ -46,10 +46,10 @@ function longForm(
   );
 }
 
-function readShort(said: string, place: Place, path: string, reading: Reading): readonly Value[] {
-  const { address, ports } = splitAddress(said);
+function readShort(written: string, place: Place, path: string, reading: Reading): readonly Value[] {
+  const { address, ports } = splitAddress(written);
   try {
-    if (ports.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(said)}`);
+    if (ports.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
     const found = parsePublish(ports);
     const plain = address.replace(/^\[(.*)\]$/, '$1');
     return found.map((port) => longForm(port, plain, place));

@@ -22,13 +22,13 @@ function plainText(value: Scalar, path: string, reading: Reading): string {
   return text;
 }
 
-/** A string. An empty one counts as missing. */
+/** An empty string counts as missing. */
 export const text: Shape = shape((value, path, reading) => {
   if (value.kind === 'scalar' && typeof value.value === 'string')
     return value.value === '' ? undefined : value;
   const help =
     value.kind === 'scalar' && value.value !== null ? `write "${value.written ?? value.value}"` : '';
-  return refuseKind(value, path, 'a text', reading, help);
+  return refuseKind(value, path, 'a string', reading, help);
 });
 
 /** A file name, made absolute. */
@@ -72,13 +72,12 @@ export const number: Shape = shape((value, path, reading) => {
   return found === undefined ? refuseKind(value, path, 'a number', reading) : scalar(found, value.place);
 });
 
-/** An integer of at least `least`, by default 0. */
-export function integer(least = 0): Shape {
+export function integer(minimum = 0): Shape {
   return shape((value, path, reading) => {
     const found = numeric(value);
     if (found === undefined) return refuseKind(value, path, 'an integer', reading);
-    if (Number.isSafeInteger(found) && found >= least) return scalar(found, value.place);
-    reading.findings.refuse(value.place, `${path} must be an integer of at least ${least}, not ${found}`);
+    if (Number.isSafeInteger(found) && found >= minimum) return scalar(found, value.place);
+    reading.findings.refuse(value.place, `${path} must be an integer of at least ${minimum}, not ${found}`);
     return undefined;
   });
 }
@@ -100,15 +99,15 @@ export const fileMode: Shape = shape((value, path, reading) => {
 });
 
 const TRUTHS: ReadonlyMap<string, boolean> = new Map([
-  ...['true', 'yes', 'on', 'y', 't', '1'].map((said) => [said, true] as const),
-  ...['false', 'no', 'off', 'n', 'f', '0'].map((said) => [said, false] as const),
+  ...['true', 'yes', 'on', 'y', 't', '1'].map((word) => [word, true] as const),
+  ...['false', 'no', 'off', 'n', 'f', '0'].map((word) => [word, false] as const),
 ]);
 
 /** A boolean, also from a variable or in quotes. */
-export const truth: Shape = shape((value, path, reading) => {
+export const boolean: Shape = shape((value, path, reading) => {
   if (value.kind === 'scalar' && typeof value.value === 'boolean') return value;
-  const said = value.kind === 'scalar' && typeof value.value === 'string' ? value.value.toLowerCase() : '';
-  const found = TRUTHS.get(said);
+  const word = value.kind === 'scalar' && typeof value.value === 'string' ? value.value.toLowerCase() : '';
+  const found = TRUTHS.get(word);
   return found === undefined ? refuseKind(value, path, 'a boolean', reading) : scalar(found, value.place);
 });
 
@@ -140,12 +139,12 @@ export function bytes({ numbers = false, unlimited = false } = {}): Shape {
       );
     }
     if (value.value === '') return undefined;
-    const said = String(value.value).trim();
-    const found = unlimited && said === '-1' ? -1 : parseByteCount(said);
+    const written = String(value.value).trim();
+    const found = unlimited && written === '-1' ? -1 : parseByteCount(written);
     if (found !== undefined) return scalar(String(found), value.place);
-    const meant = /^(\d[\d.]*\s*[kmgtp])i$/i.exec(said)?.[1];
+    const meant = /^(\d[\d.]*\s*[kmgtp])i$/i.exec(written)?.[1];
     const hint = meant === undefined ? help : `did you mean ${meant} or ${meant}iB?`;
-    reading.findings.refuse(value.place, `${path}: invalid number of bytes ${quote(said)}`, hint);
+    reading.findings.refuse(value.place, `${path}: invalid number of bytes ${quote(written)}`, hint);
     return undefined;
   });
 }
@@ -203,8 +202,8 @@ export function keyValues(empty: string | null = ''): Shape {
       }
     } else if (value.kind === 'mapping') {
       for (const [key, entry] of value.entries) {
-        const isGone = entry.value.tag === 'reset';
-        const read = isGone ? entry.value : readPairValue(entry.value, `${path}.${key}`, reading, empty);
+        const isReset = entry.value.tag === 'reset';
+        const read = isReset ? entry.value : readPairValue(entry.value, `${path}.${key}`, reading, empty);
         if (read !== undefined) entries.set(key, { ...entry, value: read });
       }
     } else return refuseKind(value, path, 'a mapping or a list of KEY=value', reading);

@@ -1,10 +1,21 @@
 import { SkepError } from '../../lib/errors.ts';
 import { readCommand } from '../../lib/specification/field.ts';
-import { type Entry, entriesOf, list, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
+import {
+  type Entry,
+  entriesOf,
+  itemsOf,
+  list,
+  mapping,
+  scalar,
+  textOf,
+  type Value,
+  valueAt,
+} from '../text/tree.ts';
 import { ingress } from './ingress-shape.ts';
 import { mounts } from './mount-shape.ts';
 import { ports } from './port-shape.ts';
 import {
+  boolean,
   bytes,
   duration,
   fileMode,
@@ -17,12 +28,11 @@ import {
   text,
   textOrNumber,
   texts,
-  truth,
   word,
 } from './scalars.ts';
 import { anything, fields, listOf, type Reading, record, refuseKind, type Shape, shape } from './shape.ts';
 
-const replacement = fields({
+const updatePolicy = fields({
   parallelism: integer(),
   delay: duration,
   failure_action: word,
@@ -49,14 +59,42 @@ const deviceRequests: Shape = listOf(device.read);
 
 const preference = fields({ spread: text });
 
+const promotion = { promote: word, 'success-rate': textOrNumber, latency: duration };
+const percentages = listOf(textOrNumber.read, { single: true, keyOf: sameText });
+const canaryFields = fields({
+  steps: shape((value, path, reading) => {
+    const read = percentages.read(value, path, reading);
+    return read === undefined ? undefined : scalar(itemsOf(read).map(sameText).join(), value.place);
+  }),
+  pause: duration,
+  ...promotion,
+});
+
+/** Settings, or only the steps. */
+const canary: Shape = shape((value, path, reading) => {
+  const settings = value.kind === 'mapping' ? value : mapping([['steps', value]], value.place);
+  return canaryFields.read(settings, path, reading);
+}, canaryFields.merge);
+
+const blueGreenFields = fields({ on: boolean, keep: duration, ...promotion });
+
+/** Settings, or only `true`. */
+const blueGreen: Shape = shape((value, path, reading) => {
+  const isOn = value.kind === 'mapping' ? scalar(true, value.place) : value;
+  const settings = value.kind === 'mapping' ? entriesOf(value) : [];
+  return blueGreenFields.read(mapping([['on', isOn], ...settings], value.place), path, reading);
+}, blueGreenFields.merge);
+
 const deploy: Shape = fields(
   {
+    'x-canary': canary,
+    'x-blue-green': blueGreen,
     mode: word,
     endpoint_mode: word,
     replicas: integer(),
     labels: keyValues(),
-    update_config: replacement,
-    rollback_config: replacement,
+    update_config: updatePolicy,
+    rollback_config: updatePolicy,
     resources: fields({
       limits: fields({ cpus: textOrNumber, memory: bytes(), pids: integer(-1) }),
       reservations: fields({
@@ -71,6 +109,14 @@ const deploy: Shape = fields(
       constraints: texts(),
       preferences: listOf(preference.read),
       max_replicas_per_node: integer(),
+    }),
+    'x-autoscale': fields({
+      min: integer(),
+      max: integer(),
+      cpu: textOrNumber,
+      memory: textOrNumber,
+      requests: textOrNumber,
+      connections: integer(),
     }),
   },
   { nullable: true },
@@ -93,7 +139,7 @@ const command: Shape = shape((value, path, reading) => {
   if (value.value === null) return undefined;
   try {
     const refuse = (why: string) => new SkepError('INVALID_ARGUMENT', why);
-    const words = readCommand(value.value, refuse).map((said) => scalar(said, value.place));
+    const words = readCommand(value.value, refuse).map((word) => scalar(word, value.place));
     return list(words, value.place);
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -127,7 +173,7 @@ function namedOptions(of: Shape, blank: (item: Value) => Value): Shape {
 }
 
 const dependsOn = namedOptions(
-  fields({ condition: word, restart: truth, required: truth }, { required: ['condition'] }),
+  fields({ condition: word, restart: boolean, required: boolean }, { required: ['condition'] }),
   (item) =>
     mapping(
       [
@@ -222,41 +268,47 @@ const REMOTE = /^(?:[a-z][a-z0-9+.-]*:|git@|github\.com\/)/i;
 /** A directory relative to the file, or a remote address. */
 const folderOrAddress: Shape = shape((value, path, reading) => {
   const read = text.read(value, path, reading);
-  const said = textOf(read);
-  if (read === undefined || said === undefined || REMOTE.test(said)) return read;
-  return scalar(reading.resolvePath(said), read.place);
+  const written = textOf(read);
+  if (read === undefined || written === undefined || REMOTE.test(written)) return read;
+  return scalar(reading.resolvePath(written), read.place);
 });
 
 const contextTexts = keyValues();
 const namedContexts: Shape = shape((value, path, reading) => {
   const read = contextTexts.read(value, path, reading);
   if (read?.kind !== 'mapping') return read;
-  const pairs = entriesOf(read).flatMap(([name, own]) => {
-    const context = own.tag === 'reset' ? own : folderOrAddress.read(own, `${path}.${name}`, reading);
+  const pairs = entriesOf(read).flatMap(([name, item]) => {
+    const context = item.tag === 'reset' ? item : folderOrAddress.read(item, `${path}.${name}`, reading);
     return context === undefined ? [] : [[name, context] as const];
   });
   return mapping(pairs, read.place);
 }, contextTexts.merge);
 
 const buildFields = fields({
-  ...{
-    context: folderOrAddress,
-    dockerfile: text,
-    dockerfile_inline: text,
-    entitlements: texts(),
-    args: keyValues(null),
-  },
-  ...{ ssh: anything, labels: keyValues(), cache_from: texts(), cache_to: texts(), no_cache: truth },
-  ...{ additional_contexts: namedContexts, network: text, pull: truth, target: text },
-  ...{ shm_size: bytes({ numbers: true }), extra_hosts: extraHosts, isolation: text, privileged: truth },
-  ...{
-    secrets: fileReferences,
-    tags: texts(),
-    ulimits,
-    platforms: texts(),
-    provenance: anything,
-    sbom: anything,
-  },
+  context: folderOrAddress,
+  dockerfile: text,
+  dockerfile_inline: text,
+  entitlements: texts(),
+  args: keyValues(null),
+  ssh: anything,
+  labels: keyValues(),
+  cache_from: texts(),
+  cache_to: texts(),
+  no_cache: boolean,
+  additional_contexts: namedContexts,
+  network: text,
+  pull: boolean,
+  target: text,
+  shm_size: bytes({ numbers: true }),
+  extra_hosts: extraHosts,
+  isolation: text,
+  privileged: boolean,
+  secrets: fileReferences,
+  tags: texts(),
+  ulimits,
+  platforms: texts(),
+  provenance: anything,
+  sbom: anything,
 });
 const build = shape((value, path, reading) => {
   if (value.kind !== 'scalar') return buildFields.read(value, path, reading);
@@ -264,7 +316,7 @@ const build = shape((value, path, reading) => {
   return context === undefined ? undefined : mapping([['context', context]], value.place);
 }, buildFields.merge);
 
-const environmentFile = fields({ path: filePath, required: truth, format: word }, { required: ['path'] });
+const environmentFile = fields({ path: filePath, required: boolean, format: word }, { required: ['path'] });
 const environmentFiles: Shape = listOf(
   (item, path, reading) => {
     if (item.kind === 'mapping') return environmentFile.read(item, path, reading);
@@ -282,105 +334,149 @@ const gpus = shape((value, path, reading) =>
   value.kind === 'scalar' && value.value === 'all' ? value : deviceRequests.read(value, path, reading),
 );
 
-/** All keys of a service: those of the Compose specification, of its versions 2 and 3, and our own. */
-export const SERVICE_FIELDS: Readonly<Record<string, Shape>> = {
-  ...{ annotations: keyValues(), attach: truth, build, cap_add: words, cap_drop: words, cgroup: word },
-  ...{ cgroup_parent: text, command, configs: fileReferences, container_name: text, cpu_count: number },
-  ...{ cpu_percent: number, cpu_period: textOrNumber, cpu_quota: textOrNumber, cpu_rt_period: textOrNumber },
-  ...{ cpu_rt_runtime: textOrNumber, cpu_shares: number, cpus: textOrNumber, cpuset: text },
+const scheduleFields = fields({
+  cron: text,
+  'time-zone': text,
+  overlap: word,
+  deadline: duration,
+  history: integer(1),
+});
+
+const deployCommandFields = fields({ command, timeout: duration }, { required: ['command'] });
+
+/** A command for deploys: with its settings, or only the command. */
+const deployCommand: Shape = shape((value, path, reading) => {
+  if (value.kind === 'mapping') return deployCommandFields.read(value, path, reading);
+  const read = command.read(value, path, reading);
+  return read === undefined ? undefined : mapping([['command', read]], value.place);
+}, deployCommandFields.merge);
+
+/** When a service runs: settings, or only the times. */
+const schedule: Shape = shape((value, path, reading) => {
+  if (value.kind === 'mapping') return scheduleFields.read(value, path, reading);
+  const read = text.read(value, path, reading);
+  return read === undefined ? undefined : mapping([['cron', read]], value.place);
+}, scheduleFields.merge);
+
+/** The keys of a container, also of a sidecar. */
+const CONTAINER_FIELDS: Readonly<Record<string, Shape>> = {
+  annotations: keyValues(),
+  attach: boolean,
+  build,
+  cap_add: words,
+  cap_drop: words,
+  cgroup: word,
+  cgroup_parent: text,
+  command,
+  configs: fileReferences,
+  container_name: text,
+  cpu_count: number,
+  cpu_percent: number,
+  cpu_period: textOrNumber,
+  cpu_quota: textOrNumber,
+  cpu_rt_period: textOrNumber,
+  cpu_rt_runtime: textOrNumber,
+  cpu_shares: number,
+  cpus: textOrNumber,
+  cpuset: text,
   blkio_config: fields({
-    ...{ device_read_bps: rates, device_read_iops: rates, device_write_bps: rates, device_write_iops: rates },
-    ...{ weight: integer(), weight_device: listOf(anything.read) },
+    device_read_bps: rates,
+    device_read_iops: rates,
+    device_write_bps: rates,
+    device_write_iops: rates,
+    weight: integer(),
+    weight_device: listOf(anything.read),
   }),
   credential_spec: fields({ config: text, file: text, registry: text }),
-  ...{
-    depends_on: dependsOn,
-    deploy,
-    develop: anything,
-    device_cgroup_rules: words,
-    devices,
-    dns: textOrTexts,
-  },
-  ...{
-    dns_opt: words,
-    dns_search: textOrTexts,
-    domainname: text,
-    entrypoint: command,
-    env_file: environmentFiles,
-  },
-  ...{
-    environment: keyValues(null),
-    expose: namesOrNumbers,
-    external_links: words,
-    extra_hosts: extraHosts,
-    gpus,
-  },
-  ...{
-    group_add: namesOrNumbers,
-    hostname: text,
-    image: text,
-    init: truth,
-    ipc: namespaceMode,
-    isolation: text,
-  },
+  depends_on: dependsOn,
+  deploy,
+  develop: anything,
+  device_cgroup_rules: words,
+  devices,
+  dns: textOrTexts,
+  dns_opt: words,
+  dns_search: textOrTexts,
+  domainname: text,
+  entrypoint: command,
+  env_file: environmentFiles,
+  environment: keyValues(null),
+  expose: namesOrNumbers,
+  external_links: words,
+  extra_hosts: extraHosts,
+  gpus,
+  group_add: namesOrNumbers,
+  hostname: text,
+  image: text,
+  init: boolean,
+  ipc: namespaceMode,
+  isolation: text,
   healthcheck: fields({
-    ...{ disable: truth, interval: duration, retries: integer(), start_interval: duration },
-    ...{ start_period: duration, test: healthTest, timeout: duration },
+    disable: boolean,
+    interval: duration,
+    retries: integer(),
+    start_interval: duration,
+    start_period: duration,
+    test: healthTest,
+    timeout: duration,
   }),
-  ...{
-    label_file: listOf(filePath.read, { single: true, keyOf: sameText }),
-    labels: keyValues(),
-    links: words,
-    logging,
-    mac_address: text,
-    mem_limit: size,
-  },
-  ...{
-    mem_reservation: size,
-    mem_swappiness: integer(),
-    memswap_limit: bytes({ numbers: true, unlimited: true }),
-  },
-  ...{
-    models: anything,
-    network_mode: text,
-    networks,
-    oom_kill_disable: truth,
-    oom_score_adj: integer(-1000),
-  },
-  ...{
-    pid: namespaceMode,
-    pids_limit: integer(-1),
-    platform: text,
-    ports,
-    post_start: anything,
-    pre_stop: anything,
-  },
-  ...{ privileged: truth, profiles: words, provider: anything, pull_policy: word, pull_refresh_after: text },
-  ...{
-    read_only: truth,
-    restart: word,
-    runtime: text,
-    scale: integer(),
-    secrets: fileReferences,
-    security_opt: words,
-  },
-  ...{
-    shm_size: textOrNumber,
-    stdin_open: truth,
-    stop_grace_period: duration,
-    stop_signal: text,
-    storage_opt: anything,
-  },
-  ...{ sysctls: keyValues(), tmpfs: textOrTexts, tty: truth, ulimits, use_api_socket: truth, user: text },
-  ...{
-    userns_mode: word,
-    uts: namespaceMode,
-    volume_driver: text,
-    volumes: mounts,
-    volumes_from: words,
-    working_dir: text,
-  },
+  label_file: listOf(filePath.read, { single: true, keyOf: sameText }),
+  labels: keyValues(),
+  links: words,
+  logging,
+  mac_address: text,
+  mem_limit: size,
+  mem_reservation: size,
+  mem_swappiness: integer(),
+  memswap_limit: bytes({ numbers: true, unlimited: true }),
+  models: anything,
+  network_mode: text,
+  networks,
+  oom_kill_disable: boolean,
+  oom_score_adj: integer(-1000),
+  pid: namespaceMode,
+  pids_limit: integer(-1),
+  platform: text,
+  ports,
+  post_start: anything,
+  pre_stop: anything,
+  privileged: boolean,
+  profiles: words,
+  provider: anything,
+  pull_policy: word,
+  pull_refresh_after: text,
+  read_only: boolean,
+  restart: word,
+  runtime: text,
+  scale: integer(),
+  secrets: fileReferences,
+  security_opt: words,
+  shm_size: textOrNumber,
+  stdin_open: boolean,
+  stop_grace_period: duration,
+  stop_signal: text,
+  storage_opt: anything,
+  sysctls: keyValues(),
+  tmpfs: textOrTexts,
+  tty: boolean,
+  ulimits,
+  use_api_socket: boolean,
+  user: text,
+  userns_mode: word,
+  uts: namespaceMode,
+  volume_driver: text,
+  volumes: mounts,
+  volumes_from: words,
+  working_dir: text,
+};
+
+/** All keys of a service: those of the Compose specification, of its versions 2 and 3, and our own. */
+export const SERVICE_FIELDS: Readonly<Record<string, Shape>> = {
+  ...CONTAINER_FIELDS,
   'x-ingress': ingress,
+  'x-schedule': schedule,
+  'x-before-deploy': deployCommand,
+  'x-after-deploy': deployCommand,
+  'x-sidecars': record(fields(CONTAINER_FIELDS), { names: NAMES }),
 };
 
 /** A service after `extends` is resolved. */

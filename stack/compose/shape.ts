@@ -2,7 +2,7 @@ import { nearestWord } from '../../lib/text/user-text.ts';
 import { listOr, quote } from '../../lib/validation/rule.ts';
 import { MAX_ITEMS } from '../bounds.ts';
 import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
-import { type Entry, entriesOf, itemsOf, kindOf, type Mapping, toData, type Value } from '../text/tree.ts';
+import { type Entry, itemsOf, kindOf, type Mapping, toData, type Value } from '../text/tree.ts';
 
 /** The context for reading the values of a file. */
 export interface Reading {
@@ -70,7 +70,6 @@ export function mergeMappings(
   return { ...base, entries };
 }
 
-/** Returns a value without its merge tag. */
 export function untagged(value: Value): Value {
   if (value.tag === undefined) return value;
   const { tag: _, ...plain } = value;
@@ -116,7 +115,7 @@ export function fields(table: Readonly<Record<string, Shape>>, options: FieldsOp
     for (const [key, entry] of value.entries) {
       const rule = known.get(key) ?? (isExtension(key) ? anything : undefined);
       if (rule === undefined) refuseUnknownKey(key, entry, path, [...known.keys()], reading);
-      else addRead(entries, key, entry, rule, inside(path, key), reading);
+      else addEntry(entries, key, entry, rule, inside(path, key), reading);
     }
     for (const key of options.required ?? []) {
       if (!value.entries.has(key)) reading.findings.refuse(value.place, `${path} needs ${quote(key)}`);
@@ -126,7 +125,8 @@ export function fields(table: Readonly<Record<string, Shape>>, options: FieldsOp
   return shape(read, (base, over) => mergeMappings(base, over, (key) => known.get(key)?.merge ?? takeLater));
 }
 
-function addRead(
+/** Reads the value of a key, and stores the result below the same key. */
+function addEntry(
   entries: Map<string, Entry>,
   key: string,
   entry: Entry,
@@ -145,7 +145,6 @@ function addRead(
 }
 
 interface RecordOptions {
-  /** Allows null as a value. */
   readonly nullable?: boolean;
   /** The pattern of keys; absent = any. */
   readonly names?: RegExp;
@@ -162,7 +161,7 @@ export function record(of: Shape, { nullable = false, names }: RecordOptions = {
         const help = 'use letters, digits, ".", "_" and "-"; variables in names are not replaced';
         reading.findings.refuse(keyPlace, `${path}: invalid name ${quote(key)}`, help);
       } else if (nullable && item.kind === 'scalar' && item.value === null) entries.set(key, entry);
-      else addRead(entries, key, entry, of, inside(path, key), reading);
+      else addEntry(entries, key, entry, of, inside(path, key), reading);
     }
     return { ...value, entries };
   };
@@ -178,13 +177,12 @@ export function record(of: Shape, { nullable = false, names }: RecordOptions = {
 interface ListOptions {
   /** Allows a single value without a list. */
   readonly single?: boolean;
-  /** Rejects duplicate items. */
   readonly unique?: boolean;
   /** When merging, the later item with a key wins; absent = all are kept. */
   readonly keyOf?: (item: Value) => string;
 }
 
-function refuseTwins(items: readonly Value[], path: string, reading: Reading): void {
+function refuseDuplicates(items: readonly Value[], path: string, reading: Reading): void {
   const seen = new Map<string, Value>();
   for (const item of items) {
     const text = JSON.stringify(toData(item));
@@ -197,7 +195,6 @@ function refuseTwins(items: readonly Value[], path: string, reading: Reading): v
   }
 }
 
-/** Concatenates lists with unique keys. */
 export function joinLists(base: Value, over: Value, keyOf: (item: Value) => string): Value {
   const items = new Map<string, Value>();
   for (const item of [...itemsOf(base), ...itemsOf(over)]) items.set(keyOf(item), item);
@@ -215,7 +212,7 @@ export function listOf(
       return refuseKind(value, path, 'a list', reading, help);
     }
     const items = value.kind === 'list' ? value.items : [value];
-    if (unique) refuseTwins(items, path, reading);
+    if (unique) refuseDuplicates(items, path, reading);
     const found: Value[] = [];
     for (const [index, item] of items.entries()) {
       const read = readItem(item, inside(path, index), reading) ?? [];
@@ -231,11 +228,6 @@ export function listOf(
       ? { ...base, kind: 'list', items: [...itemsOf(base), ...itemsOf(over)] }
       : joinLists(base, over, keyOf),
   );
-}
-
-/** Returns the keys of a mapping used instead of a list of names. */
-export function namesOf(value: Value): readonly string[] {
-  return entriesOf(value).map(([key]) => key);
 }
 
 export function emptyMapping({ place }: Value): Mapping {

@@ -4,7 +4,6 @@ import { MAX_FILE_BYTES, MAX_FILES, MAX_STACK_BYTES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Place } from '../text/place.ts';
 
-/** A file that must be read. */
 export interface WantedFile {
   /** Absolute, or `-` for standard input. */
   readonly path: string;
@@ -16,7 +15,6 @@ export interface WantedFile {
 export type Contents = ReadonlyMap<string, Uint8Array | null>;
 
 export interface SourceOptions {
-  /** True when the file may be missing. */
   readonly isOptional?: boolean;
   readonly maxBytes?: number;
   /** Replaces invalid UTF-8 by U+FFFD, so that the parser can report the position. */

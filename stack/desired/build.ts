@@ -1,7 +1,17 @@
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
+import { quote } from '../../lib/validation/rule.ts';
 import { resolveFrom } from '../compose/paths.ts';
-import { entriesOf, isTrue, itemsOf, type Mapping, textOf, type Value, valueAt } from '../text/tree.ts';
+import {
+  entriesOf,
+  isTrue,
+  itemsOf,
+  type Mapping,
+  textListOf,
+  textOf,
+  type Value,
+  valueAt,
+} from '../text/tree.ts';
 import { contentOf } from './files.ts';
 import type { DesiredBuild, NamedContext } from './objects.ts';
 import { attempt } from './rows.ts';
@@ -21,10 +31,10 @@ export function builtImage(stack: string, service: string): string {
 }
 
 function pairsOf(value: Value | undefined, lookUp: (name: string) => string | undefined): readonly string[] {
-  return entriesOf(value).flatMap(([name, own]) => {
+  return entriesOf(value).flatMap(([name, item]) => {
     // A name alone takes its value from the environment.
-    const said = textOf(own) ?? lookUp(name);
-    return said === undefined ? [] : [`${name}=${said}`];
+    const value = textOf(item) ?? lookUp(name);
+    return value === undefined ? [] : [`${name}=${value}`];
   });
 }
 
@@ -48,27 +58,29 @@ function secretsOf(scope: Scope, build: Value): DesiredBuild['secrets'] {
 }
 
 function namedContext(scope: Scope, name: string, value: Value): readonly NamedContext[] {
-  const said = textOf(value) ?? '';
-  const [, kind = '', rest = ''] = /^(docker-image:\/\/|service:)(.*)$/.exec(said) ?? [];
+  const written = textOf(value) ?? '';
+  const [, kind = '', rest = ''] = /^(docker-image:\/\/|service:)(.*)$/.exec(written) ?? [];
   if (kind === 'docker-image://') return [{ kind: 'image', name, value: rest }];
   if (kind === 'service:') {
     const other = valueAt(scope.content, 'services', rest);
     if (valueAt(other, 'build') !== undefined) return [{ kind: 'service', name, value: rest }];
     const image = textOf(valueAt(other, 'image'));
     if (image !== undefined) return [{ kind: 'image', name, value: image }];
-    scope.findings.refuse(value.place, `no such service with an image: ${rest}`);
+    const problem = `the context ${quote(name)} needs the image of the service ${quote(rest)}`;
+    const help = other === undefined ? 'no such service' : 'the service needs an image or a build';
+    scope.findings.refuse(value.place, problem, help);
     return [];
   }
-  if (said.startsWith('/')) return [{ kind: 'folder', name, value: said }];
+  if (written.startsWith('/')) return [{ kind: 'folder', name, value: written }];
   scope.findings.refuse(
     value.place,
-    `invalid context ${name}: ${said}`,
+    `the context ${quote(name)} has the invalid source ${quote(written)}`,
     'use a directory, docker-image://NAME or service:NAME',
   );
   return [];
 }
 
-function warnOfUnknown(build: Value, path: string, scope: Scope): void {
+function warnOfUnsupported(build: Value, path: string, scope: Scope): void {
   for (const [key, help] of Object.entries(NOT_BUILT)) {
     const value = valueAt(build, key);
     if (value !== undefined) scope.findings.warn(value.place, `${path}.${key} has no effect`, help);
@@ -78,7 +90,6 @@ function warnOfUnknown(build: Value, path: string, scope: Scope): void {
     scope.findings.warn(second.place, `${path}.platforms: the image is built only for the first platform`);
 }
 
-/** Returns the build of a service; undefined without one. */
 export function desiredBuild(scope: Scope, key: string, service: Mapping): DesiredBuild | undefined {
   const build = valueAt(service, 'build');
   if (build === undefined) return undefined;
@@ -94,9 +105,9 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
     );
     return undefined;
   }
-  warnOfUnknown(build, path, scope);
+  warnOfUnsupported(build, path, scope);
   const image = textOf(valueAt(service, 'image'));
-  const tags = itemsOf(valueAt(build, 'tags')).flatMap((tag) => textOf(tag) ?? []);
+  const tags = textListOf(valueAt(build, 'tags'));
   const references = [image ?? builtImage(scope.stack, key), ...tags].flatMap(
     (name) =>
       attempt(build.place, path, scope.findings, () => {
@@ -109,18 +120,21 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
   );
   if (dockerfile !== undefined && dockerfileText !== undefined)
     scope.findings.refuse(build.place, `${path} has both dockerfile and dockerfile_inline`);
-  const textsOf = (name: string) => itemsOf(valueAt(build, name)).flatMap((item) => textOf(item) ?? []);
   return {
-    ...{ service: key, references, isNamed: image !== undefined, context, place: build.place },
+    service: key,
+    references,
+    isNamed: image !== undefined,
+    context,
+    place: build.place,
     ...(dockerfile === undefined ? {} : { dockerfile: resolveFrom(context, home, dockerfile) }),
     ...(dockerfileText === undefined ? {} : { dockerfileText }),
     args: pairsOf(valueAt(build, 'args'), lookUp),
     labels: pairsOf(valueAt(build, 'labels'), () => ''),
-    addHosts: textsOf('extra_hosts').map((line) => line.replace(/^([^:=]+)=/, '$1:')),
-    entitlements: textsOf('entitlements'),
+    addHosts: textListOf(valueAt(build, 'extra_hosts')).map((line) => line.replace(/^([^:=]+)=/, '$1:')),
+    entitlements: textListOf(valueAt(build, 'entitlements')),
     target: textOf(valueAt(build, 'target')) ?? '',
     network: textOf(valueAt(build, 'network')) ?? 'default',
-    platform: textsOf('platforms')[0] ?? textOf(valueAt(service, 'platform')) ?? '',
+    platform: textListOf(valueAt(build, 'platforms'))[0] ?? textOf(valueAt(service, 'platform')) ?? '',
     isUncached: isTrue(valueAt(build, 'no_cache')),
     pulls: isTrue(valueAt(build, 'pull')),
     secrets: secretsOf(scope, build),
@@ -137,8 +151,8 @@ export function inOrderOfBuilds(builds: readonly DesiredBuild[], scope: Scope): 
   const visit = (build: DesiredBuild, trail: readonly DesiredBuild[]): void => {
     if (ordered.has(build)) return;
     if (trail.includes(build)) {
-      const circle = [...trail, build].map(({ service }) => service).join(' → ');
-      scope.findings.refuse(build.place, `dependency cycle between builds: ${circle}`);
+      const cycle = [...trail, build].map(({ service }) => service).join(' → ');
+      scope.findings.refuse(build.place, `dependency cycle between builds: ${cycle}`);
       return;
     }
     for (const context of build.contexts) {

@@ -41,14 +41,14 @@ import {
 import { sharedWith } from './scope.ts';
 import { applySteps } from './steps.ts';
 
-function command(field: Field<ServiceSpec, readonly string[]>): Row {
+export function command(field: Field<ServiceSpec, readonly string[]>): Row {
   return (value) => {
     const words = itemsOf(value).map((item) => textOf(item) ?? '');
     return [change(value.place, (spec) => field.set(spec, words))];
   };
 }
 
-/** Converts a list or a mapping to `NAME=value`. */
+/** Returns a row that gets the list that `write` makes of the value. */
 function listFrom(write: (value: Value) => List, row: Row): Row {
   return (value, context) => row(write(value), context);
 }
@@ -57,22 +57,22 @@ const variables = listRow(listInContainer(environment));
 
 /** Sorted by name, so that the order in the file does not cause a change. */
 const environmentRow: Row = listFrom((value) => {
-  const said = entriesOf(value).filter(([, own]) => textOf(own) !== undefined);
-  const sorted = said.sort(([left], [right]) => (left < right ? -1 : 1));
+  const pairs = entriesOf(value).filter(([, item]) => textOf(item) !== undefined);
+  const sorted = pairs.sort(([left], [right]) => (left < right ? -1 : 1));
   return list(
-    sorted.map(([name, own]) => scalar(`${name}=${textOf(own)}`, own.place)),
+    sorted.map(([name, item]) => scalar(`${name}=${textOf(item)}`, item.place)),
     value.place,
   );
 }, variables);
 
 const ulimits: Row = listFrom(
   (value) => {
-    const texts = entriesOf(value).map(([name, own]) => {
+    const texts = entriesOf(value).map(([name, item]) => {
       const range =
-        own.kind === 'mapping'
-          ? `${textOf(valueAt(own, 'soft'))}:${textOf(valueAt(own, 'hard'))}`
-          : textOf(own);
-      return scalar(`${name}=${range}`, own.place);
+        item.kind === 'mapping'
+          ? `${textOf(valueAt(item, 'soft'))}:${textOf(valueAt(item, 'hard'))}`
+          : textOf(item);
+      return scalar(`${name}=${range}`, item.place);
     });
     return list(texts, value.place);
   },
@@ -80,6 +80,12 @@ const ulimits: Row = listFrom(
 );
 
 const hosts = listRow(listInContainer(containerFields.hosts), (text) => text.replace(/^([^:=]+)=/, '$1:'));
+
+/** The conditions of the swarm for Docker's restart policies; the others mean `any`. */
+const RESTART_CONDITIONS: Readonly<Record<string, 'none' | 'on-failure'>> = {
+  no: 'none',
+  'on-failure': 'on-failure',
+};
 
 /** Converts `no`, `always`, `unless-stopped`, `on-failure[:TIMES]` to the swarm's restart policy. */
 const restart: Row = (value, context) => {
@@ -89,7 +95,7 @@ const restart: Row = (value, context) => {
   const read = valueRow({ read: runFields.restart.read, set: (spec: ServiceSpec) => spec })(value, context);
   if (read.length === 0) return [];
   const [name, times = '0'] = (textOf(value) ?? '').split(':');
-  const condition = name === 'no' ? 'none' : name === 'on-failure' ? 'on-failure' : 'any';
+  const condition = RESTART_CONDITIONS[name ?? ''] ?? 'any';
   return [
     change(value.place, (spec) => {
       const changed = serviceFields.restartCondition.set(spec, condition);
@@ -112,14 +118,14 @@ const healthcheck: Row = (value, context) => {
   }
   const test = valueAt(value, 'test');
   if (test === undefined || itemsOf(test).length === 0) {
-    const help = "add the image's test: its times cannot be changed alone";
+    const help = "repeat the image's test: its intervals cannot be changed without it";
     if (entriesOf(value).length > 0)
       context.scope.findings.warn(value.place, `${context.path} needs a test`, help);
     return [];
   }
   const times = Object.entries(HEALTH_TIMES).flatMap(([key, row]) => {
-    const own = valueAt(value, key);
-    return own === undefined ? [] : row(own, { ...context, path: `${context.path}.${key}` });
+    const item = valueAt(value, key);
+    return item === undefined ? [] : row(item, { ...context, path: `${context.path}.${key}` });
   });
   const isNone = textOf(itemsOf(test)[0])?.toUpperCase() === 'NONE';
   if (isNone)
@@ -183,11 +189,11 @@ const BLOCK_DEVICES: ReadonlyMap<string, Row> = new Map([
 ]);
 
 const blockDevices: Row = (value, context) =>
-  entriesOf(value).flatMap(([key, own]) => {
+  entriesOf(value).flatMap(([key, item]) => {
     const row = BLOCK_DEVICES.get(key);
     const path = `${context.path}.${key}`;
-    if (row !== undefined) return row(own, { ...context, path });
-    context.scope.findings.warn(own.place, `${path} is not supported: the weight applies to all devices`);
+    if (row !== undefined) return row(item, { ...context, path });
+    context.scope.findings.warn(item.place, `${path} is not supported: the weight applies to all devices`);
     return [];
   });
 
@@ -229,7 +235,6 @@ function namespace(field: Field<ContainerSpec, string>): Row {
 
 const namespaces = namespaceFields(true);
 
-/** The keys of a service that configure its container. */
 export const CONTAINER_ROWS: Readonly<Record<string, Row>> = {
   entrypoint: command(inContainer(containerFields.command)),
   command: command(inContainer(containerFields.args)),

@@ -3,6 +3,7 @@ import type { Findings } from '../text/findings.ts';
 import { entriesOf, isTrue, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { Dependency, DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
+import { containingService } from './sidecars.ts';
 
 /** Compose's dependency conditions with those of services. */
 const CONDITIONS = {
@@ -11,19 +12,21 @@ const CONDITIONS = {
   service_completed_successfully: 'completed',
 } as const;
 
+function isCondition(text: string): text is keyof typeof CONDITIONS {
+  return Object.hasOwn(CONDITIONS, text);
+}
+
 export function dependencies(service: Value, scope: Scope): readonly Dependency[] {
-  return entriesOf(valueAt(service, 'depends_on')).flatMap(([name, options]) => {
-    const condition = textOf(valueAt(options, 'condition'));
-    const known = (['service_started', 'service_healthy', 'service_completed_successfully'] as const).find(
-      (one) => one === condition,
-    );
-    if (known === undefined) {
+  return entriesOf(valueAt(service, 'depends_on')).flatMap(([key, options]) => {
+    const name = scope.isOneNode === true ? key : containingService(scope, key);
+    const condition = textOf(valueAt(options, 'condition')) ?? '';
+    if (!isCondition(condition)) {
       const help = 'use service_started, service_healthy or service_completed_successfully';
-      scope.findings.refuse(options.place, `unknown condition ${quote(condition ?? '')}`, help);
+      scope.findings.refuse(options.place, `unknown condition ${quote(condition)}`, help);
       return [];
     }
     const restart = isTrue(valueAt(options, 'restart'));
-    return [{ service: `${scope.stack}_${name}`, condition: known, restart, place: options.place }];
+    return [{ service: `${scope.stack}_${name}`, condition, restart, place: options.place }];
   });
 }
 
@@ -32,8 +35,7 @@ interface Waiting {
   readonly dependsOn: readonly Dependency[];
 }
 
-/** Finds the dependencies that close a cycle. */
-class CircleSearch {
+class CycleSearch {
   readonly closing = new Map<Dependency, readonly string[]>();
   readonly #services: ReadonlyMap<string, Waiting>;
   readonly #done = new Set<string>();
@@ -55,20 +57,20 @@ class CircleSearch {
 }
 
 /** Returns the dependencies that close a cycle, with the names along it. */
-export function circlesOf(services: readonly Waiting[]): ReadonlyMap<Dependency, readonly string[]> {
-  const search = new CircleSearch(services);
+export function cyclesOf(services: readonly Waiting[]): ReadonlyMap<Dependency, readonly string[]> {
+  const search = new CycleSearch(services);
   for (const { spec } of services) search.visit(spec.name);
   return search.closing;
 }
 
 /** Removes the dependencies that close a cycle, with a warning for each. */
-export function withoutCircles(
+export function withoutCycles(
   services: readonly DesiredService[],
   findings: Findings,
 ): readonly DesiredService[] {
-  const closing = circlesOf(services);
-  for (const [{ place, service }, circle] of closing) {
-    const shown = circle.length > 10 ? [...circle.slice(0, 9), '…', service] : circle;
+  const closing = cyclesOf(services);
+  for (const [{ place, service }, cycle] of closing) {
+    const shown = cycle.length > 10 ? [...cycle.slice(0, 9), '…', service] : cycle;
     findings.warn(
       place,
       `dependency cycle between services, ${shown.join(' → ')}: the dependency is ignored`,

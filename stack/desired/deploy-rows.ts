@@ -1,9 +1,8 @@
 import { serviceFields } from '../../lib/specification/service-fields.ts';
-import { itemsOf, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
+import { itemsOf, list, scalar, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { listRow, type Row, valueRow } from './rows.ts';
 
 const UNLIMITED = '-1';
-/** The name of the resource for GPUs. */
 const GPU = 'GPU';
 
 /** `-1` and 0 both mean unlimited. */
@@ -11,7 +10,7 @@ function withoutLimit(text: string): string {
   return text === UNLIMITED ? '0' : text;
 }
 
-function replacement(side: 'update' | 'rollback'): Readonly<Record<string, Row>> {
+function updatePolicy(side: 'update' | 'rollback'): Readonly<Record<string, Row>> {
   const fields = serviceFields[side];
   return {
     parallelism: valueRow(fields.parallelism),
@@ -20,6 +19,15 @@ function replacement(side: 'update' | 'rollback'): Readonly<Record<string, Row>>
     monitor: valueRow(fields.monitor),
     max_failure_ratio: valueRow(fields.maxFailureRatio),
     order: valueRow(fields.order),
+  };
+}
+
+function promotion(kind: 'canary' | 'blueGreen'): Readonly<Record<string, Row>> {
+  const fields = serviceFields[kind];
+  return {
+    promote: valueRow(fields.promote),
+    'success-rate': valueRow(fields.successRate),
+    latency: valueRow(fields.latency),
   };
 }
 
@@ -33,7 +41,7 @@ const genericResources: Row = (value, context) => {
       scalar(`${textOf(valueAt(spec, 'kind')) ?? ''}=${textOf(valueAt(spec, 'value')) ?? ''}`, item.place),
     ];
   });
-  return genericTexts({ kind: 'list', items: texts, place: value.place }, context);
+  return genericTexts(list(texts, value.place), context);
 };
 
 function gpuTexts(
@@ -41,10 +49,11 @@ function gpuTexts(
   path: string,
   warn: (place: Value['place'], text: string, help: string) => void,
 ) {
-  const named = itemsOf(valueAt(request, 'device_ids')).flatMap((id) => textOf(id) ?? []);
-  const count = textOf(valueAt(request, 'count')) ?? (named.length > 0 ? String(named.length) : 'all');
-  const isNamed = named.length > 0 && named.every((id) => !/^\d+$/.test(id));
-  if (isNamed) return named.map((id) => scalar(`${GPU}=${id}`, request.place));
+  const deviceIds = textListOf(valueAt(request, 'device_ids'));
+  const count =
+    textOf(valueAt(request, 'count')) ?? (deviceIds.length > 0 ? String(deviceIds.length) : 'all');
+  const hasNames = deviceIds.length > 0 && deviceIds.every((id) => !/^\d+$/.test(id));
+  if (hasNames) return deviceIds.map((id) => scalar(`${GPU}=${id}`, request.place));
   if (/^\d+$/.test(count)) return [scalar(`${GPU}=${count}`, request.place)];
   warn(
     request.place,
@@ -58,15 +67,16 @@ function gpuTexts(
 export const gpus: Row = (value, context) => {
   const { scope, path } = context;
   const requests = value.kind === 'list' ? value.items : [value];
+  const mayListOtherDevices = value.kind === 'list' && path.endsWith('devices');
   const texts = requests.flatMap((request) => {
-    const kinds = itemsOf(valueAt(request, 'capabilities')).flatMap((kind) => textOf(kind) ?? []);
-    if (value.kind === 'list' && context.path.endsWith('devices') && !kinds.includes('gpu')) {
+    const kinds = textListOf(valueAt(request, 'capabilities'));
+    if (mayListOtherDevices && !kinds.includes('gpu')) {
       scope.findings.warn(request.place, `${path}: only devices with the capability gpu can be reserved`);
       return [];
     }
     return gpuTexts(request, path, scope.findings.warn);
   });
-  return genericTexts({ kind: 'list', items: texts, place: value.place }, context);
+  return genericTexts(list(texts, value.place), context);
 };
 
 const preferences: Row = (value, context) => {
@@ -74,16 +84,27 @@ const preferences: Row = (value, context) => {
     const spread = valueAt(item, 'spread');
     return spread === undefined ? [] : [scalar(`spread=${textOf(spread)}`, spread.place)];
   });
-  return listRow(serviceFields.placementPreferences)({ kind: 'list', items, place: value.place }, context);
+  return listRow(serviceFields.placementPreferences)(list(items, value.place), context);
 };
 
 /** The keys below `deploy`, except for the mode, which is read first. */
 export const DEPLOY_ROWS = {
+  // These keys are read before `update_config`, because its order may conflict with them.
+  'x-canary': {
+    steps: valueRow(serviceFields.canary.steps),
+    pause: valueRow(serviceFields.canary.pause),
+    ...promotion('canary'),
+  },
+  'x-blue-green': {
+    on: valueRow(serviceFields.blueGreen.isOn),
+    keep: valueRow(serviceFields.blueGreen.keep),
+    ...promotion('blueGreen'),
+  },
   replicas: valueRow(serviceFields.replicas),
   endpoint_mode: valueRow(serviceFields.endpointMode),
   labels: listRow(serviceFields.labels),
-  update_config: replacement('update'),
-  rollback_config: replacement('rollback'),
+  update_config: updatePolicy('update'),
+  rollback_config: updatePolicy('rollback'),
   resources: {
     limits: {
       cpus: valueRow(serviceFields.limitCpu),
@@ -116,4 +137,16 @@ export const OLDER_LIMITS: Readonly<Record<string, readonly [row: Row, instead: 
   mem_limit: [valueRow(serviceFields.limitMemory), ['limits', 'memory']],
   pids_limit: [valueRow(serviceFields.limitPids, withoutLimit), ['limits', 'pids']],
   mem_reservation: [valueRow(serviceFields.reserveMemory), ['reservations', 'memory']],
+};
+
+const { autoscale } = serviceFields;
+
+/** The keys below `deploy.x-autoscale`. `max` is read first, because the other keys need it. */
+export const AUTOSCALE_ROWS = {
+  max: valueRow(autoscale.maxReplicas),
+  min: valueRow(autoscale.minReplicas),
+  cpu: valueRow(autoscale.cpu),
+  memory: valueRow(autoscale.memory),
+  requests: valueRow(autoscale.requests),
+  connections: valueRow(autoscale.connections),
 };

@@ -3,7 +3,7 @@ import { parseOnChange } from '../../lib/specification/file-reference.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
-import { type Entry, entriesOf, itemsOf, textOf, type Value, valueAt } from '../text/tree.ts';
+import { type Entry, entriesOf, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { DesiredFile, FileReference, Places } from './objects.ts';
 import { clusterName, isExternal, nameOf, type Scope } from './scope.ts';
 
@@ -25,12 +25,12 @@ export function fileReferences(
       textOf(valueAt(item, key)),
     );
     const mode = Number(textOf(valueAt(item, 'mode')) ?? READABLE_BY_ALL);
-    return [{ name, target, uid, gid, mode, ...following(scope, section, item), place: item.place }];
+    return [{ name, target, uid, gid, mode, ...onChangeOf(scope, section, item), place: item.place }];
   });
 }
 
 /** Returns the action for changed content, which needs an `x-` key because Docker has none. */
-function following(scope: Scope, section: string, item: Value): ReturnType<typeof parseOnChange> {
+function onChangeOf(scope: Scope, section: string, item: Value): ReturnType<typeof parseOnChange> {
   const value = valueAt(item, ON_CHANGE);
   const read = parseOnChange(textOf(value) ?? '');
   if (value !== undefined && read === undefined) {
@@ -45,11 +45,11 @@ function following(scope: Scope, section: string, item: Value): ReturnType<typeo
 
 /** Returns the content of a secret or config; undefined, with an error, without any. */
 export function contentOf(scope: Scope, path: string, file: Value, maxBytes: number): Uint8Array | undefined {
-  const given = SOURCES.flatMap((key) => {
+  const sources = SOURCES.flatMap((key) => {
     const value = valueAt(file, key);
     return value === undefined ? [] : [{ key, value }];
   });
-  const [first, second] = given;
+  const [first, second] = sources;
   if (second !== undefined)
     scope.findings.refuse(second.value.place, `${path} has both ${first?.key} and ${second.key}`);
   if (first === undefined) {
@@ -100,7 +100,6 @@ function desiredFile(
   [key, { value, keyPlace }]: readonly [string, Entry],
 ): DesiredFile {
   const path = `${section}.${key}`;
-  const labels = entriesOf(valueAt(value, 'labels')).map(([name, own]) => [name, textOf(own) ?? '']);
   const name = clusterName(scope.stack, key, value);
   const driver = valueAt(value, 'driver');
   if (driver !== undefined) {
@@ -127,7 +126,7 @@ function desiredFile(
   }
   return {
     name,
-    labels: { ...Object.fromEntries(labels), [STACK_LABEL]: scope.stack },
+    labels: { ...textMapOf(valueAt(value, 'labels')), [STACK_LABEL]: scope.stack },
     content: driver === undefined ? contentOf(scope, path, value, maxBytes) : undefined,
     ...(template === undefined ? {} : { templateDriver: 'golang' }),
     place: keyPlace,

@@ -2,8 +2,9 @@ import { HOST_NETWORK_NAME } from '../../lib/defaults.ts';
 import type { NetworkAttachmentSpec } from '../../lib/domain/objects.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { quote } from '../../lib/validation/rule.ts';
+import { emptyMapping } from '../compose/shape.ts';
 import type { Place } from '../text/place.ts';
-import { entriesOf, itemsOf, textOf, type Value, valueAt } from '../text/tree.ts';
+import { entriesOf, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { RowContext } from './rows.ts';
 import { clusterName, nameOf } from './scope.ts';
 import type { Item, Step } from './steps.ts';
@@ -32,7 +33,7 @@ function attachment(
       scope.findings.warn(unused.place, `${path}.${key}.${name} is not supported in a swarm`);
   }
   const [address, address6] = ['ipv4_address', 'ipv6_address'].map((name) => textOf(valueAt(options, name)));
-  const aliases = itemsOf(valueAt(options, 'aliases')).flatMap((item) => textOf(item) ?? []);
+  const aliases = textListOf(valueAt(options, 'aliases'));
   const isOfNode = OF_NODES.includes(target);
   const value: NetworkAttachmentSpec = {
     target,
@@ -43,15 +44,15 @@ function attachment(
   return { place, value };
 }
 
-/** Returns the host network for `network_mode`. */
-function byMode(mode: Value, context: RowContext): readonly Item[] | undefined {
-  const said = textOf(mode) ?? '';
-  if (said === 'host') return [{ place: mode.place, value: { target: HOST_NETWORK_NAME, aliases: [] } }];
-  if (said !== 'bridge' && said !== 'default') {
-    const help = 'use host, or networks of the stack';
+/** Returns the host network for `network_mode: host`. For other modes, the service joins its usual networks. */
+function networksOfMode(mode: Value, context: RowContext): readonly Item[] | undefined {
+  const modeName = textOf(mode) ?? '';
+  if (modeName === 'host') return [{ place: mode.place, value: { target: HOST_NETWORK_NAME, aliases: [] } }];
+  if (modeName !== 'bridge' && modeName !== 'default' && !modeName.startsWith('service:')) {
+    const help = 'use host, service:NAME, or networks of the stack';
     context.scope.findings.warn(
       mode.place,
-      `${context.path}: ${quote(said)} is not supported in a swarm`,
+      `${context.path}: ${quote(modeName)} is not supported in a swarm`,
       help,
     );
   }
@@ -62,18 +63,19 @@ function byMode(mode: Value, context: RowContext): readonly Item[] | undefined {
 export function joinNetworks(service: Value, name: string, context: RowContext): readonly Step[] {
   const mode = valueAt(service, 'network_mode');
   const named = valueAt(service, 'networks');
-  const own =
-    mode === undefined ? undefined : byMode(mode, { ...context, path: `services.${name}.network_mode` });
+  const modeItems =
+    mode === undefined
+      ? undefined
+      : networksOfMode(mode, { ...context, path: `services.${name}.network_mode` });
   const joined = entriesOf(named);
-  const pairs = joined.length === 0 ? ([[DEFAULT_NETWORK, service]] as const) : joined;
+  const pairs = joined.length === 0 ? ([[DEFAULT_NETWORK, emptyMapping(service)]] as const) : joined;
   const path = `services.${name}.networks`;
   const items =
-    own ??
+    modeItems ??
     pairs.flatMap(([key, options]) => {
-      const options_ = joined.length === 0 ? { ...service, entries: new Map() } : options;
       const place =
         named?.kind === 'mapping' ? (named.entries.get(key)?.keyPlace ?? service.place) : service.place;
-      return attachment(key, place, options_ as Value, { ...context, path }, name) ?? [];
+      return attachment(key, place, options, { ...context, path }, name) ?? [];
     });
   if (items.length === 0) return [];
   const { inputs } = context;

@@ -33,9 +33,9 @@ function driverOf(scope: Scope, key: string): VolumeDriver | undefined {
   const labels = valueAt(volume, 'labels');
   if (labels !== undefined && scope.isOneNode !== true)
     scope.findings.warn(labels.place, `${name}: labels of volumes have no effect`);
-  const given = textMapOf(valueAt(volume, 'driver_opts'));
-  if (driverName !== LOCAL_DRIVER) return volumeDriver(driverName, given);
-  const { size: _size, ...options } = given;
+  const allOptions = textMapOf(valueAt(volume, 'driver_opts'));
+  if (driverName !== LOCAL_DRIVER) return volumeDriver(driverName, allOptions);
+  const { size: _size, ...options } = allOptions;
   const size = valueAt(volume, 'driver_opts', 'size');
   if (size !== undefined)
     scope.findings.warn(size.place, `${name}: volumes have no quota: size does nothing`);
@@ -69,10 +69,10 @@ function bindMount(mount: Value, common: { target: string; readOnly: boolean }, 
   const options = valueAt(mount, 'bind');
   const propagation = textOf(valueAt(options, 'propagation'));
   const recursive = textOf(valueAt(options, 'recursive'));
-  const made = valueAt(options, 'create_host_path');
-  if (made !== undefined && isTrue(made) && context.scope.isOneNode !== true) {
+  const createHostPath = valueAt(options, 'create_host_path');
+  if (createHostPath !== undefined && isTrue(createHostPath) && context.scope.isOneNode !== true) {
     context.scope.findings.warn(
-      made.place,
+      createHostPath.place,
       `${context.path}: the directory is not created on the nodes`,
       'create it on every node, or use a volume',
     );

@@ -3,16 +3,17 @@ import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { validateAddressing, validateNetworkSpec } from '../../lib/validation/network-spec.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
-import { entriesOf, isTrue, itemsOf, textOf, type Value, valueAt } from '../text/tree.ts';
+import { entriesOf, isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
 import type { DesiredNetwork, DesiredStack, Places } from './objects.ts';
 import { attempt } from './rows.ts';
 import { clusterName, isExternal, type Scope } from './scope.ts';
+import { containingService } from './sidecars.ts';
 
 const MTU_OPTION = 'com.docker.network.driver.mtu';
 
 /** Network keys without effect, with the values that match the default. */
-const UNUSED: readonly (readonly [keys: readonly string[], idle: readonly string[]])[] = [
+const UNUSED: readonly (readonly [keys: readonly string[], defaults: readonly string[]])[] = [
   [['enable_ipv4'], ['true']],
   [
     ['ipam', 'driver'],
@@ -22,9 +23,9 @@ const UNUSED: readonly (readonly [keys: readonly string[], idle: readonly string
 ];
 
 function warnOfUnused(path: string, network: Value | undefined, scope: Scope): void {
-  for (const [keys, idle] of UNUSED) {
+  for (const [keys, defaults] of UNUSED) {
     const value = valueAt(network, ...keys);
-    if (value === undefined || idle.includes(textOf(value) ?? '')) continue;
+    if (value === undefined || defaults.includes(textOf(value) ?? '')) continue;
     scope.findings.warn(
       value.place,
       `${path}.${keys.join('.')} has no effect: the cluster assigns the addresses`,
@@ -38,38 +39,36 @@ function addressing(network: Value | undefined, path: string, scope: Scope): Par
     subnet6?: string;
     gateway?: string;
     ipRange?: string;
-    auxAddresses?: Record<string, string>;
+    auxAddresses?: Readonly<Record<string, string>>;
   } = {};
   for (const config of itemsOf(valueAt(network, 'ipam', 'config'))) {
     const [subnet, gateway, ipRange] = ['subnet', 'gateway', 'ip_range'].map((key) =>
       textOf(valueAt(config, key)),
     );
-    const isSix = subnet?.includes(':') === true;
-    if (subnet !== undefined && (isSix ? found.subnet6 : found.subnet) !== undefined) {
+    const isIpv6 = subnet?.includes(':') === true;
+    if (subnet !== undefined && (isIpv6 ? found.subnet6 : found.subnet) !== undefined) {
       scope.findings.refuse(
         config.place,
         `${path} has a second subnet`,
         'a network can have only one IPv4 and one IPv6 subnet; further ones are added automatically',
       );
-    } else if (subnet !== undefined) found[isSix ? 'subnet6' : 'subnet'] = subnet;
-    if (isSix) continue;
+    } else if (subnet !== undefined) found[isIpv6 ? 'subnet6' : 'subnet'] = subnet;
+    if (isIpv6) continue;
     if (gateway !== undefined) found.gateway = gateway;
     if (ipRange !== undefined) found.ipRange = ipRange;
-    const addresses = entriesOf(valueAt(config, 'aux_addresses')).map(([name, value]) => [
-      name,
-      textOf(value) ?? '',
-    ]);
-    if (addresses.length > 0) found.auxAddresses = Object.fromEntries(addresses);
+    const addresses = textMapOf(valueAt(config, 'aux_addresses'));
+    if (Object.keys(addresses).length > 0) found.auxAddresses = addresses;
   }
   return found;
 }
 
-/** Returns overlay for files that were written for a single machine. */
+/** In a cluster, overlay replaces bridge. */
 function driverOf(path: string, network: Value | undefined, scope: Scope): NetworkSpec['driver'] {
   const driver = valueAt(network, 'driver');
-  const said = textOf(driver) ?? (scope.isOneNode === true ? 'bridge' : 'overlay');
-  if (scope.isOneNode === true) return said as NetworkSpec['driver'];
-  if (driver === undefined || said !== 'bridge') return said as NetworkSpec['driver'];
+  const isOneNode = scope.isOneNode === true;
+  const driverName = textOf(driver) ?? (isOneNode ? 'bridge' : 'overlay');
+  if (isOneNode || driver === undefined || driverName !== 'bridge')
+    return driverName as NetworkSpec['driver'];
   scope.findings.warn(
     driver.place,
     `${path}: a bridge network works only on one machine: using overlay`,
@@ -80,24 +79,18 @@ function driverOf(path: string, network: Value | undefined, scope: Scope): Netwo
 
 function networkSpec(scope: Scope, key: string, network: Value | undefined): NetworkSpec {
   const path = `networks.${key}`;
-  const labels = entriesOf(valueAt(network, 'labels')).map(([name, value]) => [name, textOf(value) ?? '']);
   const found = addressing(network, path, scope);
   warnOfUnused(path, network, scope);
-  const options = new Map(
-    entriesOf(valueAt(network, 'driver_opts')).map(([name, value]) => [name, textOf(value) ?? '']),
-  );
-  const encrypted = options.get('encrypted');
-  options.delete('encrypted');
-  for (const name of options.keys()) {
-    const place = valueAt(network, 'driver_opts', name)?.place;
+  const encrypted = textOf(valueAt(network, 'driver_opts', 'encrypted'));
+  for (const [name, { place }] of entriesOf(valueAt(network, 'driver_opts'))) {
+    if (name === 'encrypted') continue;
     const why = name === MTU_OPTION ? "the MTU depends on the nodes' interfaces" : '';
-    if (place !== undefined)
-      scope.findings.warn(place, `${path}: the driver option ${quote(name)} has no effect`, why);
+    scope.findings.warn(place, `${path}: the driver option ${quote(name)} has no effect`, why);
   }
   const ipv6 = isTrue(valueAt(network, 'enable_ipv6')) || found.subnet6 !== undefined;
   return {
     name: clusterName(scope.stack, key, network),
-    labels: { ...Object.fromEntries(labels), [STACK_LABEL]: scope.stack },
+    labels: { ...textMapOf(valueAt(network, 'labels')), [STACK_LABEL]: scope.stack },
     driver: driverOf(path, network, scope),
     internal: isTrue(valueAt(network, 'internal')),
     attachable: isTrue(valueAt(network, 'attachable')),
@@ -126,9 +119,9 @@ function placesOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec):
   for (const [field, keys] of Object.entries(WRITTEN_AS)) note(field, valueAt(network, ...keys));
   for (const [name, value] of entriesOf(valueAt(network, 'labels'))) note(`labels.${name}`, value);
   for (const config of itemsOf(valueAt(network, 'ipam', 'config'))) {
-    const own = valueAt(config, 'subnet');
-    if (textOf(own) === subnet6 && subnet6 !== undefined) note('subnet6', own);
-    if (textOf(own) === subnet && subnet !== undefined) note('subnet', own);
+    const subnetValue = valueAt(config, 'subnet');
+    if (textOf(subnetValue) === subnet6 && subnet6 !== undefined) note('subnet6', subnetValue);
+    if (textOf(subnetValue) === subnet && subnet !== undefined) note('subnet', subnetValue);
     note('gateway', valueAt(config, 'gateway'));
     note('ipRange', valueAt(config, 'ip_range'));
     for (const [name, value] of entriesOf(valueAt(config, 'aux_addresses')))
@@ -171,7 +164,8 @@ function faultyPlace(spec: NetworkSpec, places: Places, whole: Place): Place {
 /** Returns the networks of a stack, including external ones. */
 export function desiredNetworks(scope: Scope): Pick<DesiredStack, 'networks' | 'externalNetworks'> {
   const used = new Set<string>();
-  for (const [, service] of entriesOf(valueAt(scope.content, 'services'))) {
+  for (const [name, service] of entriesOf(valueAt(scope.content, 'services'))) {
+    if (containingService(scope, name) !== name) continue;
     const joined = entriesOf(valueAt(service, 'networks')).map(([key]) => key);
     if (textOf(valueAt(service, 'network_mode')) === 'host') continue;
     for (const key of joined.length === 0 ? [DEFAULT_NETWORK] : joined) used.add(key);

@@ -20,7 +20,6 @@ export interface FileReference {
   readonly place: Place;
 }
 
-/** A dependency on the state of another service. */
 export interface Dependency {
   /** The name of the other service in the cluster. */
   readonly service: string;
@@ -62,7 +61,6 @@ export type NamedContext =
   /** The image built for another service. */
   | { readonly kind: 'service'; readonly name: string; readonly value: string };
 
-/** The build of a service's image. */
 export interface DesiredBuild {
   /** The name in the file. */
   readonly service: string;

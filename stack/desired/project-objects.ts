@@ -12,7 +12,6 @@ export interface PlacedFile {
   readonly mode: number;
 }
 
-/** A service as containers of one node. */
 export interface ProjectService {
   /** The name in the file. */
   readonly name: string;
@@ -34,7 +33,6 @@ export interface ProjectVolume {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly driver: string;
-  /** Of its driver. */
   readonly options: Readonly<Record<string, string>>;
   /** True when it must exist and is never removed. */
   readonly isExternal: boolean;

@@ -1,6 +1,6 @@
 import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../../lib/domain/local-container.ts';
-import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import type { Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
@@ -9,13 +9,26 @@ import type { Field } from '../../lib/specification/field.ts';
 import { runFields } from '../../lib/specification/run-fields.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
 import { quote } from '../../lib/validation/rule.ts';
+import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import { EVERY_ADDRESS } from '../compose/port-shape.ts';
-import { type Entry, entriesOf, itemsOf, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
-import { dependencies } from './dependencies.ts';
+import {
+  type Entry,
+  entriesOf,
+  itemsOf,
+  list,
+  scalar,
+  textListOf,
+  textMapOf,
+  textOf,
+  type Value,
+  valueAt,
+} from '../text/tree.ts';
+import { cyclesOf, dependencies } from './dependencies.ts';
 import { DEPLOY_ROWS } from './deploy-rows.ts';
 import { contentOf, fileReferences } from './files.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
-import type { PlacedFile, ProjectService } from './project-objects.ts';
+import { desiredNetworks } from './networks.ts';
+import type { DesiredProject, PlacedFile, ProjectService, ProjectVolume } from './project-objects.ts';
 import { attempt, listInContainer, listRow, type Row, type RowContext } from './rows.ts';
 import { clusterName, containerName, isExternal, nameOf, type Scope, sharedWith } from './scope.ts';
 import { imageOf, inputsOf, olderLimits, SERVICE_ROWS, stepsBelow } from './service.ts';
@@ -31,11 +44,11 @@ const gpuTexts = listRow(listInContainer(controlGroupFields.gpus));
 const gpus: Row = (value, context) => {
   if (value.kind === 'scalar') return gpuTexts(value, context);
   const texts = itemsOf(value).map((request) => {
-    const ids = itemsOf(valueAt(request, 'device_ids')).flatMap((id) => textOf(id) ?? []);
-    const said = ids.length > 0 ? `device=${ids.join(',')}` : (textOf(valueAt(request, 'count')) ?? 'all');
-    return scalar(said === '-1' ? 'all' : said, request.place);
+    const ids = textListOf(valueAt(request, 'device_ids'));
+    const device = ids.length > 0 ? `device=${ids.join(',')}` : (textOf(valueAt(request, 'count')) ?? 'all');
+    return scalar(device === '-1' ? 'all' : device, request.place);
   });
-  return gpuTexts({ kind: 'list', items: texts, place: value.place }, context);
+  return gpuTexts(list(texts, value.place), context);
 };
 
 const { restart: _restart, pull_policy: _policy, ...SHARED_ROWS } = SERVICE_ROWS;
@@ -68,8 +81,8 @@ function networksOf(
 ): Pick<LocalContainerSpec, 'network' | 'networks'> {
   const mode = textOf(valueAt(service, 'network_mode'));
   if (mode !== undefined && mode !== 'default') return { network: sharedWith(scope, mode) };
-  const said = entriesOf(valueAt(service, 'networks'));
-  const joined = said.length === 0 ? [[DEFAULT_NETWORK, undefined] as const] : said;
+  const listed = entriesOf(valueAt(service, 'networks'));
+  const joined = listed.length === 0 ? [[DEFAULT_NETWORK, undefined] as const] : listed;
   const networks = joined.flatMap(([name, options]): readonly LocalNetworkSpec[] => {
     const isDefault =
       name === DEFAULT_NETWORK && valueAt(scope.content, 'networks', DEFAULT_NETWORK) === undefined;
@@ -80,7 +93,7 @@ function networksOf(
     const [address, address6] = ['ipv4_address', 'ipv6_address'].map((word) =>
       textOf(valueAt(options, word)),
     );
-    const aliases = itemsOf(valueAt(options, 'aliases')).flatMap((alias) => textOf(alias) ?? []);
+    const aliases = textListOf(valueAt(options, 'aliases'));
     return [
       {
         network,
@@ -122,10 +135,10 @@ function withLocalFields(
     const value = valueAt(service, key);
     const text = key === 'restart' ? restartText(service) : textOf(value);
     if (text === undefined) continue;
-    const refuse = (why: string, help?: string) =>
-      new SkepError('INVALID_ARGUMENT', `unsupported value ${quote(text)}${why === '' ? '' : `: ${why}`}`, {
-        help: help ?? '',
-      });
+    const refuse = (why: string, help = '') => {
+      const reason = why === '' ? '' : `: ${why}`;
+      return new SkepError('INVALID_ARGUMENT', `unsupported value ${quote(text)}${reason}`, { help });
+    };
     changed =
       attempt(value?.place ?? service.place, `${path}.${key}`, scope.findings, () =>
         field.set(changed, field.read(text, refuse as never, inputs)),
@@ -136,9 +149,7 @@ function withLocalFields(
     if (first === 'container') return rest.join(':');
     return [containerName(scope, first, 1), ...rest].join(':');
   });
-  const annotations = Object.fromEntries(
-    entriesOf(valueAt(service, 'annotations')).map(([name, value]) => [name, textOf(value) ?? '']),
-  );
+  const annotations = textMapOf(valueAt(service, 'annotations'));
   return {
     ...changed,
     ...(from.length === 0 ? {} : { volumesFrom: from }),
@@ -146,7 +157,7 @@ function withLocalFields(
   };
 }
 
-/** Returns the services whose namespaces or volumes this one uses. */
+/** Returns the services whose namespaces or volumes a service uses. */
 function joinedServices(service: Value): readonly string[] {
   const modes = ['network_mode', 'pid', 'ipc'].flatMap(
     (key) => /^service:(.+)$/.exec(textOf(valueAt(service, key)) ?? '')?.[1] ?? [],
@@ -183,8 +194,8 @@ function filesOf(
         mounts.push({ kind: 'bind', source, target: path, readOnly: true });
         continue;
       }
-      const most = section === 'secrets' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
-      const content = contentOf(scope, `${section}.${key}`, file, most);
+      const maxBytes = section === 'secrets' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
+      const content = contentOf(scope, `${section}.${key}`, file, maxBytes);
       const { mode } = reference;
       const [uid, gid] = [Number(reference.uid), Number(reference.gid)];
       if (content !== undefined) files.push({ path, content, uid, gid, mode });
@@ -209,13 +220,13 @@ const PULL_POLICIES: Readonly<Record<string, string>> = { if_not_present: 'missi
 
 function pullPolicyOf(scope: Scope, service: Value, path: string): string {
   const value = valueAt(service, 'pull_policy');
-  const said = textOf(value) ?? 'missing';
-  const policy = PULL_POLICIES[said] ?? said;
+  const written = textOf(value) ?? 'missing';
+  const policy = PULL_POLICIES[written] ?? written;
   if (['missing', 'always', 'never', 'build'].includes(policy)) return policy;
   const place = value?.place ?? service.place;
   scope.findings.warn(
     place,
-    `${path}.pull_policy: unknown policy ${quote(said)}`,
+    `${path}.pull_policy: unknown policy ${quote(written)}`,
     'use always, missing, never or build',
   );
   return 'missing';
@@ -224,9 +235,15 @@ function pullPolicyOf(scope: Scope, service: Value, path: string): string {
 function localSpec({ task }: ServiceSpec): LocalContainerSpec {
   const { imagePolicy: _, ...container }: ContainerSpec = task.container;
   return {
-    ...{ name: '', container, limits: task.limits, reservations: task.reservations },
+    name: '',
+    container,
+    limits: task.limits,
+    reservations: task.reservations,
     restart: { name: 'no', maxRetries: 0 },
-    ...{ network: 'bridge', ports: [], publishAll: false, autoRemove: false },
+    network: 'bridge',
+    ports: [],
+    publishAll: false,
+    autoRemove: false,
   };
 }
 
@@ -286,7 +303,10 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
     scope.findings.refuse(keyPlace, `${path}: ${count} containers cannot have the same name`, help);
   }
   return {
-    ...{ name: key, spec, files, place: keyPlace },
+    name: key,
+    spec,
+    files,
+    place: keyPlace,
     containerNames: Array.from({ length: count }, (_, index) => containerName(scope, key, index + 1)),
     dependsOn: dependencies(service, scope).map((dependency) => ({
       ...dependency,
@@ -301,6 +321,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
 /** Keys without effect for containers of one node, with alternatives for the warning. */
 const NOT_ON_NODE: Readonly<Record<string, string>> = {
   'x-ingress': 'publish a port, or deploy the file with skep stack deploy',
+  'x-sidecars': 'use services with network_mode: service:NAME, or skep stack deploy',
   cpu_count: 'use cpus',
   cpu_percent: 'use cpus',
   cpu_rt_period: 'use cpus',
@@ -316,3 +337,68 @@ const NOT_ON_NODE: Readonly<Record<string, string>> = {
   storage_opt: 'mount a volume for large data',
   use_api_socket: 'mount the socket as a volume',
 };
+
+/** Docker Compose's labels, so that tools find the objects. */
+const PROJECT_LABEL = 'com.docker.compose.project';
+const NETWORK_LABEL = 'com.docker.compose.network';
+const VOLUME_LABEL = 'com.docker.compose.volume';
+
+function labelsFor(scope: Scope, label: string, key: string, labels: Labels): Labels {
+  return { ...labels, [PROJECT_LABEL]: scope.stack, [label]: key };
+}
+
+/** Returns the local networks of the services. */
+function projectNetworks(scope: Scope): Pick<DesiredProject, 'networks' | 'externalNetworks'> {
+  const { networks, externalNetworks } = desiredNetworks(scope);
+  const keyOf = new Map(
+    entriesOf(valueAt(scope.content, 'networks')).map(([key, value]) => [
+      clusterName(scope.stack, key, value),
+      key,
+    ]),
+  );
+  return {
+    networks: networks.map(({ spec }): NetworkSpec => {
+      const key = keyOf.get(spec.name) ?? 'default';
+      const labels = textMapOf(valueAt(scope.content, 'networks', key, 'labels'));
+      return { ...spec, labels: labelsFor(scope, NETWORK_LABEL, key, labels) };
+    }),
+    externalNetworks,
+  };
+}
+
+/** Plugins of Docker do not run here: their volumes are folders of the node. */
+function driverNameOf(volume: Value | undefined): string {
+  const name = textOf(valueAt(volume, 'driver')) ?? LOCAL_DRIVER;
+  return canBeDriver(name) ? name : LOCAL_DRIVER;
+}
+
+function projectVolumes(scope: Scope): readonly ProjectVolume[] {
+  return entriesOf(valueAt(scope.content, 'volumes')).map(([key, volume]) => ({
+    name: clusterName(scope.stack, key, volume),
+    labels: labelsFor(scope, VOLUME_LABEL, key, textMapOf(valueAt(volume, 'labels'))),
+    driver: driverNameOf(volume),
+    options: textMapOf(valueAt(volume, 'driver_opts')),
+    isExternal: isExternal(volume),
+    place: volume.place,
+  }));
+}
+
+export function desiredProject(scope: Scope): Omit<DesiredProject, 'builds'> {
+  const services = valueAt(scope.content, 'services');
+  const projectServices =
+    services?.kind === 'mapping'
+      ? [...services.entries].flatMap(([key, entry]) => projectService(scope, key, entry) ?? [])
+      : [];
+  const waiting = projectServices.map((service) => ({
+    spec: { name: service.name },
+    dependsOn: service.dependsOn,
+  }));
+  for (const [{ place }, cycle] of cyclesOf(waiting))
+    scope.findings.refuse(place, `dependency cycle between services: ${cycle.slice(0, 10).join(' → ')}`);
+  return {
+    name: scope.stack,
+    services: projectServices,
+    ...projectNetworks(scope),
+    volumes: projectVolumes(scope),
+  };
+}

@@ -11,7 +11,6 @@ import { entriesOf, itemsOf, textOf, type Value } from '../text/tree.ts';
 import type { Scope } from './scope.ts';
 import type { Item, Step } from './steps.ts';
 
-/** The context for a value of a service. */
 export interface RowContext {
   readonly scope: Scope;
   /** `services.web.deploy.replicas`. */
@@ -71,41 +70,40 @@ export function change(place: Place, apply: (spec: ServiceSpec) => ServiceSpec):
   return { items: [{ place, value: undefined }], apply };
 }
 
-/** Sets a field; some reject conflicts with other fields, naming flags. */
-function setField<Said>(
-  field: Field<ServiceSpec, Said>,
+/** Errors about conflicts with other fields name flags, so this removes `--`. */
+function setField<Parsed>(
+  field: Field<ServiceSpec, Parsed>,
   spec: ServiceSpec,
-  said: Said,
+  parsed: Parsed,
   path: string,
 ): ServiceSpec {
   try {
-    return field.set(spec, said);
+    return field.set(spec, parsed);
   } catch (thrown) {
     if (thrown instanceof SkepError) throw invalid(path, thrown.message.replace(/^--/, ''), thrown.help);
     throw thrown;
   }
 }
 
-/** Returns a row for a field with a single value. */
-export function valueRow<Said>(
-  field: Field<ServiceSpec, Said>,
+export function valueRow<Parsed>(
+  field: Field<ServiceSpec, Parsed>,
   write: (text: string) => string = (text) => text,
 ): Row {
   return (value, { scope, path, inputs }) => {
     const text = textOf(value);
     if (text === undefined) return [];
     const read = attempt(value.place, path, scope.findings, () => ({
-      said: field.read(write(text), refusal(path, text), inputs),
+      parsed: field.read(write(text), refusal(path, text), inputs),
     }));
     if (read === undefined) return [];
-    return [change(value.place, (spec) => setField(field, spec, read.said, path))];
+    return [change(value.place, (spec) => setField(field, spec, read.parsed, path))];
   };
 }
 
 /** Converts a list or mapping to texts for a list field. */
 function textsOf(value: Value): readonly (readonly [text: string, place: Place])[] {
   if (value.kind === 'mapping') {
-    return entriesOf(value).map(([key, own]) => [`${key}=${textOf(own) ?? ''}`, own.place] as const);
+    return entriesOf(value).map(([key, item]) => [`${key}=${textOf(item) ?? ''}`, item.place] as const);
   }
   const items = value.kind === 'list' ? itemsOf(value) : [value];
   return items.flatMap((item) => {
@@ -115,8 +113,8 @@ function textsOf(value: Value): readonly (readonly [text: string, place: Place])
 }
 
 /** Returns a row for a list field; a mapping counts as a list of `KEY=value`. */
-export function listRow<Said>(
-  field: GrowingField<ServiceSpec, Said>,
+export function listRow<Parsed>(
+  field: GrowingField<ServiceSpec, Parsed>,
   write: (text: string) => string = (text) => text,
 ): Row {
   return (value, { scope, path, inputs }) => {
@@ -132,10 +130,10 @@ export function listRow<Said>(
       const read = attempt(place, path, scope.findings, () =>
         field.read(write(text), refusal(path, text), inputs),
       );
-      return (read ?? []).map((said) => ({ place, value: said }));
+      return (read ?? []).map((parsed) => ({ place, value: parsed }));
     });
     return items.length === 0
       ? []
-      : [{ items, apply: (spec, said) => field.add(spec, said as readonly Said[], inputs) }];
+      : [{ items, apply: (spec, parsed) => field.add(spec, parsed as readonly Parsed[], inputs) }];
   };
 }

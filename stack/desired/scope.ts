@@ -21,7 +21,6 @@ export function isExternal(resource: Value | undefined): boolean {
   return isTrue(valueAt(resource, 'external'));
 }
 
-/** Returns the name in the cluster of an object in the file. */
 export function clusterName(stack: string, key: string, resource: Value | undefined): string {
   return textOf(valueAt(resource, 'name')) ?? `${stack}_${key}`;
 }
@@ -42,8 +41,8 @@ export function nameOf(scope: Scope, section: Section, key: string, place: Place
 
 /** Returns the name of a container: `container_name`, or `shop-web-1`. */
 export function containerName(scope: Scope, service: string, number: number): string {
-  const said = textOf(valueAt(scope.content, 'services', service, 'container_name'));
-  return said ?? `${scope.stack}-${service}-${number}`;
+  const explicitName = textOf(valueAt(scope.content, 'services', service, 'container_name'));
+  return explicitName ?? `${scope.stack}-${service}-${number}`;
 }
 
 /** Converts `service:web` to its first container; other modes are unchanged. */

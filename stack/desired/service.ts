@@ -9,23 +9,33 @@ import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/validation/rule.ts';
 import { resolveFrom } from '../compose/paths.ts';
 import { EVERY_ADDRESS } from '../compose/port-shape.ts';
-import { type Entry, entriesOf, itemsOf, type Mapping, textOf, type Value, valueAt } from '../text/tree.ts';
+import {
+  type Entry,
+  entriesOf,
+  itemsOf,
+  list,
+  type Mapping,
+  textOf,
+  type Value,
+  valueAt,
+} from '../text/tree.ts';
 import { builtImage } from './build.ts';
-import { CONTAINER_ROWS } from './container-rows.ts';
+import { CONTAINER_ROWS, command } from './container-rows.ts';
 import { dependencies } from './dependencies.ts';
-import { DEPLOY_ROWS, gpus, OLDER_LIMITS } from './deploy-rows.ts';
+import { AUTOSCALE_ROWS, DEPLOY_ROWS, gpus, OLDER_LIMITS } from './deploy-rows.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import { attempt, listRow, type Row, type RowContext, valueRow } from './rows.ts';
 import type { Scope } from './scope.ts';
+import { checkJoined, containingService, withSidecars } from './sidecars.ts';
 import { buildSpec, type Step } from './steps.ts';
 
 const { ingress } = serviceFields;
 
 /** The keys below `x-ingress`. */
-export const INGRESS_ROWS = {
+const INGRESS_ROWS = {
   domains: listRow(ingress.domains),
   redirect: listRow(ingress.redirects),
   http: valueRow(ingress.plainHttp),
@@ -37,6 +47,23 @@ export const INGRESS_ROWS = {
   headers: listRow(ingress.headers),
   maintenance: valueRow(ingress.maintenance),
 };
+
+const { schedule } = serviceFields;
+
+/** The keys below `x-schedule`. */
+const SCHEDULE_ROWS = {
+  cron: valueRow(schedule.cron),
+  'time-zone': valueRow(schedule.timeZone),
+  overlap: valueRow(schedule.overlap),
+  deadline: valueRow(schedule.deadline),
+  history: valueRow(schedule.history),
+};
+
+/** The keys below `x-before-deploy` and `x-after-deploy`. */
+const deployCommandRows = ({ command: words, timeout }: typeof serviceFields.beforeDeploy) => ({
+  command: command(words),
+  timeout: valueRow(timeout),
+});
 
 const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
@@ -50,54 +77,28 @@ const ports: Row = (value, context) => {
         'restrict access with a firewall, or remove the port: services in the same network do not need it',
       );
     }
-    const said = ['published', 'target', 'protocol', 'mode'].flatMap((key) => {
-      const own = textOf(valueAt(port, key));
-      return own === undefined ? [] : [`${key}=${own}`];
+    const parts = ['published', 'target', 'protocol', 'mode'].flatMap((key) => {
+      const text = textOf(valueAt(port, key));
+      return text === undefined ? [] : [`${key}=${text}`];
     });
-    return { kind: 'scalar', value: said.join(','), place: port.place } as const;
+    return { kind: 'scalar', value: parts.join(','), place: port.place } as const;
   });
-  return listRow(serviceFields.ports)({ kind: 'list', items: texts, place: value.place }, context);
+  return listRow(serviceFields.ports)(list(texts, value.place), context);
 };
-
-/** Keys that are read separately. */
-const SEEN_APART: ReadonlySet<string> = new Set([
-  ...[
-    'build',
-    'image',
-    'ports',
-    'deploy',
-    'scale',
-    'networks',
-    'network_mode',
-    'secrets',
-    'configs',
-    'depends_on',
-    'env_file',
-    'label_file',
-    'x-ingress',
-  ],
-]);
 
 /** Keys for containers that run anywhere. */
 export const SERVICE_ROWS: Readonly<Record<string, Row>> = { ...CONTAINER_ROWS, volumes, tmpfs, gpus };
 
-/** Reports whether a key of a service is supported or has a warning. */
-export function isKnownToSwarm(key: string): boolean {
-  return (
-    [SERVICE_ROWS, OLDER_LIMITS, NOT_IN_SWARM].some((table) => Object.hasOwn(table, key)) ||
-    SEEN_APART.has(key)
-  );
-}
-
 function modeOf(service: Value, path: string, scope: Scope): ServiceMode {
   const value = valueAt(service, 'deploy', 'mode');
-  const said = textOf(value) ?? 'replicated';
-  const kind = MODES.find((known) => known === said);
+  const isScheduled = valueAt(service, 'x-schedule') !== undefined;
+  const modeName = textOf(value) ?? (isScheduled ? 'replicated-job' : 'replicated');
+  const kind = MODES.find((known) => known === modeName);
   if (kind === 'global' || kind === 'global-job') return { kind };
   if (kind === undefined && value !== undefined) {
     scope.findings.refuse(
       value.place,
-      `${path}.deploy.mode: unknown mode ${quote(said)}`,
+      `${path}.deploy.mode: unknown mode ${quote(modeName)}`,
       `use ${listOr(MODES)}`,
     );
   }
@@ -108,23 +109,22 @@ interface RowTable {
   readonly [key: string]: Row | RowTable;
 }
 
-/** Applies the rows of a table to the values below a value. */
 export function stepsBelow(value: Value, table: RowTable, context: RowContext): readonly Step[] {
   return Object.entries(table).flatMap(([key, row]) => {
-    const own = valueAt(value, key);
-    if (own === undefined) return [];
+    const item = valueAt(value, key);
+    if (item === undefined) return [];
     const inner = { ...context, path: `${context.path}.${key}` };
-    return typeof row === 'function' ? row(own, inner) : stepsBelow(own, row, inner);
+    return typeof row === 'function' ? row(item, inner) : stepsBelow(item, row, inner);
   });
 }
 
 /** Returns limits from older keys that `deploy` does not set. */
 export function olderLimits(service: Value, context: RowContext): readonly Step[] {
   return Object.entries(OLDER_LIMITS).flatMap(([key, [row, instead]]) => {
-    const own = valueAt(service, key);
-    const said = valueAt(service, 'deploy', 'resources', ...instead);
-    if (own === undefined || said !== undefined) return [];
-    return row(own, { ...context, path: `${context.path}.${key}` });
+    const item = valueAt(service, key);
+    const newer = valueAt(service, 'deploy', 'resources', ...instead);
+    if (item === undefined || newer !== undefined) return [];
+    return row(item, { ...context, path: `${context.path}.${key}` });
   });
 }
 
@@ -152,14 +152,14 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
   const path = `services.${name}`;
   const image = valueAt(service, 'image');
   const built = valueAt(service, 'build') === undefined ? undefined : builtImage(scope.stack, name);
-  const said = textOf(image) ?? built;
-  if (said === undefined) {
+  const reference = textOf(image) ?? built;
+  if (reference === undefined) {
     scope.findings.refuse(keyPlace, `${path} needs an image`, 'add image: NAME:TAG, or build: DIRECTORY');
     return undefined;
   }
-  if (/^sha256:/.test(said)) return said;
+  if (/^sha256:/.test(reference)) return reference;
   return attempt(image?.place ?? keyPlace, `${path}.image`, scope.findings, () =>
-    formatReference(parseReference(said)),
+    formatReference(parseReference(reference)),
   );
 }
 
@@ -176,8 +176,15 @@ export function inputsOf(service: Value, scope: Scope): Inputs {
   return { environment: {}, files, hashPassword };
 }
 
-/** Returns a service of a stack; undefined after an error. */
+/** Returns a service of a stack with its sidecars; undefined after an error, or for a service that is a sidecar. */
 export function desiredService(scope: Scope, name: string, entry: Entry): DesiredService | undefined {
+  if (containingService(scope, name) !== name) return undefined;
+  checkJoined(scope, name, entry.value);
+  const service = serviceWithoutSidecars(scope, name, entry);
+  return service && withSidecars(scope, name, service, entry.value, serviceWithoutSidecars);
+}
+
+function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): DesiredService | undefined {
   const { value: service, keyPlace } = entry;
   const path = `services.${name}`;
   if (service.kind !== 'mapping') return undefined;
@@ -187,13 +194,24 @@ export function desiredService(scope: Scope, name: string, entry: Entry): Desire
   const blank = blankServiceSpec(`${scope.stack}_${name}`, mode, image ?? 'none');
   const scale = valueAt(service, 'deploy', 'replicas') === undefined ? valueAt(service, 'scale') : undefined;
   const steps = [
-    // Before the endpoint mode, which may conflict with ports: then there is one error instead of one per port.
+    // Ports precede the endpoint mode: if they conflict, there is only one error instead of one for each port.
     ...stepsBelow(service, { ports }, context),
     ...olderLimits(service, context),
     ...stepsBelow(service, { deploy: DEPLOY_ROWS }, context),
     ...(scale === undefined ? [] : DEPLOY_ROWS.replicas(scale, { ...context, path: `${path}.scale` })),
     ...stepsBelow(service, SERVICE_ROWS, context),
-    ...stepsBelow(service, { 'x-ingress': INGRESS_ROWS }, context),
+    ...stepsBelow(
+      service,
+      {
+        'x-ingress': INGRESS_ROWS,
+        'x-schedule': SCHEDULE_ROWS,
+        'x-before-deploy': deployCommandRows(serviceFields.beforeDeploy),
+        'x-after-deploy': deployCommandRows(serviceFields.afterDeploy),
+      },
+      context,
+    ),
+    // Some targets need a domain.
+    ...stepsBelow(service, { deploy: { 'x-autoscale': AUTOSCALE_ROWS } }, context),
     ...joinNetworks(service, name, context),
   ];
   warnOfUnused(service, path, scope);
@@ -202,12 +220,11 @@ export function desiredService(scope: Scope, name: string, entry: Entry): Desire
     configs: fileReferences(scope, 'configs', service),
     dependsOn: dependencies(service, scope),
   };
-  const own = {
-    ...blank,
-    labels: { [STACK_LABEL]: scope.stack, [IMAGE_LABEL]: textOf(valueAt(service, 'image')) ?? image ?? '' },
-  };
+  const imageLabel = textOf(valueAt(service, 'image')) ?? image ?? '';
+  const labels = { [STACK_LABEL]: scope.stack, [IMAGE_LABEL]: imageLabel };
   const container = { ...blank.task.container, labels: { [STACK_LABEL]: scope.stack } };
-  const built = buildSpec({ ...own, task: { ...blank.task, container } }, steps, keyPlace, scope.findings);
+  const initial = { ...blank, labels, task: { ...blank.task, container } };
+  const built = buildSpec(initial, steps, keyPlace, scope.findings);
   return built === undefined || image === undefined
     ? undefined
     : { ...built, ...references, place: keyPlace };
@@ -217,7 +234,7 @@ export function desiredService(scope: Scope, name: string, entry: Entry): Desire
  * Keys without effect in a swarm, with alternatives for the warning. An empty text means no warning, because the swarm
  * behaves like this anyway.
  */
-const NOT_IN_SWARM: Readonly<Record<string, string>> = {
+export const NOT_IN_SWARM: Readonly<Record<string, string>> = {
   annotations: 'use labels',
   attach: 'view the output with skep service logs',
   cgroup: 'every task has its own control group',

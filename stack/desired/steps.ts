@@ -7,7 +7,7 @@ import type { Findings } from '../text/findings.ts';
 import type { Place } from '../text/place.ts';
 import type { Places } from './objects.ts';
 
-/** A value in the file and its change of the specification. */
+/** A value in the file, with its position. */
 export interface Item {
   readonly place: Place;
   /** A list item, or a name with its value; anything for a single field. */
@@ -52,7 +52,6 @@ const checkService: Check = (spec) => {
   validateTemplates(spec, undefined);
 };
 
-/** Returns the error of creating or checking a specification. */
 function faultOf(make: () => ServiceSpec, check: Check): SkepError | undefined {
   try {
     check(make());
@@ -63,19 +62,20 @@ function faultOf(make: () => ServiceSpec, check: Check): SkepError | undefined {
   }
 }
 
-function without(steps: readonly Step[], index: number): readonly Step[] {
-  let before = 0;
+/** `index` counts the items of all steps. */
+function withoutItem(steps: readonly Step[], index: number): readonly Step[] {
+  let itemsBefore = 0;
   return steps.map((step) => {
-    const place = index - before;
-    before += step.items.length;
-    if (place < 0 || place >= step.items.length) return step;
-    return { ...step, items: step.items.filter((_, at) => at !== place) };
+    const removed = index - itemsBefore;
+    itemsBefore += step.items.length;
+    if (removed < 0 || removed >= step.items.length) return step;
+    return { ...step, items: step.items.filter((_, position) => position !== removed) };
   });
 }
 
 /**
- * Finds the positions of errors: the checks know only the specification, so the cause is the value without which, and
- * without the later ones, they succeed. Reports it, removes it, and repeats until there is no error.
+ * Reports errors with their positions, which the checks do not know. A binary search finds the first value with which
+ * the checks fail. This value is reported and removed, and the search is repeated until the checks succeed.
  */
 function reportFaults(
   blank: ServiceSpec,
@@ -89,24 +89,26 @@ function reportFaults(
     findings.refuse(subject, blankFault.message, blankFault.help);
     return;
   }
-  let left = steps;
+  let remaining = steps;
   for (;;) {
-    const items = left.flatMap((step) => step.items);
-    const any = faultOf(() => applySteps(blank, left), check);
-    if (any === undefined) return;
+    const items = remaining.flatMap((step) => step.items);
+    const faultWith = (count: number) => faultOf(() => applySteps(blank, remaining, count), check);
+    const lastFault = faultWith(items.length);
+    if (lastFault === undefined) return;
     if (findings.errorCount() >= MAX_FAULTS) {
-      findings.refuse(subject, any.message, any.help);
+      findings.refuse(subject, lastFault.message, lastFault.help);
       return;
     }
-    let [good, bad] = [0, items.length];
-    while (bad - good > 1) {
-      const middle = Math.floor((good + bad) / 2);
-      if (faultOf(() => applySteps(blank, left, middle), check) === undefined) good = middle;
-      else bad = middle;
+    // The checks succeed with the first `valid` values, and fail with the first `invalid` ones.
+    let [valid, invalid] = [0, items.length];
+    while (invalid - valid > 1) {
+      const middle = Math.floor((valid + invalid) / 2);
+      if (faultWith(middle) === undefined) valid = middle;
+      else invalid = middle;
     }
-    const fault = faultOf(() => applySteps(blank, left, bad), check);
-    findings.refuse(items[bad - 1]?.place ?? subject, fault?.message ?? '', fault?.help);
-    left = without(left, bad - 1);
+    const fault = faultWith(invalid);
+    findings.refuse(items[invalid - 1]?.place ?? subject, fault?.message ?? '', fault?.help);
+    remaining = withoutItem(remaining, invalid - 1);
   }
 }
 

@@ -1,4 +1,3 @@
-/** A position in a file. */
 export interface Place {
   /** As named by the user. */
   readonly file: string;

@@ -51,7 +51,6 @@ export function mapping(pairs: Iterable<readonly [key: string, value: Value]>, p
   return { kind: 'mapping', entries, place };
 }
 
-/** Returns the value at a path of keys; undefined without one. */
 export function valueAt(value: Value | undefined, ...keys: readonly string[]): Value | undefined {
   let found = value;
   for (const key of keys) found = found?.kind === 'mapping' ? found.entries.get(key)?.value : undefined;
@@ -74,6 +73,11 @@ export function textOf(value: Value | undefined): string | undefined {
   return value?.kind === 'scalar' && value.value !== null ? String(value.value) : undefined;
 }
 
+/** Returns the texts of a list, without items of other types. */
+export function textListOf(value: Value | undefined): readonly string[] {
+  return itemsOf(value).flatMap((item) => textOf(item) ?? []);
+}
+
 export function isTrue(value: Value | undefined): boolean {
   return value?.kind === 'scalar' && value.value === true;
 }
@@ -91,7 +95,7 @@ export function kindOf(value: Value): string {
   if (value.kind === 'mapping') return 'a mapping';
   if (value.value === null) return 'empty';
   if (typeof value.value === 'boolean') return `${value.value}`;
-  return typeof value.value === 'number' ? 'a number' : 'a text';
+  return typeof value.value === 'number' ? 'a number' : 'a string';
 }
 
 /** Returns a mapping whose values are texts; empty for anything else. */

@@ -26,7 +26,7 @@ const BY_CODE: Readonly<Record<string, Explanation>> = {
   MULTILINE_IMPLICIT_KEY: { message: 'missing ":" after a key', help: 'use KEY: VALUE' },
 };
 
-/** Returns a cause that is visible in the line, whatever the parser reports. */
+/** Returns a likely cause that is visible in the line, which is clearer than the parser's error. */
 function causeIn(line: string): Explanation | undefined {
   if (line.startsWith('```'))
     return { message: 'the line starts with ```', help: 'remove it: it does not belong to the file' };
@@ -57,7 +57,7 @@ export function reportSyntax(
   findings: Findings,
 ): void {
   const lines = new Set<number>();
-  // Report tabs only once.
+  // A tab causes many other errors, so only the first tab is reported.
   const firstTab = errors.find(({ code }) => code === 'TAB_AS_INDENT');
   for (const error of errors) {
     const place = placeAt(error.pos[0]);

@@ -1,7 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of stack files look like those of templates.
 import { MAX_TEXT_LENGTH } from '../bounds.ts';
 
-/** Returns the value of a variable; undefined when it is not set. */
 export type LookUp = (name: string) => string | undefined;
 
 export class SubstitutionError extends Error {
@@ -106,17 +105,17 @@ class Substitution {
     const shown = JSON.stringify(text.slice(dollar, dollar + 20));
     const name = matchAt(NAME, text, next + 1);
     if (name === undefined) throw new SubstitutionError(`${shown} has no variable name`, DOLLAR_HELP);
-    const behind = next + 1 + name.length;
-    if (text[behind] === '}') return { text: this.#plain(name), end: behind + 1 };
-    const operator = matchAt(OPERATOR, text, behind);
-    const end = operator === undefined ? -1 : endOfWord(text, behind + operator.length);
+    const afterName = next + 1 + name.length;
+    if (text[afterName] === '}') return { text: this.#plain(name), end: afterName + 1 };
+    const operator = matchAt(OPERATOR, text, afterName);
+    const end = operator === undefined ? -1 : endOfWord(text, afterName + operator.length);
     if (operator === undefined || end < 0) {
       throw new SubstitutionError(
         `${shown} is not closed`,
         'write ${NAME}, ${NAME:-default}, ${NAME:?message} or ${NAME:+other}',
       );
     }
-    const word = text.slice(behind + operator.length, end);
+    const word = text.slice(afterName + operator.length, end);
     return { text: this.#choose(name, operator, word, level), end: end + 1 };
   }
 
@@ -128,9 +127,10 @@ class Substitution {
 
   #choose(name: string, operator: string, word: string, level: number): string {
     const value = this.#lookUp(name);
-    const isThere = value !== undefined && !(operator.startsWith(':') && value === '');
-    if (operator.endsWith('+')) return isThere ? this.fill(word, level + 1) : '';
-    if (isThere) return value;
+    // With a colon, an empty variable counts as not set.
+    const isSet = value !== undefined && !(operator.startsWith(':') && value === '');
+    if (operator.endsWith('+')) return isSet ? this.fill(word, level + 1) : '';
+    if (isSet) return value;
     if (operator.endsWith('-')) return this.#fillDefault(word, level);
     const why = this.fill(word, level + 1);
     throw new SubstitutionError(

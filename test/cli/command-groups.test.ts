@@ -6,8 +6,8 @@ import { processTerminal } from '../../cli/terminal.ts';
 import { SkepCommand } from '../../cli/usage.ts';
 import { runSkep } from './daemon-double.ts';
 
-describe('the groups of commands', () => {
-  it('name exactly the commands that they add, so that each is found when it alone is loaded', async () => {
+describe('command groups', () => {
+  it('list exactly the commands that they define', async () => {
     const context = createContext(
       processTerminal(),
       () => 'unix:///nowhere.sock',
@@ -23,7 +23,7 @@ describe('the groups of commands', () => {
     assert.equal(new Set(all).size, all.length);
   });
 
-  it('come alone when one of their commands is typed', async () => {
+  it('are loaded alone when one of their commands is used', async () => {
     const whole = await wholeProgram(processTerminal());
     const context = createContext(
       processTerminal(),
@@ -50,14 +50,14 @@ describe('the groups of commands', () => {
     }
   });
 
-  it('are all in the help', async () => {
+  it('appear completely in the help', async () => {
     const { stdout } = await runSkep(['--help']);
     for (const { names } of COMMAND_GROUPS) {
       for (const name of names) assert.match(stdout, new RegExp(`^ {2}(?:[a-z]+\\|)?${name}[ |]`, 'm'));
     }
   });
 
-  it('are found behind the flags of skep itself', async () => {
+  it('are found after global flags', async () => {
     for (const flags of [['-H', 'unix:///nowhere.sock'], ['--host=unix:///nowhere.sock']]) {
       const { stderr } = await runSkep([...flags, 'images']);
       assert.match(stderr, /Cannot connect to the Skep daemon/);
@@ -66,7 +66,7 @@ describe('the groups of commands', () => {
 });
 
 describe('skep without a command', () => {
-  it('prints its help, the common commands first', async () => {
+  it('prints its help, with the common commands first', async () => {
     for (const argv of [[], ['--help'], ['-H', 'unix:///nowhere.sock']]) {
       const { exitCode, stdout, stderr } = await runSkep(argv);
       assert.deepEqual([exitCode, stderr], [0, '']);

@@ -7,12 +7,12 @@ import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { ListTasksRequest, SwarmInitRequest, SwarmJoinRequest } from '../../proto/messages.ts';
 import { runSkep, withDaemon } from './daemon-double.ts';
-import { judgedTasks } from './judged-tasks.ts';
 import { sampleImage, sampleInfo, sampleNode, sampleService, sampleTask, THEN_MS } from './sample-objects.ts';
+import { respondWithTasks } from './task-responses.ts';
 
 const IMAGE = sampleImage();
 
-describe('a command line that cannot be understood', () => {
+describe('an invalid command line', () => {
   const rows: readonly (readonly [line: string, pattern: RegExp])[] = [
     ['service', /skep service needs a command/],
     ['servise ls', /unknown command 'servise'/],
@@ -25,7 +25,7 @@ describe('a command line that cannot be understood', () => {
     ['service create --image-policy sometimes web', /image-policy/],
     ['service create --mode job web', /unknown service mode "job"/],
     ['service scale web', /invalid scale/],
-    ['service scale web=1 web=2', /a service is given twice/],
+    ['service scale web=1 web=2', /service "web" is given twice/],
     ['node ls extra', /too many arguments/],
     ['swarm join 10.0.0.1:2377', /--token is missing/],
     ['swarm init --autolock=maybe', /"maybe" for --autolock: expected true or false/],
@@ -49,7 +49,7 @@ describe('a command line that cannot be understood', () => {
     ['playground cut', /missing required argument/],
   ];
   for (const [line, pattern] of rows) {
-    it(`gets one line and exit code 2: skep ${line}`, async () => {
+    it(`prints a one-line error and exits with 2: skep ${line}`, async () => {
       const argv = line === '' ? [] : line.split(' ');
       const { exitCode, stdout, stderr } = await runSkep(['-H', 'unix:///nowhere.sock', ...argv]);
       assert.equal(exitCode, 2);
@@ -60,8 +60,8 @@ describe('a command line that cannot be understood', () => {
   }
 });
 
-describe('finding the daemon', () => {
-  it('says where it looked when nobody answers', async () => {
+describe('the address of the daemon', () => {
+  it('is part of the error if the connection fails', async () => {
     const { exitCode, stderr } = await runSkep(['-H', 'unix:///nowhere.sock', 'node', 'ls']);
     assert.equal(exitCode, 1);
     assert.equal(
@@ -70,13 +70,13 @@ describe('finding the daemon', () => {
     );
   });
 
-  it('takes SKEP_HOST when there is no -H', async () => {
+  it('comes from SKEP_HOST without -H', async () => {
     const environment = { SKEP_HOST: 'unix:///elsewhere.sock' };
     const { stderr } = await runSkep(['service', 'ls'], { environment });
     assert.match(stderr, /unix:\/\/\/elsewhere\.sock/);
   });
 
-  it('refuses an address that is not a unix socket', async () => {
+  it('must be a unix socket', async () => {
     const { exitCode, stderr } = await runSkep(['-H', 'tcp://10.0.0.1:2375', 'node', 'ls']);
     assert.equal(exitCode, 1);
     assert.match(stderr, /invalid address of a Skep daemon "tcp:\/\/10\.0\.0\.1:2375"/);
@@ -84,7 +84,7 @@ describe('finding the daemon', () => {
 });
 
 describe('service create', () => {
-  it('waits, shows each change as a line, and ends with 0 when the service has converged', async () => {
+  it('waits until the service has converged, with a line for each change', async () => {
     let spec: ServiceSpec | undefined;
     let looks = 0;
     const service = sampleService({ replicas: '2' });
@@ -102,7 +102,7 @@ describe('service create', () => {
               looks === 1
                 ? ({ state: 'PREPARING', message: 'preparing' } as const)
                 : ({ state: 'RUNNING' } as const);
-            return judgedTasks(request, service, [
+            return respondWithTasks(request, service, [
               sampleTask(service, 1),
               sampleTask(service, 2, { status: second }),
             ]);
@@ -138,14 +138,14 @@ describe('service create', () => {
     );
   });
 
-  it('redraws in place on a terminal', async () => {
+  it('updates the progress in place on a terminal', async () => {
     const service = sampleService();
     await withDaemon(
       {
         control: {
           createService: async () => ({ service, warnings: [] }),
           getService: async () => service,
-          listTasks: async (request) => judgedTasks(request, service, [sampleTask(service, 1)]),
+          listTasks: async (request) => respondWithTasks(request, service, [sampleTask(service, 1)]),
           watch: async function* () {},
         },
       },
@@ -160,7 +160,7 @@ describe('service create', () => {
     );
   });
 
-  it('returns at once with -d, and prints only the id', async () => {
+  it('prints only the ID and does not wait with -d', async () => {
     const service = sampleService();
     const control = { createService: async () => ({ service, warnings: [] }) };
     await withDaemon({ control }, async ({ run }) => {
@@ -171,7 +171,7 @@ describe('service create', () => {
     });
   });
 
-  it('shows why a replica waits, and leaves it alone when the user presses Ctrl-C', async () => {
+  it('shows why a task is pending, and keeps the service after Ctrl-C', async () => {
     const service = sampleService();
     const reason = 'no suitable node (insufficient memory on 3 nodes)';
     const task = sampleTask(service, 1, { nodeId: '', status: { state: 'PENDING', message: reason } });
@@ -180,7 +180,7 @@ describe('service create', () => {
         control: {
           createService: async () => ({ service, warnings: [] }),
           getService: async () => service,
-          listTasks: async (request) => judgedTasks(request, service, [task]),
+          listTasks: async (request) => respondWithTasks(request, service, [task]),
           watch: async function* () {},
         },
       },
@@ -197,7 +197,7 @@ describe('service create', () => {
     );
   });
 
-  it('passes the daemon’s refusal on in one line with exit code 1', async () => {
+  it('prints an error of the daemon in one line and exits with 1', async () => {
     const control = {
       createService: async () => {
         throw new SkepError('ALREADY_EXISTS', 'the name "web" is taken', { help: 'choose another' });
@@ -212,7 +212,7 @@ describe('service create', () => {
     });
   });
 
-  it('reads environment files, and says which one it cannot read', async () => {
+  it('reads environment files, and reports files that it cannot read', async () => {
     let spec: ServiceSpec | undefined;
     const service = sampleService();
     const createService = async (request: { spec: ServiceSpec }) => {
@@ -247,7 +247,7 @@ describe('service create', () => {
 });
 
 describe('service update, scale and rollback', () => {
-  it('ends with 1 and the reason when the update is paused', async () => {
+  it('exits with 1 and the reason when the update is paused', async () => {
     const before = sampleService();
     const updateStatus = {
       state: 'paused',
@@ -266,7 +266,7 @@ describe('service update, scale and rollback', () => {
             return { service: before, warnings: [] };
           },
           listTasks: async (request) =>
-            judgedTasks(request, { ...before, updateStatus }, [sampleTask(before, 1)]),
+            respondWithTasks(request, { ...before, updateStatus }, [sampleTask(before, 1)]),
           watch: async function* () {},
         },
       },
@@ -281,7 +281,7 @@ describe('service update, scale and rollback', () => {
     );
   });
 
-  it('scales several services, and tells of one that cannot be', async () => {
+  it('scales the other services after one that does not exist', async () => {
     const replicas: number[] = [];
     const control = {
       getService: async ({ reference }: { reference: string }) => {
@@ -301,7 +301,7 @@ describe('service update, scale and rollback', () => {
     });
   });
 
-  it('asks for a rollback by command and by flag, never together with a change', async () => {
+  it('rolls back with both commands, but not together with a change', async () => {
     const rollbacks: boolean[] = [];
     const control = {
       getService: async () => sampleService(),
@@ -374,7 +374,7 @@ describe('lists and logs', () => {
     });
   });
 
-  it('show the tasks of those that there are, and say which are not', async () => {
+  it('show the tasks of existing services and nodes, and report unknown ones', async () => {
     const asked: ListTasksRequest[] = [];
     const unknown = (reference: string) => new SkepError('NOT_FOUND', `${reference} is unknown`);
     const some = {
@@ -410,7 +410,7 @@ describe('lists and logs', () => {
     );
   });
 
-  it('print log lines under task and node, errors to standard error', async () => {
+  it('prefix each line with task and node, and separate standard error', async () => {
     await withDaemon({ control }, async ({ run }) => {
       const { exitCode, stdout, stderr } = await run(['service', 'logs', 'web']);
       const line = 'web.1.task1xxxxxxx@h1    | hello\n';
@@ -422,8 +422,8 @@ describe('lists and logs', () => {
   });
 });
 
-describe('swarm commands', () => {
-  it('init and join with the addresses given, and tell how to join', async () => {
+describe('swarm init and join', () => {
+  it('use the given addresses, and print the command that joins a node', async () => {
     const inits: SwarmInitRequest[] = [];
     const joins: SwarmJoinRequest[] = [];
     const local = {
@@ -459,7 +459,7 @@ describe('swarm commands', () => {
 });
 
 describe('image commands', () => {
-  it('send an archive whole, with its changes', async () => {
+  it('import archives with changes, and list and remove images', async () => {
     const hash = createHash('sha256');
     let changes: readonly string[] = [];
     const local = {

@@ -43,41 +43,41 @@ export interface CommandOutcome {
   readonly exitCode: number;
   readonly stdout: string;
   readonly stderr: string;
-  /** What was written as bytes. */
+  /** The bytes written to standard output. */
   readonly bytes: Buffer;
-  /** … and to standard error. */
+  /** The bytes written to standard error. */
   readonly errorBytes: Buffer;
-  /** How often the terminal went into raw mode and came back from it. */
+  /** How often raw mode was entered and left. */
   readonly rawMode: { readonly entered: number; readonly left: number };
 }
 
 export interface RunOptions {
-  /** What standard input holds; absent for a terminal. */
+  /** The content of standard input; a terminal if absent. */
   readonly input?: string | Uint8Array;
-  /** What a person types, piece by piece; standard input is a terminal then. */
+  /** Input that is typed in pieces at a terminal. */
   readonly typed?: AsyncIterable<Uint8Array>;
-  /** Absent = no output is a terminal. */
+  /** The terminal size; absent if the output is not a terminal. */
   readonly size?: () => TerminalSize;
-  /** Called with what says that the terminal has another size. */
+  /** Receives a function that signals a new terminal size. */
   readonly onResizable?: (resize: () => void) => void;
-  /** Called with what sends a signal, each time somebody listens for signals. */
+  /** Receives a function that sends a signal, for each signal listener. */
   readonly onSignals?: (send: (name: NodeJS.Signals) => void) => void;
-  /** Takes the bytes of standard output in the place of the outcome. */
+  /** Receives the bytes of standard output instead of `CommandOutcome.bytes`. */
   readonly takeBytes?: (bytes: Uint8Array) => Promise<void>;
-  /** What a person types when asked in secret. */
+  /** The answer to a prompt for a password. */
   readonly secret?: string;
-  /** What a person types when asked openly. */
+  /** The answer to other prompts. */
   readonly line?: string;
   readonly environment?: Readonly<Record<string, string>>;
   readonly interactive?: boolean;
   readonly errorIsInteractive?: boolean;
-  /** Called with what presses Ctrl-C, once somebody listens for that. */
+  /** Receives a function that acts as Ctrl-C. */
   readonly onListen?: (interrupt: () => void) => void;
-  /** Called with everything written so far; calls its second argument to press Ctrl-C, its third for any other key. */
+  /** Receives all output so far, and functions that act as Ctrl-C and as another key. */
   readonly onOutput?: (stdout: string, interrupt: () => void, press: (key: string) => void) => void;
 }
 
-/** Runs a command line in this process with what it writes collected. */
+/** Runs a command line in this process, and returns its output. */
 export async function runSkep(argv: readonly string[], options: RunOptions = {}): Promise<CommandOutcome> {
   let [stdout, stderr] = ['', ''];
   let interrupt: () => void = () => undefined;
@@ -147,7 +147,7 @@ export async function runSkep(argv: readonly string[], options: RunOptions = {})
     interactive: options.interactive ?? false,
     errorIsInteractive: options.errorIsInteractive ?? false,
     columns: () => 100,
-    // The clock of the sample objects, so that ages are the same in every run.
+    // Uses the time of the sample objects, so that ages are the same in every run.
     nowMs: () => THEN_MS + performance.now() - startedAtMs,
     environment: options.environment ?? {},
     onInterrupt: (callback) => {
@@ -172,7 +172,7 @@ export interface DaemonDouble {
   readonly folder: string;
 }
 
-/** Serves the real method tables with these answers on a unix socket; returns what ends that. */
+/** Serves these handlers on a unix socket, and returns a function that stops the server. */
 export async function serveDaemon(socket: string, answers: Answers): Promise<() => void> {
   const server = createLocalServer();
   server.serve(controlMethods, completed(controlMethods, answers.control ?? {}));
@@ -185,7 +185,7 @@ export async function serveDaemon(socket: string, answers: Answers): Promise<() 
   return () => server.close();
 }
 
-/** Runs command lines against a daemon with these answers. */
+/** Runs command lines with a daemon that has these handlers. */
 export async function withDaemon(
   answers: Answers,
   use: (daemon: DaemonDouble) => Promise<void>,

@@ -10,10 +10,13 @@ import { USAGE_EXIT_CODE } from '../../cli/usage.ts';
 import { runSkep } from './daemon-double.ts';
 import { type CommandSurface, commandSurfaces } from './released/command-surface.ts';
 
-/** A playground would come up, a build and a stack read files, and a login asks for a name, before a daemon is asked. */
-const BEGINS_ALONE = /^skep (?:playground|build|login|stack (?:deploy|diff)) /;
+/** Commands that have an effect or fail before they send a request. The test does not run them. */
+const NOT_RUN = /^skep (?:playground|cluster|machine|build|login|stack (?:deploy|diff)) /;
 
-/** Every command line of Skep on the page, without what a shell does with it; those with `…` or `<command>` are no whole ones. */
+/**
+ * Returns the Skep command lines of a page without pipes and redirections. Excludes lines with
+ * placeholders.
+ */
 function linesOf(page: string, pattern: RegExp): readonly string[] {
   const found = [...page.matchAll(pattern)].map((match) => match[1] ?? '');
   return [...new Set(found)]
@@ -21,13 +24,13 @@ function linesOf(page: string, pattern: RegExp): readonly string[] {
     .map((line) => line.replace(/\s+[|<>#](?:\s.*)?$/, ''));
 }
 
-/** The words that a shell makes of a line with simple quotes. */
+/** Splits a line like a shell, with simple quotes. */
 function wordsOf(line: string): readonly string[] {
   const words = line.match(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g) ?? [];
   return words.map((word) => word.replaceAll(/'([^']*)'|"([^"]*)"/g, '$1$2'));
 }
 
-/** What of a line is no command or flag of Skep's. */
+/** Returns the unknown commands and flags of a line. */
 function unknownWords(line: string, surfaces: ReadonlyMap<string, CommandSurface>): readonly string[] {
   const words = wordsOf(line.split(' -- ')[0] ?? '');
   let path = 'skep';
@@ -45,20 +48,20 @@ describe('the manual', () => {
     surfaces = commandSurfaces(await wholeProgram(processTerminal()));
   });
   const folder = join(projectRoot(), 'docs');
-  // The page on commands is made of the command line itself.
+  // The page about commands is generated from the command line.
   const names = readdirSync(folder).filter((name) => name.endsWith('.md') && name !== 'commands.md');
 
   for (const name of names) {
-    it(`has only commands and flags that exist: ${name}`, async () => {
+    it(`contains only existing commands and flags: ${name}`, async () => {
       const page = readFileSync(join(folder, name), 'utf8');
       const examples = linesOf(page, /^ {4,}(skep .*)$/gm);
       for (const line of [...examples, ...linesOf(page, /`(skep [^`]+)`/g)]) {
         assert.deepEqual(unknownWords(line, surfaces), [], line);
       }
-      for (const line of examples.filter((example) => !BEGINS_ALONE.test(example))) {
+      for (const line of examples.filter((example) => !NOT_RUN.test(example))) {
         const argv = ['-H', 'unix:///nowhere.sock', ...wordsOf(line).slice(1)];
         const { exitCode, stderr } = await runSkep(argv);
-        // A plan has this code for whatever goes wrong.
+        // Plans use this exit code for all errors.
         const isUnderstood =
           exitCode !== USAGE_EXIT_CODE || /Cannot connect|no Compose file|ENOENT: no such file/.test(stderr);
         assert.ok(isUnderstood, `${line}\n${stderr}`);
@@ -66,7 +69,7 @@ describe('the manual', () => {
     });
   }
 
-  it('would be found out', () => {
+  it('is checked by a function that finds misspelled commands and flags', () => {
     assert.deepEqual(unknownWords('skep servce ls', surfaces), ['servce']);
     assert.deepEqual(unknownWords('skep service ls --qiet --filter a=b', surfaces), ['--qiet']);
   });

@@ -5,10 +5,10 @@ import type { ManagerStatus, Node, Service, Task, TaskStatus } from '../../lib/d
 import type { ImageMessage, NodeInfo } from '../../proto/messages.ts';
 import { image } from '../samples/image.ts';
 
-/** The moment at which everything in these samples was made. */
+/** The time at which all sample objects were created. */
 export const THEN_MS = Date.UTC(2026, 7, 1);
 
-/** A stored service as `service create` with these flags makes it. */
+/** Returns a service with the specification of `service create` and these flags. */
 export function sampleService(flags: Flags = {}, fields: Partial<Service> = {}): Service {
   const spec = specOfCreate('web:1', [], { name: 'web', ...flags }, { environment: {}, files: {} });
   return {
@@ -23,7 +23,7 @@ export function sampleService(flags: Flags = {}, fields: Partial<Service> = {}):
   };
 }
 
-/** A task of a service, wanted running and running unless the fields say otherwise. */
+/** Returns a task that is running, unless the fields specify another state. */
 export function sampleTask(
   service: Service,
   slot: number,
@@ -51,7 +51,7 @@ export function sampleTask(
   };
 }
 
-/** A node that is ready; a manager when `leader` is given. */
+/** Returns a node that is ready, and is a manager if `leader` is given. */
 export function sampleNode(
   id: string,
   hostname: string,
@@ -93,7 +93,7 @@ export function sampleNode(
   };
 }
 
-/** What a manager says of itself that is part of a swarm. */
+/** Returns the description that a manager gives of itself. */
 export function sampleInfo(fields: Partial<NodeInfo> = {}): NodeInfo {
   return {
     nodeId: 'node1',
@@ -114,7 +114,7 @@ export function sampleInfo(fields: Partial<NodeInfo> = {}): NodeInfo {
   };
 }
 
-/** An image of the node; `changes` replaces fields. */
+/** Returns an image with the given fields replaced. */
 export function sampleImage(changes: Partial<ImageMessage> = {}): ImageMessage {
   return {
     ...image({ id: `sha256:${'ab'.repeat(32)}`, references: ['web:1'], createdAtMs: THEN_MS }),

@@ -7,11 +7,11 @@ import { it } from 'node:test';
 import { promisify } from 'node:util';
 import { projectRoot } from '../../cli/project.ts';
 
-it('the programs that a command starts see the certificates that were kept from Node', async () => {
+it('programs started by a command get the NODE_EXTRA_CA_CERTS of the user', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'skep-start-'));
   try {
-    const said = join(folder, 'said');
-    const helper = `#!/bin/sh\necho "$NODE_EXTRA_CA_CERTS \${SKEP_EXTRA_CA_CERTS-none}" > ${said}\ncat > /dev/null\n`;
+    const output = join(folder, 'said');
+    const helper = `#!/bin/sh\necho "$NODE_EXTRA_CA_CERTS \${SKEP_EXTRA_CA_CERTS-none}" > ${output}\ncat > /dev/null\n`;
     await writeFile(join(folder, 'docker-credential-note'), helper, { mode: 0o755 });
     await writeFile(join(folder, 'config.json'), '{"credsStore":"note"}');
     const env = {
@@ -20,15 +20,15 @@ it('the programs that a command starts see the certificates that were kept from 
       NODE_EXTRA_CA_CERTS: '/company/root.pem',
     };
     const logout = promisify(execFile)(join(projectRoot(), 'bin/skep'), ['logout', 'registry.test'], { env });
-    // The helper gives no answer that could be read.
+    // The helper returns no valid response.
     await assert.rejects(logout, /docker-credential-note/);
-    assert.equal(await readFile(said, 'utf8'), '/company/root.pem none\n');
+    assert.equal(await readFile(output, 'utf8'), '/company/root.pem none\n');
   } finally {
     await rm(folder, { recursive: true });
   }
 });
 
-it('stores the compiled code after successful commands', async () => {
+it('compiled code is stored only after a successful command', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'skep-start-'));
   const run = (...argv: string[]) => promisify(execFile)(join(folder, 'bin/skep'), argv);
   const stored = async () => {

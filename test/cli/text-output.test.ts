@@ -10,8 +10,8 @@ import { startTextOutput } from '../../cli/terminal.ts';
 
 const SKEP = join(projectRoot(), 'bin/skep');
 
-describe('the text that a command writes', () => {
-  it('comes in its order, whether a stream was asked for or not', () => {
+describe('text output', () => {
+  it('keeps its order when it changes from a file descriptor to a stream', () => {
     const folder = mkdtempSync(join(tmpdir(), 'skep-text-'));
     const path = join(folder, 'said');
     const file = openSync(path, 'a');
@@ -31,7 +31,7 @@ describe('the text that a command writes', () => {
     }
   });
 
-  it('goes on over the stream where it cannot be written at once', () => {
+  it('uses the stream if a synchronous write fails', () => {
     const folder = mkdtempSync(join(tmpdir(), 'skep-text-'));
     const unwritable = openSync(join(folder, 'empty'), 'w+');
     closeSync(unwritable);
@@ -42,7 +42,7 @@ describe('the text that a command writes', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('ends the command quietly when nobody reads it', async () => {
+  it('ends the command without an error if the reader closes the pipe', async () => {
     const command = spawn(SKEP, ['--help'], { stdio: ['ignore', 'pipe', 'pipe'] });
     let errors = '';
     command.stderr.on('data', (bytes: Buffer) => {

@@ -12,29 +12,29 @@ import {
   bringUp,
   containersOn,
   eventually,
+  formatContainer,
+  formatTask,
   pause,
   type RunningContainer,
   requireSkep,
-  sayContainer,
-  sayTask,
   skip,
   specOf,
   tasksOf,
 } from './test-cluster.ts';
 
 const WORKER = 'h2';
-const ON_WORKER = { constraint: [`node.hostname==${WORKER}`], restartCondition: 'none' };
-/** Kills while containers start and end, at other moments each time: many runs try many. */
+const TASK_FLAGS = { constraint: [`node.hostname==${WORKER}`], restartCondition: 'none' };
+/** The kills happen at random times, so that repeated test runs cover many cases. */
 const KILLS = 4;
 const SHORT_TASKS = 8;
 
-/** Waits inside the container until the test makes a file of that name. */
+/** Returns a script that waits until the test creates the file. */
 function waitForFile(name: string): string {
   return `while [ ! -e /signals/${name} ]; do sleep 0.05; done`;
 }
 
-describe('an agent that is killed', { skip }, () => {
-  // While the daemon is held the managers hear nothing of its node, and must not replace the tasks for that.
+describe('tasks of a node whose daemon was killed', { skip }, () => {
+  // A longer heartbeat prevents the managers from replacing tasks while the daemon is stopped.
   const cluster = duringSuite(
     () => bringUp('agent', { managers: 1, workers: 1 }),
     (started) => requireSkep(started, 'h1', 'swarm', 'update', '--dispatcher-heartbeat', '10s'),
@@ -42,7 +42,7 @@ describe('an agent that is killed', { skip }, () => {
 
   async function create(name: string, script: string, flags: Record<string, unknown> = {}): Promise<void> {
     const mount = [`type=bind,source=${cluster.folder},target=/signals,readonly`];
-    const spec = specOf('hello-web:1', ['sh', '-c', script], { name, mount, ...ON_WORKER, ...flags });
+    const spec = specOf('hello-web:1', ['sh', '-c', script], { name, mount, ...TASK_FLAGS, ...flags });
     await ask(cluster, (call) => call.createService({ spec }));
   }
 
@@ -54,19 +54,19 @@ describe('an agent that is killed', { skip }, () => {
 
   async function containerOf(task: Task): Promise<RunningContainer> {
     const container = (await containersOn(cluster, WORKER)).find(({ id }) => id === task.id);
-    assert.ok(container, `${sayTask(task)} has a container`);
+    assert.ok(container, `${formatTask(task)} has a container`);
     return container;
   }
 
-  async function awaitEnd(service: string): Promise<Task> {
+  async function endOf(service: string): Promise<Task> {
     await eventually(`the end of ${service}`, async () => {
       const task = await onlyTask(service);
-      return isTerminal(task.status.state) ? '' : sayTask(task);
+      return isTerminal(task.status.state) ? '' : formatTask(task);
     });
     return onlyTask(service);
   }
 
-  it('stops nothing, and hears of every exit that it missed', async () => {
+  it('keep running, and report the exit codes of containers that ended in the meantime', async () => {
     await create('lasting', 'exec sleep 100000', { replicas: '3' });
     await create('zero', `${waitForFile('end')}; exit 0`);
     await create('three', `${waitForFile('end')}; exit 3`);
@@ -83,7 +83,7 @@ describe('an agent that is killed', { skip }, () => {
     process.kill(victim.pid, 'SIGKILL');
     await writeFile(join(cluster.folder, 'end'), '');
     const lastingIds = lasting.map(({ id }) => id).sort();
-    await eventually('the end of all containers but the lasting ones', async () => {
+    await eventually('the end of all short containers', async () => {
       const ids = (await containersOn(cluster, WORKER)).map(({ id }) => id).sort();
       return ids.join() === lastingIds.join() ? '' : ids.join();
     });
@@ -91,7 +91,7 @@ describe('an agent that is killed', { skip }, () => {
 
     const ends: Record<string, readonly unknown[]> = {};
     for (const service of ['zero', 'three', 'terminated', 'killed', 'greedy']) {
-      const { status } = await awaitEnd(service);
+      const { status } = await endOf(service);
       ends[service] = [status.state, status.container?.exitCode, status.container?.oomKilled ?? false];
     }
     assert.deepEqual(ends, {
@@ -104,12 +104,12 @@ describe('an agent that is killed', { skip }, () => {
     assert.match(await requireSkep(cluster, 'h1', 'service', 'ps', '--no-trunc', 'three'), /exit \(3\)/);
     assert.match(await requireSkep(cluster, 'h1', 'service', 'ps', '--no-trunc', 'greedy'), /out of memory/);
     const after = await Promise.all((await awaitUp(cluster, 'lasting', 3)).map(containerOf));
-    assert.deepEqual(after.map(sayContainer).sort(), before.map(sayContainer).sort());
+    assert.deepEqual(after.map(formatContainer).sort(), before.map(formatContainer).sort());
   });
 
-  it(`gets every exit code right when it is killed ${KILLS} times while containers start and end`, async (t) => {
+  it(`report all exit codes after ${KILLS} kills while containers start and end`, async (t) => {
     const random = randomNumbers(startingSeed(t));
-    // Slot N lives for a while of its own and exits with 10 + N.
+    // Each slot runs for a different time and exits with 10 + its number.
     const script = 'echo ran >> /out/$SLOT; sleep 0.$((SLOT * 12)); exit $((10 + SLOT))';
     await create('short', script, {
       replicas: String(SHORT_TASKS),
@@ -125,7 +125,7 @@ describe('an agent that is killed', { skip }, () => {
       const tasks = await tasksOf(cluster, 'short');
       return tasks
         .filter(({ status }) => !isTerminal(status.state))
-        .map(sayTask)
+        .map(formatTask)
         .join('; ');
     });
     const tasks = await tasksOf(cluster, 'short');
@@ -134,7 +134,7 @@ describe('an agent that is killed', { skip }, () => {
     assert.deepEqual(
       codes.sort(([left = 0], [right = 0]) => left - right),
       wanted,
-      tasks.map(sayTask).join('; '),
+      tasks.map(formatTask).join('; '),
     );
     for (let slot = 1; slot <= SHORT_TASKS; slot++) {
       const runs = await ranTimes(join(cluster.folder, String(slot)));

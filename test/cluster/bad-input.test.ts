@@ -21,189 +21,189 @@ import {
 
 const MANAGER = 'h1';
 const WORKER = 'h2';
-/** Leaves the swarm before the tests, and tries to join it. */
-const STRANGER = 'h3';
+/** Leaves the swarm before the tests, and tries to join with invalid tokens. */
+const OUTSIDER = 'h3';
 
-/** What a user typed, the exit code that it deserves, and what the one line must speak of. */
+/** A command with its expected exit code and error message. */
 interface Row {
   readonly what: string;
-  readonly words: readonly string[];
+  readonly args: readonly string[];
   readonly exitCode: 1 | 2;
-  readonly says: RegExp;
+  readonly error: RegExp;
   readonly host?: string;
 }
 
-/** By its id: a name may be known to a registry that is out of reach for the moment. */
+/** An ID, because Skep would look up a name in a registry that the test cannot reach. */
 const UNKNOWN_IMAGE = `sha256:${'0'.repeat(64)}`;
 
-const create = (...words: string[]) => ['service', 'create', '--detach', '--name', 'bad', ...words];
+const create = (...args: string[]) => ['service', 'create', '--detach', '--name', 'bad', ...args];
 
-const ROWS: readonly Row[] = [
-  { what: 'an unknown image', words: create(UNKNOWN_IMAGE), exitCode: 1, says: /No such image: sha256:0000/ },
-  { what: 'a malformed image', words: create('UPPER CASE'), exitCode: 1, says: /UPPER CASE/ },
+const COMMANDS: readonly Row[] = [
+  { what: 'an unknown image', args: create(UNKNOWN_IMAGE), exitCode: 1, error: /No such image: sha256:0000/ },
+  { what: 'a malformed image', args: create('UPPER CASE'), exitCode: 1, error: /UPPER CASE/ },
   {
-    what: 'a published port that another service has',
-    words: create('--publish', '8080:80', 'hello-web:1'),
+    what: 'a published port in use',
+    args: create('--publish', '8080:80', 'hello-web:1'),
     exitCode: 1,
-    says: /8080/,
+    error: /8080/,
   },
   {
-    what: 'a port that is no number',
-    words: create('--publish', 'http:80', 'hello-web:1'),
+    what: 'a port that is not a number',
+    args: create('--publish', 'http:80', 'hello-web:1'),
     exitCode: 2,
-    says: /http/,
+    error: /http/,
   },
   {
     what: 'a malformed constraint',
-    words: create('--constraint', 'node.labels.zone=a', 'hello-web:1'),
+    args: create('--constraint', 'node.labels.zone=a', 'hello-web:1'),
     exitCode: 1,
-    says: /node\.labels\.zone=a/,
+    error: /node\.labels\.zone=a/,
   },
   {
-    what: 'a constraint on nothing that exists',
-    words: create('--constraint', 'moon.phase==full', 'hello-web:1'),
+    what: 'a constraint on an unknown property',
+    args: create('--constraint', 'moon.phase==full', 'hello-web:1'),
     exitCode: 1,
-    says: /moon\.phase/,
+    error: /moon\.phase/,
   },
-  { what: 'an unknown flag', words: create('--replica', '2', 'hello-web:1'), exitCode: 2, says: /--replica/ },
-  { what: 'an unknown command', words: ['service', 'crate', 'hello-web:1'], exitCode: 2, says: /crate/ },
-  { what: 'a missing argument', words: ['service', 'create', '--name', 'bad'], exitCode: 2, says: /image/i },
+  { what: 'an unknown flag', args: create('--replica', '2', 'hello-web:1'), exitCode: 2, error: /--replica/ },
+  { what: 'an unknown command', args: ['service', 'crate', 'hello-web:1'], exitCode: 2, error: /crate/ },
+  { what: 'a missing argument', args: ['service', 'create', '--name', 'bad'], exitCode: 2, error: /image/i },
   {
-    what: 'a name that is taken',
-    words: ['service', 'create', '--detach', '--name', 'good', 'hello-web:1'],
+    what: 'the name of an existing service',
+    args: ['service', 'create', '--detach', '--name', 'good', 'hello-web:1'],
     exitCode: 1,
-    says: /good/,
+    error: /good/,
   },
   {
-    what: 'a reservation that no node can ever meet',
-    words: create('--reserve-memory', '900T', 'hello-web:1'),
+    what: 'a reservation above the memory of all nodes',
+    args: create('--reserve-memory', '900T', 'hello-web:1'),
     exitCode: 1,
-    says: /reserv|memory/i,
+    error: /reserv|memory/i,
   },
   {
     what: 'a reservation above the limit',
-    words: create('--reserve-memory', '64M', '--limit-memory', '32M', 'hello-web:1'),
+    args: create('--reserve-memory', '64M', '--limit-memory', '32M', 'hello-web:1'),
     exitCode: 1,
-    says: /reserv|limit/i,
+    error: /reserv|limit/i,
   },
   {
     what: 'a negative number of replicas',
-    words: create('--replicas=-1', 'hello-web:1'),
+    args: create('--replicas=-1', 'hello-web:1'),
     exitCode: 2,
-    says: /replicas/,
+    error: /replicas/,
   },
   {
     what: 'an unknown network',
-    words: create('--network', 'nowhere', 'hello-web:1'),
+    args: create('--network', 'nowhere', 'hello-web:1'),
     exitCode: 1,
-    says: /nowhere/,
+    error: /nowhere/,
   },
   {
-    what: 'a name that DNS cannot hold',
-    words: ['service', 'create', '--detach', '--name', 'no_good!', 'hello-web:1'],
+    what: 'a name that is invalid in DNS',
+    args: ['service', 'create', '--detach', '--name', 'no_good!', 'hello-web:1'],
     exitCode: 1,
-    says: /no_good!/,
+    error: /no_good!/,
   },
   {
     what: 'the scale of an unknown service',
-    words: ['service', 'scale', 'ghost=2'],
+    args: ['service', 'scale', 'ghost=2'],
     exitCode: 1,
-    says: /ghost/,
+    error: /ghost/,
   },
-  { what: 'a scale without a number', words: ['service', 'scale', 'good=many'], exitCode: 2, says: /many/ },
+  { what: 'a scale without a number', args: ['service', 'scale', 'good=many'], exitCode: 2, error: /many/ },
   {
     what: 'an update of an unknown service',
-    words: ['service', 'update', '--replicas', '2', 'ghost'],
+    args: ['service', 'update', '--replicas', '2', 'ghost'],
     exitCode: 1,
-    says: /ghost/,
+    error: /ghost/,
   },
   {
     what: 'an update to an unknown image',
-    words: ['service', 'update', '--detach', '--image', UNKNOWN_IMAGE, 'good'],
+    args: ['service', 'update', '--detach', '--image', UNKNOWN_IMAGE, 'good'],
     exitCode: 1,
-    says: /No such image: sha256:0000/,
+    error: /No such image: sha256:0000/,
   },
   {
-    what: 'a rollback of what was never updated',
-    words: ['service', 'rollback', 'good'],
+    what: 'a rollback without an earlier update',
+    args: ['service', 'rollback', 'good'],
     exitCode: 1,
-    says: /good/,
+    error: /good/,
   },
   {
     what: 'the removal of an unknown service',
-    words: ['service', 'rm', 'ghost'],
+    args: ['service', 'rm', 'ghost'],
     exitCode: 1,
-    says: /ghost/,
+    error: /ghost/,
   },
   {
-    what: 'an availability that there is not',
-    words: ['node', 'update', '--availability', 'asleep', WORKER],
+    what: 'an unknown availability',
+    args: ['node', 'update', '--availability', 'asleep', WORKER],
     exitCode: 2,
-    says: /asleep/,
+    error: /asleep/,
   },
   {
     what: 'the removal of a node that is ready',
-    words: ['node', 'rm', WORKER],
+    args: ['node', 'rm', WORKER],
     exitCode: 1,
-    says: /h2|ready|down/,
+    error: /h2|ready|down/,
   },
   {
-    what: 'a subnet that is none',
-    words: ['network', 'create', '--driver', 'overlay', '--subnet', '10.0.0.0/99', 'bad'],
+    what: 'an invalid subnet',
+    args: ['network', 'create', '--driver', 'overlay', '--subnet', '10.0.0.0/99', 'bad'],
     exitCode: 1,
-    says: /10\.0\.0\.0\/99/,
+    error: /10\.0\.0\.0\/99/,
   },
-  { what: 'a second init', words: ['swarm', 'init'], exitCode: 1, says: /swarm/ },
+  { what: 'a second init', args: ['swarm', 'init'], exitCode: 1, error: /swarm/ },
   {
-    what: "a worker that is asked for a manager's command",
-    words: ['node', 'ls'],
+    what: 'a manager command on a worker',
+    args: ['node', 'ls'],
     exitCode: 1,
-    says: /manager/,
+    error: /manager/,
     host: WORKER,
   },
   {
-    what: 'a node that is in no swarm',
-    words: ['service', 'ls'],
+    what: 'a swarm command outside of a swarm',
+    args: ['service', 'ls'],
     exitCode: 1,
-    says: /swarm/,
-    host: STRANGER,
+    error: /swarm/,
+    host: OUTSIDER,
   },
 ];
 
-/** Archives that try to write outside of the image. */
+/** Archives that would write outside of the image. */
 const ESCAPES: Readonly<Record<string, readonly TarEntry[]>> = {
-  'climbs out with ..': [{ name: '../../../escaped', data: 'x' }],
-  'climbs out from below': [{ name: 'etc/../../../../escaped', data: 'x' }],
-  'goes through a link to a folder outside': [
+  'starts with ..': [{ name: '../../../escaped', data: 'x' }],
+  'contains .. in a path': [{ name: 'etc/../../../../escaped', data: 'x' }],
+  'uses a link to another folder': [
     { name: 'way', type: '2', link: '/tmp' },
     { name: 'way/../../escaped', data: 'x' },
   ],
-  'is a hard link to a file outside': [{ name: 'escaped', type: '1', link: '../../../../etc/passwd' }],
+  'links to a file outside': [{ name: 'escaped', type: '1', link: '../../../../etc/passwd' }],
 };
 
-/** One line, and the exit code that was promised. */
-function requireRefusal(result: CommandResult, exitCode: number, says: RegExp): void {
-  const said = result.stderr.trim();
-  assert.match(said, says);
-  assert.equal(said.split('\n').length, 1, `more than one line: ${said}`);
-  assert.equal(result.exitCode, exitCode, said);
-  assert.ok(!/\bat .*\.js:\d+|undefined|\[object/.test(said), `not for a person: ${said}`);
+/** Checks the exit code, and that the message has one readable line. */
+function requireRefusal(result: CommandResult, exitCode: number, error: RegExp): void {
+  const text = result.stderr.trim();
+  assert.match(text, error);
+  assert.equal(text.split('\n').length, 1, `more than one line: ${text}`);
+  assert.equal(result.exitCode, exitCode, text);
+  assert.ok(!/\bat .*\.js:\d+|undefined|\[object/.test(text), `not readable: ${text}`);
 }
 
-describe('bad input', { skip }, () => {
+describe('invalid input', { skip }, () => {
   let cluster: TestCluster;
   let token = '';
   let managerAddress = '';
 
   before(async () => {
     cluster = await bringUp('bad', { managers: 1, workers: 2 });
-    await requireSkep(cluster, STRANGER, 'swarm', 'leave');
-    const stranger = await nodeOf(cluster, STRANGER);
-    await eventually('the node that left is down', async () => {
-      const { status } = await nodeOf(cluster, STRANGER);
+    await requireSkep(cluster, OUTSIDER, 'swarm', 'leave');
+    const outsider = await nodeOf(cluster, OUTSIDER);
+    await eventually('the former node is down', async () => {
+      const { status } = await nodeOf(cluster, OUTSIDER);
       return status.state === 'down' ? '' : status.state;
     });
-    await requireSkep(cluster, MANAGER, 'node', 'rm', stranger.id);
+    await requireSkep(cluster, MANAGER, 'node', 'rm', outsider.id);
     const publish = ['--publish', '8080:8080'];
     await requireSkep(
       cluster,
@@ -223,7 +223,7 @@ describe('bad input', { skip }, () => {
 
   after(() => cluster?.close());
 
-  /** Bytes in the managers' log: whatever is stored makes it grow. */
+  /** Returns the size of the managers' log, which grows with each stored change. */
   async function logBytes(): Promise<number> {
     const folder = join(hostPaths(cluster.name, MANAGER).data, 'manager', 'raft');
     const files = await readdir(folder, { recursive: true });
@@ -235,7 +235,7 @@ describe('bad input', { skip }, () => {
     return (await connectLocal(cluster.name, host).listImages({})).images;
   }
 
-  /** Everything that bad input could have left its mark on. */
+  /** Returns everything that invalid input could have changed. */
   async function everything(): Promise<unknown> {
     const objects = await ask(cluster, async (call) => ({
       services: (await call.listServices({})).services,
@@ -251,19 +251,19 @@ describe('bad input', { skip }, () => {
     };
   }
 
-  async function leavesNoTrace(act: () => Promise<void>): Promise<void> {
+  async function changeNothing(act: () => Promise<void>): Promise<void> {
     const before = await everything();
     await act();
     assert.deepEqual(await everything(), before);
   }
 
-  for (const { what, words, exitCode, says, host = MANAGER } of ROWS) {
-    it(`refuses ${what}`, () =>
-      leavesNoTrace(async () => requireRefusal(await skep(cluster, host, ...words), exitCode, says)));
+  for (const { what, args, exitCode, error, host = MANAGER } of COMMANDS) {
+    it(`is refused: ${what}`, () =>
+      changeNothing(async () => requireRefusal(await skep(cluster, host, ...args), exitCode, error)));
   }
 
-  it('lets nobody in with a bad token', () =>
-    leavesNoTrace(async () => {
+  it('is refused: invalid join tokens', () =>
+    changeNothing(async () => {
       const [prefix, version, hash = '', secret = ''] = token.split('-');
       const other = (text: string) => text.replace(/.$/, (last) => (last === '0' ? '1' : '0'));
       const tokens: readonly (readonly [string, RegExp])[] = [
@@ -272,17 +272,17 @@ describe('bad input', { skip }, () => {
         [`${prefix}-${version}-${hash}-${other(secret)}`, /token|secret/],
         [`${prefix}-${version}-${other(hash)}-${secret}`, /root|hash|certificate/],
       ];
-      for (const [bad, says] of tokens) {
-        const join = await skep(cluster, STRANGER, 'swarm', 'join', '--token', bad, managerAddress);
-        requireRefusal(join, 1, says);
-        assert.ok(!join.stderr.includes(secret), 'the secret is not repeated');
+      for (const [bad, error] of tokens) {
+        const join = await skep(cluster, OUTSIDER, 'swarm', 'join', '--token', bad, managerAddress);
+        requireRefusal(join, 1, error);
+        assert.ok(!join.stderr.includes(secret), 'the error does not contain the secret');
       }
-      requireRefusal(await skep(cluster, STRANGER, 'swarm', 'join', managerAddress), 2, /--token/);
-      assert.equal((await connectLocal(cluster.name, STRANGER).info({})).swarmState, 'inactive');
+      requireRefusal(await skep(cluster, OUTSIDER, 'swarm', 'join', managerAddress), 2, /--token/);
+      assert.equal((await connectLocal(cluster.name, OUTSIDER).info({})).swarmState, 'inactive');
     }));
 
-  it('unpacks no archive that leaves its own folder', () =>
-    leavesNoTrace(async () => {
+  it('is refused: archives with paths outside of the image', () =>
+    changeNothing(async () => {
       for (const [how, entries] of Object.entries(ESCAPES)) {
         const archive = join(cluster.folder, 'escape.tar');
         await writeFile(archive, tarOf([{ name: 'bin/', type: '5' }, ...entries]));
@@ -298,7 +298,7 @@ describe('bad input', { skip }, () => {
       }
     }));
 
-  it('keeps an absolute path and an absolute link of an archive inside the image', async () => {
+  it('does not write outside of the image with absolute paths or links in an archive', async () => {
     const archive = join(cluster.folder, 'absolute.tar');
     const outside = join(cluster.folder, 'outside');
     await mkdir(outside);
@@ -316,8 +316,8 @@ describe('bad input', { skip }, () => {
     assert.deepEqual(await readdir(outside), []);
   });
 
-  it('refuses an archive that is none, is cut short, or is not there', () =>
-    leavesNoTrace(async () => {
+  it('is refused: archives that are invalid, truncated or missing', () =>
+    changeNothing(async () => {
       const noise = join(cluster.folder, 'noise.tar');
       await writeFile(noise, 'this is not an archive'.repeat(100));
       requireRefusal(await skep(cluster, WORKER, 'image', 'import', noise, 'noise:1'), 1, /archive|tar/i);
@@ -328,19 +328,19 @@ describe('bad input', { skip }, () => {
       requireRefusal(await skep(cluster, WORKER, 'image', 'import', absent, 'absent:1'), 1, /absent\.tar/);
     }));
 
-  it('keeps a second daemon off the same data root', () =>
-    leavesNoTrace(async () => {
+  it('is refused: a second daemon with the same data folder', () =>
+    changeNothing(async () => {
       const second = ['timeout', '20', 'skepd', '--run-root', '/run/playground/second'];
       requireRefusal(await execInHost(cluster.name, MANAGER, second), 1, /\/var\/lib\/skep/);
       requireRefusal(await execInHost(cluster.name, MANAGER, ['skepd', '--data-rot', '/x']), 2, /--data-rot/);
     }));
 
-  it('keeps a second daemon off a served socket, and replaces one that nobody serves', async () => {
+  it('is refused: a second daemon on an active socket, while an unused socket is replaced', async () => {
     const second = ['timeout', '20', 'skepd', '--data-root', '/run/playground/data'];
-    requireRefusal(await execInHost(cluster.name, STRANGER, second), 1, /skep\.sock/);
-    await killDaemon(cluster.name, STRANGER, { hold: true });
-    assert.ok((await stat(hostPaths(cluster.name, STRANGER).socket)).isSocket());
-    requireRefusal(await skep(cluster, STRANGER, 'info'), 1, /skep\.sock|daemon/);
-    await releaseDaemon(cluster.name, STRANGER);
+    requireRefusal(await execInHost(cluster.name, OUTSIDER, second), 1, /skep\.sock/);
+    await killDaemon(cluster.name, OUTSIDER, { hold: true });
+    assert.ok((await stat(hostPaths(cluster.name, OUTSIDER).socket)).isSocket());
+    requireRefusal(await skep(cluster, OUTSIDER, 'info'), 1, /skep\.sock|daemon/);
+    await releaseDaemon(cluster.name, OUTSIDER);
   });
 });

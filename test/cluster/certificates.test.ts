@@ -28,13 +28,13 @@ const ROOTS = '/etc/ssl/certs/ca-certificates.crt';
 
 let cluster: TestCluster;
 const children: ChildProcess[] = [];
-/** What the authority wrote. */
-let journal = '';
+/** The output of the certificate authority. */
+let authorityLog = '';
 
 const addressOf = (host: string): string =>
   cluster.state.hosts.find((one) => one.host === host)?.address ?? '';
 
-/** Starts Let's Encrypt's server for tests on the client's host. Every name is the node `host`. */
+/** Starts Pebble, the test server of Let's Encrypt, on the client's host. All names resolve to the node `host`. */
 async function startAuthority(host: string): Promise<string> {
   const { configuration, rootPem } = await writePebbleFiles(
     join(cluster.folder, 'pebble'),
@@ -60,7 +60,7 @@ async function startAuthority(host: string): Promise<string> {
   for (const command of [dns, pebble]) {
     const child = await spawnInHost(cluster.name, CLIENT_HOST, command);
     for (const output of [child.stdout, child.stderr])
-      output?.on('data', (text) => (journal += String(text)));
+      output?.on('data', (text) => (authorityLog += String(text)));
     children.push(child);
   }
   return `https://${addressOf(CLIENT_HOST)}:${PORT}/dir`;
@@ -82,7 +82,7 @@ async function certificateOf(domain: string, host: string): Promise<CertificateS
   return certificates.find(({ names }) => names.includes(domain));
 }
 
-/** Requests the start page over a new connection, and returns the fingerprint of the certificate. */
+/** Requests the start page with a new connection, and returns the fingerprint of the certificate. */
 function visit(domain: string, host: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const options = { host: addressOf(host), servername: domain, headers: { host: domain } };
@@ -102,7 +102,7 @@ function visit(domain: string, host: string): Promise<string> {
 }
 
 const fingerprintOf = (pem: string): string => new X509Certificate(pem).fingerprint256;
-const countIn = (pattern: RegExp): number => journal.match(pattern)?.length ?? 0;
+const countIn = (pattern: RegExp): number => authorityLog.match(pattern)?.length ?? 0;
 
 describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () => {
   before(async () => {
@@ -113,7 +113,7 @@ describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () =>
     await cluster?.close();
   });
 
-  it('are signed by the cluster, and can be replaced without a failed request', async () => {
+  it('are signed by the cluster, and can be replaced without failed requests', async () => {
     await createSite('local', 'shop.localhost', 'h1');
     await awaitUp(cluster, 'local', 2);
     const seen = new Set<string>();
@@ -160,7 +160,7 @@ describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () =>
     assert.ok(prints.every((one) => seen.has(one)));
   });
 
-  it('are ordered once, also when the leader dies in the middle', async () => {
+  it('are ordered only once, even if the leader fails during the order', async () => {
     const { nodes } = await ask(cluster, (call) => call.listNodes({}));
     const leader = nodes.find(({ manager }) => manager?.leader === true)?.description?.hostname ?? '';
     const [left = '', other = ''] = cluster.hosts.filter((host) => host !== leader);
@@ -186,8 +186,8 @@ describe('certificates of web sites', { skip: skip || skipWithoutPebble }, () =>
       const found = await certificateOf('shop.example.com', left);
       return found?.signedByCluster === false ? '' : JSON.stringify(found);
     });
-    assert.equal(countIn(/Added order/g), 1, journal);
-    assert.equal(countIn(/Issued certificate serial/g), 1, journal);
+    assert.equal(countIn(/Added order/g), 1, authorityLog);
+    assert.equal(countIn(/Issued certificate serial/g), 1, authorityLog);
     const { chainPem = '' } = await ask(
       cluster,
       (call) => call.getCertificate({ reference: 'shop.example.com' }),

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { Locator } from 'playwright-core';
+import { findInit } from '../../cli/playground/boot.ts';
 import { readHierarchies } from '../../cli/playground/cgroup.ts';
 import { CLIENT_HOST, hostPaths } from '../../cli/playground/core/names.ts';
 import { execInHost, startHost, stopHost } from '../../cli/playground/playground.ts';
-import { findInit } from '../../cli/playground/processes.ts';
 import { type Browser, openBrowser } from '../dashboard/browser.ts';
 import {
   awaitUp,
@@ -19,7 +19,7 @@ import {
 
 const PATIENCE_MS = 60_000;
 
-describe('the page of a cluster in a browser', { skip }, () => {
+describe('the dashboard in a browser', { skip }, () => {
   let cluster: TestCluster;
   let browser: Browser;
 
@@ -35,7 +35,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     await cluster?.close();
   });
 
-  /** Opens the page anew, by a link of its own. */
+  /** Opens a new session and shows a view. */
   async function open(view: string, ...flags: string[]): Promise<void> {
     const link = (await requireSkep(cluster, 'h1', 'dashboard', ...flags)).trim();
     await browser.page.goto(link);
@@ -47,7 +47,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
   const shows = (text: string | RegExp) => browser.page.getByText(text).first().waitFor();
   const field = (name: string) => browser.page.getByLabel(name, { exact: true });
 
-  it('creates, scales and updates a service, and shows what becomes of it', async () => {
+  it('creates, scales and updates a service, and shows the progress', async () => {
     const { page } = browser;
     await open('#/services');
     await button('Create a service').click();
@@ -76,7 +76,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     }
   });
 
-  it('tells why a task failed and what it wrote, markup as text', async () => {
+  it('shows why a task failed, and its output with escaped HTML', async () => {
     const script = 'echo "<b id=run>no</b>" >&2; exit 3';
     const words = ['--detach', '--restart-condition', 'none', 'hello-web:1', '/bin/sh', '-c', script];
     await withServiceOn(cluster, 'broken', words, async () => {
@@ -89,7 +89,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     });
   });
 
-  it('shows what the last health checks answered', async () => {
+  it('shows the output of the last health checks', async () => {
     const check = [
       '--health-cmd',
       'echo "<i>too early</i>"; exit 4',
@@ -106,9 +106,9 @@ describe('the page of a cluster in a browser', { skip }, () => {
     });
   });
 
-  it('shows how many connections begin to a service, which the node that is asked also tells as a metric', async () => {
-    await withServiceOn(cluster, 'asked', ['--publish', '8080:8080', 'hello-web:1'], async () => {
-      await open('#/services/asked');
+  it('shows new connections to a service, which are also a metric of the node', async () => {
+    await withServiceOn(cluster, 'counted', ['--publish', '8080:8080', 'hello-web:1'], async () => {
+      await open('#/services/counted');
       const figure = browser.page.locator('.curve').filter({ hasText: 'Connections' }).locator('b');
       const { address } =
         cluster.state.hosts.find(({ host }) => host === 'h2') ?? assert.fail('there is an h2');
@@ -119,17 +119,17 @@ describe('the page of a cluster in a browser', { skip }, () => {
         return /^[\d.]*[1-9][\d.]*\/s$/.test(text) ? '' : text;
       });
       const scrape = ['curl', '-sS', 'http://127.0.0.1:9323/metrics'];
-      const told = await Promise.all(
+      const metrics = await Promise.all(
         cluster.hosts.map(async (host) => (await execInHost(cluster.name, host, scrape)).stdout),
       );
       assert.deepEqual(
-        told.map((text) => /^skep_service_connections_total\{service="asked"\} [1-9]/m.test(text)),
+        metrics.map((text) => /^skep_service_connections_total\{service="counted"\} [1-9]/m.test(text)),
         [false, true],
       );
     });
   });
 
-  it('has a terminal in a running container', async () => {
+  it('opens a terminal in a running container', async () => {
     await withServiceOn(cluster, 'calm', ['hello-web:1'], async () => {
       const [task] = await awaitUp(cluster, 'calm', 1);
       await open(`#/tasks/${task?.id}`);
@@ -146,7 +146,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     });
   });
 
-  it('shows a lost node, and that it is back', async () => {
+  it('shows a lost node, and when it returns', async () => {
     await open('#/');
     const node = browser.page
       .locator('.column')
@@ -166,7 +166,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     await node.getByText(/^worker$/).waitFor();
   });
 
-  it('shows what a node holds that no manager knows', async () => {
+  it('shows containers, volumes and networks of a single node', async () => {
     const { page } = browser;
     const volume = ['--volume', 'orders:/data'];
     await requireSkep(cluster, 'h2', 'run', '--detach', '--name', 'ledger', ...volume, 'hello-web:1');
@@ -191,7 +191,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     }
   });
 
-  it('changes any field of a service on its tab, with the command beside it', async () => {
+  it('changes fields of a service, and shows the equivalent command', async () => {
     const { page } = browser;
     await withServiceOn(cluster, 'edited', ['hello-web:1'], async () => {
       await open('#/services/edited/configuration');
@@ -220,7 +220,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     assert.doesNotMatch(await requireSkep(cluster, 'h2', 'volume', 'ls', '--quiet'), /^orders$/m);
   });
 
-  it('says when the way to the manager broke, and connects again by itself', async () => {
+  it('reports a lost connection to the manager, and reconnects', async () => {
     const { page } = browser;
     let cut: () => void = () => assert.fail('the page has not connected');
     let isBroken = false;
@@ -239,7 +239,7 @@ describe('the page of a cluster in a browser', { skip }, () => {
     await notice.waitFor({ state: 'hidden' });
   });
 
-  it('lets a viewer look and do nothing', async () => {
+  it('has no buttons in a read-only session', async () => {
     await withServiceOn(cluster, 'seen', ['hello-web:1'], async () => {
       await open('#/services/seen', '--read-only');
       await shows('read-only');
@@ -248,20 +248,20 @@ describe('the page of a cluster in a browser', { skip }, () => {
     });
   });
 
-  it('ends the session of whoever leaves', async () => {
+  it('ends the session at log out', async () => {
     await open('#/');
     await button('Log out').click();
     await shows(/skep dashboard/);
     assert.equal(await browser.page.locator('.column').count(), 0);
   });
 
-  it('asks no other host for anything, and keeps to its policy', async () => {
+  it('only connects to its own host, and causes no errors in the browser', async () => {
     await open('#/');
     assert.deepEqual(
       [...browser.hosts].map((host) => host.replace(/:\d+$/, '')),
       ['127.0.0.1'],
     );
-    // Whoever left a session is told so by that status.
+    // The browser reports status 401 after the session has ended.
     const complaints = browser.complaints.filter((text) => !text.includes('status of 401'));
     assert.deepEqual(complaints, []);
   });

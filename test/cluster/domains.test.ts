@@ -7,11 +7,11 @@ let cluster: TestCluster;
 
 interface Answer {
   readonly status: number;
-  /** Who answered: `web.1.x5…`; empty for a page of the node. */
+  /** The task that responded, such as `web.1.x5…`, or an empty string for a page of the node. */
   readonly task: string;
 }
 
-/** Requests the start page of a domain over plain HTTP. */
+/** Requests the start page of a domain over HTTP. */
 function visit(domain: string, host: string, login = ''): Promise<Answer> {
   const address = cluster.state.hosts.find((one) => one.host === host)?.address ?? '';
   return new Promise((resolve, reject) => {
@@ -51,7 +51,7 @@ describe('the domains of services', { skip }, () => {
     await cluster?.close();
   });
 
-  it('are answered on every node, and change without new tasks', async () => {
+  it('work on every node, and change without new tasks', async () => {
     const domain = ['--domain', 'https://Shop.test/:8080', '--domain-http'];
     await skep('service', 'create', '--name', 'shop', ...domain, 'hello-web:1');
     await awaitUp(cluster, 'shop', 1);
@@ -70,7 +70,7 @@ describe('the domains of services', { skip }, () => {
     await skep('service', 'rm', 'shop');
   });
 
-  it('move from a service on port 80 to the labels of Traefik without a failed request', async () => {
+  it('can move from published port 80 to Traefik labels without failed requests', async () => {
     await skep('service', 'create', '--name', 'proxy', '--publish', '80:8080', 'hello-web:1');
     const labels = [
       ...['--label', 'traefik.http.routers.blog.rule=Host(`blog.test`) && (Path(`/`) || PathPrefix(`/a`))'],

@@ -8,10 +8,10 @@ import { projectRoot } from '../../cli/project.ts';
 import { SKIP_REASON } from '../manager/etcd/etcd-server.ts';
 import { bringUpBare, eventually, requireSkep, skip, type TestCluster } from './test-cluster.ts';
 
-const PASSWORD = 'a word that nobody may read';
+const PASSWORD = 'a secret password';
 const URL = 'http://127.0.0.1:2379/v3';
 
-describe('a swarm whose state is in an etcd with users', { skip: skip || SKIP_REASON }, () => {
+describe('a swarm with its state in etcd', { skip: skip || SKIP_REASON }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -24,30 +24,30 @@ describe('a swarm whose state is in an etcd with users', { skip: skip || SKIP_RE
     await writeFile(passwordFile(cluster.name), `${PASSWORD}\n`, { mode: 0o600 });
     const data = ['--data-dir', join(cluster.folder, 'etcd'), '--log-level', 'error', '--logger', 'zap'];
     await spawnInHost(cluster.name, 'h1', ['etcd', '--bcrypt-cost', '4', ...data]);
-    await tell('auth/user/add', { name: 'root', password: PASSWORD });
-    await tell('auth/role/add', { name: 'root' });
-    await tell('auth/user/grant', { user: 'root', role: 'root' });
-    await tell('auth/enable', {});
+    await configure('auth/user/add', { name: 'root', password: PASSWORD });
+    await configure('auth/role/add', { name: 'root' });
+    await configure('auth/user/grant', { user: 'root', role: 'root' });
+    await configure('auth/enable', {});
   });
 
   after(() => cluster?.close());
 
-  const tell = (what: string, request: object) =>
+  const configure = (what: string, request: object) =>
     eventually(`etcd does ${what}`, async () => {
       const words = ['curl', '--silent', '--fail', `${URL}/${what}`, '--data', JSON.stringify(request)];
       const { exitCode, stderr } = await execInHost(cluster.name, 'h1', words);
       return exitCode === 0 ? '' : `curl ended with ${exitCode} ${stderr}`;
     });
 
-  it('is made and used, and the password is in no answer, log or list of processes', async () => {
+  it('works with a password, which appears in no output, log or process list', async () => {
     const run = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
-    const said = [await run('swarm', 'init', '--store', 'etcd://127.0.0.1:2379')];
+    const seen = [await run('swarm', 'init', '--store', 'etcd://127.0.0.1:2379')];
     await run('service', 'create', '--detach', '--name', 'web', '--replicas', '0', 'hello-web:1');
     assert.match(await run('service', 'ls'), /web/);
-    said.push(await run('info'), await run('info', '--format', 'json'), await run('node', 'inspect', 'self'));
+    seen.push(await run('info'), await run('info', '--format', 'json'), await run('node', 'inspect', 'self'));
     const processes = await execInHost(cluster.name, 'h1', ['ps', '-eo', 'args']);
     assert.match(processes.stdout, /--etcd-password-file/);
-    said.push(processes.stdout, await readFile(hostPaths(cluster.name, 'h1').log, 'utf8'));
-    assert.ok(said.every((text) => text !== '' && !text.includes(PASSWORD)));
+    seen.push(processes.stdout, await readFile(hostPaths(cluster.name, 'h1').log, 'utf8'));
+    assert.ok(seen.every((text) => text !== '' && !text.includes(PASSWORD)));
   });
 });

@@ -8,19 +8,19 @@ import { requireSkep, type TestCluster } from './test-cluster.ts';
 
 const FETCH_TIMEOUT_MS = 240_000;
 
-/** The examples in the folder of a cluster, whose images are built on its first host as their READMEs say. */
+/** The examples in the folder of a cluster. Images are built on its first host with the commands of the READMEs. */
 export interface ExampleImages {
   folderOf(example: string): string;
-  /** Begins what has to be there when the example is built: packages come while others are built and tried. */
+  /** Starts to download the packages of an example, while others are built and tested. */
   fetch(example: string, command: string): void;
-  /** Fetches the packages of an example as its README says. */
+  /** Starts to download the packages of an example with the command of its README. */
   fetchOne(example: string): Promise<void>;
-  /** The image that the others are laid out by. */
+  /** Builds the image that unpacks packages for other images. */
   buildUnpacker(): Promise<void>;
   build(example: string, reference: string): Promise<void>;
-  /** Builds an example as its README says. */
+  /** Builds an example with the command of its README. */
   buildOne(example: string, reference: string): Promise<void>;
-  /** Resolves once nothing is fetched any more. */
+  /** Waits until all downloads have ended. */
   settled(): Promise<void>;
 }
 

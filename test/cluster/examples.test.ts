@@ -29,7 +29,7 @@ const hasDig = spawnSync('dig', ['-v']).error === undefined;
 const skip = needsRoot || (hasPackages && hasDig ? false : 'needs dig, apt and its list of Debian packages');
 
 const PSQL = ['/usr/lib/postgresql/15/bin/psql', '-U', 'postgres', '-tA'];
-/** An idle connection has to be remembered by every node on its way for longer. */
+/** Nodes must remember an idle connection for longer than this time. */
 const LEAST_IDLE_SECONDS = 30 * 60;
 
 const DNS_DOCKERFILE = `FROM unpacker:12 AS packages
@@ -40,24 +40,24 @@ RUN echo 'root:x:0:0:root:/root:/bin/sh' > /etc/passwd
 `;
 const DNS_PORT = 5353;
 const DNS_ANSWER = '192.0.2.7';
-const LEAST_QUESTIONS = 30;
-const DIGS_AT_ONCE = 3;
+const MIN_REQUESTS = 30;
+const CONCURRENT_CLIENTS = 3;
 const DNSMASQ = [
   ...['/usr/sbin/dnsmasq', '--keep-in-foreground', '--user=root', '--no-resolv', '--no-hosts', '--port=53'],
   ...[`--address=/example.test/${DNS_ANSWER}`, '--pid-file=', '--log-facility=-'],
 ];
 
-/** Images are built on the first; most servers run on the second. */
+/** Images are built on the first host; most servers run on the second. */
 const ON_FIRST = ['--constraint', 'node.hostname==h1'];
 const ON_SECOND = ['--constraint', 'node.hostname==h2'];
-/** For a task that others are asked from. */
+/** The command of tasks in which the test runs other commands. */
 const IDLE = ['sh', '-c', 'while sleep 1000; do :; done'];
 
 let cluster: TestCluster;
 let examples: ExampleImages;
 let metricsFiles: string;
 
-/** Files that let Prometheus read the metrics of every node, made as the example says. */
+/** Creates the token and certificate for Prometheus with the commands of the example. */
 async function makeMetricsFiles(): Promise<string> {
   const folder = makeFolder();
   const readme = await readFile(join(projectRoot(), 'cluster-examples', 'monitoring', 'README.md'), 'utf8');
@@ -73,8 +73,8 @@ function metricsOptions(folder: string): readonly string[] {
   return ['--metrics', '0.0.0.0:9323', ...options];
 }
 
-/** Has Prometheus look every second, and wait no longer before it raises an alert. */
-async function hurry(example: string): Promise<void> {
+/** Makes Prometheus read metrics every second and raise alerts after a second. */
+async function useShortIntervals(example: string): Promise<void> {
   const everySecond = { 'prometheus.yml': /\b15s\b/g, 'alerts.yml': /(?<=for: )\w+/g };
   for (const [file, pause] of Object.entries(everySecond)) {
     const path = join(examples.folderOf(example), file);
@@ -86,7 +86,7 @@ async function hurry(example: string): Promise<void> {
 
 const hostAddress = (host: string): string =>
   cluster.state.hosts.find((candidate) => candidate.host === host)?.address ?? '';
-/** What answers names with one address, of its package. */
+/** Prepares an image of a DNS server that has one name. */
 async function prepareDnsServer(): Promise<void> {
   await mkdir(examples.folderOf('dnsmasq'));
   await writeFile(join(examples.folderOf('dnsmasq'), 'Dockerfile'), DNS_DOCKERFILE);
@@ -101,8 +101,8 @@ function service(...words: string[]): Promise<string> {
   return requireSkep(cluster, 'h1', 'service', 'create', '--quiet', ...words);
 }
 
-/** A program in the running task of a service. */
-function inTask(task: string, ...words: readonly string[]): Promise<string> {
+/** Runs a program in the running task of a service. */
+function runInTask(task: string, ...words: readonly string[]): Promise<string> {
   return requireSkep(cluster, 'h1', 'exec', task, ...words);
 }
 
@@ -112,7 +112,7 @@ async function runningTask(name: string): Promise<string> {
   return task.id;
 }
 
-/** Tracked connections to the port on a host, as the kernel lists them. */
+/** Returns the connections to a port that the kernel of a host tracks. */
 async function tracked(host: string, port: number): Promise<readonly string[]> {
   const { stdout } = await execInHost(cluster.name, host, ['cat', '/proc/net/nf_conntrack']);
   return stdout.split('\n').filter((line) => line.includes(`dport=${port} `) && line.includes('ESTABLISHED'));
@@ -135,7 +135,7 @@ describe('servers from Debian packages', { skip }, () => {
     await cluster?.close();
   });
 
-  it('nginx sees and logs the true address of a client outside, whichever node it came in through', async () => {
+  it('nginx logs the client address for requests through any node', async () => {
     await examples.buildOne('nginx', 'nginx:1');
     await service('--name', 'web', '--publish', '80:80', ...ON_SECOND, 'nginx:1');
     for (const host of cluster.hosts) {
@@ -150,12 +150,12 @@ describe('servers from Debian packages', { skip }, () => {
     });
   });
 
-  it('Redis keeps what it is told by a task on another node, which finds it by its service name', async () => {
+  it('Redis stores values from a task on another node, which finds it by its service name', async () => {
     await examples.buildOne('redis', 'redis:7');
     await service('--name', 'cache', '--network', 'back', ...ON_SECOND, 'redis:7');
     await service(
       '--name',
-      'asking',
+      'client',
       '--network',
       'back',
       '--no-healthcheck',
@@ -163,20 +163,20 @@ describe('servers from Debian packages', { skip }, () => {
       'redis:7',
       ...IDLE,
     );
-    const ask = (...words: string[]) => inTask('asking.1', 'redis-cli', '-h', 'cache', ...words);
+    const ask = (...words: string[]) => runInTask('client.1', 'redis-cli', '-h', 'cache', ...words);
     assert.equal((await ask('set', 'greeting', 'hello')).trim(), 'OK');
     assert.equal((await ask('get', 'greeting')).trim(), 'hello');
-    assert.equal((await inTask('cache.1', 'redis-cli', 'get', 'greeting')).trim(), 'hello');
+    assert.equal((await runInTask('cache.1', 'redis-cli', 'get', 'greeting')).trim(), 'hello');
   });
 
-  it('PostgreSQL keeps its data in a named volume over a restart', async () => {
+  it('PostgreSQL keeps its data in a named volume after a restart', async () => {
     await examples.buildOne('postgresql', 'postgresql:15');
     await service(
       ...['--name', 'database', '--network', 'back', '--env', 'POSTGRES_PASSWORD=secret', ...ON_SECOND],
       ...['--mount', 'type=volume,source=database,target=/var/lib/postgresql/data', 'postgresql:15'],
     );
     const first = await runningTask('database');
-    await inTask(
+    await runInTask(
       'database.1',
       ...PSQL,
       '-c',
@@ -186,10 +186,10 @@ describe('servers from Debian packages', { skip }, () => {
     );
     await requireSkep(cluster, 'h1', 'service', 'update', '--quiet', '--force', 'database');
     assert.notEqual(await runningTask('database'), first);
-    assert.equal((await inTask('database.1', ...PSQL, '-c', 'select value from kept')).trim(), '42');
+    assert.equal((await runInTask('database.1', ...PSQL, '-c', 'select value from kept')).trim(), '42');
   });
 
-  it('PostgreSQL keeps an idle connection through its virtual address that no node will forget', async () => {
+  it('PostgreSQL keeps an idle connection through its virtual address', async () => {
     await service(
       '--name',
       'psql',
@@ -202,12 +202,12 @@ describe('servers from Debian packages', { skip }, () => {
     );
     const vip = (await serviceOf(cluster, 'database')).endpoint?.vips[0]?.address ?? '';
     assert.notEqual(vip, '');
-    // The session asks, is idle until the test makes a file, and asks again over the same connection.
+    // Sends a query, stays idle until the test creates a file, and sends it again with the same connection.
     const script = `(echo 'select pg_backend_pid();'; while [ ! -e /tmp/go ]; do sleep 0.1; done;
       echo 'select pg_backend_pid();') | PGPASSWORD=secret /usr/lib/postgresql/15/bin/psql -h database -U postgres -tA -v ON_ERROR_STOP=1`;
     const session = requireSkep(cluster, 'h1', 'exec', 'psql.1', 'sh', '-c', script);
     const entries = async () => ({ client: await tracked('h1', 5432), server: await tracked('h2', 5432) });
-    await eventually('both nodes know the connection', async () => {
+    await eventually('both nodes report the connection', async () => {
       const { client, server } = await entries();
       return client.length > 0 && server.length > 0 ? '' : JSON.stringify({ client, server });
     });
@@ -218,7 +218,7 @@ describe('servers from Debian packages', { skip }, () => {
       'the connection goes through the virtual address',
     );
     for (const line of [...client, ...server]) {
-      // "ipv4 2 tcp 6 431998 ESTABLISHED …": seconds that are left if it stays idle.
+      // Such as "ipv4 2 tcp 6 431998 ESTABLISHED …", with the remaining seconds of an idle connection.
       const seconds = Number(line.trim().split(/\s+/)[4]);
       assert.ok(seconds > LEAST_IDLE_SECONDS, `${seconds} s are left of ${line}`);
     }
@@ -229,18 +229,18 @@ describe('servers from Debian packages', { skip }, () => {
     assert.match(first ?? '', /^\d+$/);
   });
 
-  it('a service in Node answers, and leaves when it is told to', async () => {
+  it('a Node.js service responds, and exits with 0 when it is stopped', async () => {
     await examples.buildOne('node-web', 'node-web:1');
     await service('--name', 'node-web', '--network', 'back', ...ON_FIRST, 'node-web:1');
     const ask = ['wget', '-q', '-O', '-', 'http://node-web:8080/'];
-    assert.equal(JSON.parse(await inTask('node-web.1', ...ask)).answers, 1);
+    assert.equal(JSON.parse(await runInTask('node-web.1', ...ask)).answers, 1);
     const id = await runningTask('node-web');
     await requireSkep(cluster, 'h1', 'service', 'scale', '--detach=false', 'node-web=0');
     const ended = (await tasksOf(cluster, 'node-web')).find((task) => task.id === id);
     assert.equal(ended?.status.container?.exitCode ?? 0, 0);
   });
 
-  it('make the stacks that stand beside them: votes are counted, a proxy passes on, an agent is on each node', async () => {
+  it('the example stacks work: a voting app, a reverse proxy and an agent on each node', async () => {
     const images = [
       ...[['node-web', 'node-web:1'] as const, ['nginx', 'nginx:1'] as const],
       ...[['redis', 'redis:7'] as const, ['postgresql', 'postgresql:15'] as const],
@@ -273,9 +273,9 @@ describe('servers from Debian packages', { skip }, () => {
     await requireSkep(cluster, 'h1', 'stack', 'rm', ...Object.keys(stacks));
   });
 
-  it('Prometheus finds every node by itself, and raises an alert when a task is missing', async () => {
+  it('Prometheus finds all nodes, and raises an alert for a missing task', async () => {
     await examples.buildOne('monitoring', 'prometheus:2');
-    await hurry('monitoring');
+    await useShortIntervals('monitoring');
     const folder = examples.folderOf('monitoring');
     for (const file of ['metrics.token', 'metrics.crt'])
       await copyFile(join(metricsFiles, file), join(folder, file));
@@ -290,7 +290,7 @@ describe('servers from Debian packages', { skip }, () => {
       'monitoring',
     );
     const configuration = ['check', 'config', '/etc/prometheus/prometheus.yml'];
-    await inTask('monitoring_prometheus.1', '/usr/bin/promtool', ...configuration);
+    await runInTask('monitoring_prometheus.1', '/usr/bin/promtool', ...configuration);
     const address = `${hostAddress('h1')}:9090`;
     await eventually('every node is scraped', async () => {
       const up = (await seriesOf(address, 'up == 1')).map(({ node }) => node).sort();
@@ -307,7 +307,7 @@ describe('servers from Debian packages', { skip }, () => {
     await requireSkep(cluster, 'h1', 'stack', 'rm', 'monitoring');
   });
 
-  it('a DNS server is rolled under load without a lost question', async (t) => {
+  it('an update of a DNS server loses no requests', async (t) => {
     await examples.build('dnsmasq', 'dnsmasq:2');
     await service(
       ...['--name', 'names', '--replicas', '3', '--publish', `${DNS_PORT}:53/udp`],
@@ -315,7 +315,7 @@ describe('servers from Debian packages', { skip }, () => {
     );
     const before = new Set((await awaitUp(cluster, 'names', 3)).map(({ id }) => id));
     const ended = join(cluster.folder, 'rolled');
-    // A word for each question: answered the first time, the second time, or never.
+    // Prints a word for each request: answered the first time, the second time, or never.
     const script = `while [ ! -e ${ended} ]; do for server in ${cluster.hosts.map(hostAddress).join(' ')}; do
       ask() { dig @$server -p ${DNS_PORT} +short +time=3 +tries=1 www.example.test; }
       first=$(ask)
@@ -323,7 +323,7 @@ describe('servers from Debian packages', { skip }, () => {
       elif [ "$(ask)" = ${DNS_ANSWER} ]; then echo second
       else echo "lost at $server: $first"; fi
       sleep 0.04; done; done`;
-    const clients = Array.from({ length: DIGS_AT_ONCE }, () =>
+    const clients = Array.from({ length: CONCURRENT_CLIENTS }, () =>
       execInHost(cluster.name, CLIENT_HOST, ['sh', '-c', script], { timeoutMs: 120_000 }),
     );
     try {
@@ -342,7 +342,7 @@ describe('servers from Debian packages', { skip }, () => {
       words.filter((word) => word !== 'first' && word !== 'second'),
       [],
     );
-    assert.ok(words.length > LEAST_QUESTIONS, `only ${words.length} questions were asked`);
+    assert.ok(words.length > MIN_REQUESTS, `only ${words.length} questions were asked`);
     assert.ok(count('second') * 10 <= words.length, `${count('second')} needed a second question`);
   });
 });

@@ -19,16 +19,16 @@ import {
 const MANAGERS = ['h1', 'h2', 'h3'];
 const WORKER = 'h4';
 const FILE = '/run/secrets/key';
-/** Prints its secret at the start, and again whenever it is told to. */
+/** Prints the secret at the start and after each signal. */
 const REREAD = `say() { cat ${FILE}; echo; }; trap say HUP; say; while :; do sleep 0.2; done`;
-/** Does not run with a content that begins with `bad`. */
-const PICKY = `cat ${FILE}; echo; grep -q ^bad ${FILE} && exit 1; exec sleep 1000`;
+/** Exits if the content starts with `bad`. */
+const FAIL_IF_BAD = `cat ${FILE}; echo; grep -q ^bad ${FILE} && exit 1; exec sleep 1000`;
 const POLICY = [
   ...['--update-monitor', '1s', '--update-failure-action', 'rollback', '--rollback-monitor', '0s'],
   ...['--restart-delay', '0s', '--drain', '0s', '--stop-grace-period', '0s', '--quiet'],
 ];
 
-describe('another content of a secret', { skip }, () => {
+describe('a new version of a secret', { skip }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -53,7 +53,7 @@ describe('another content of a secret', { skip }, () => {
       ...['--constraint', `node.hostname==${WORKER}`, 'hello-web:1', 'sh', '-c', program],
     );
 
-  /** Each running task has read this last. */
+  /** Waits until all running tasks have read this content. */
   const allRead = (service: string, word: string, count: number) =>
     eventually(`${service} reads ${word}`, async () => {
       const tasks = (await tasksOf(cluster, service)).filter(({ status }) => status.state === 'RUNNING');
@@ -62,9 +62,9 @@ describe('another content of a secret', { skip }, () => {
       return last.length === count && last.every((line) => line === value(word)) ? '' : last.join(', ');
     });
 
-  it('replaces tasks or reaches them by a signal, through the loss of the leader, and comes back', async () => {
+  it('restarts or signals its tasks despite the loss of the leader, and can be rolled back', async () => {
     await manage('secret', 'create', 'key', await fileWith(value('one')));
-    await create('picky', PICKY, 'key', '--replicas', '2');
+    await create('picky', FAIL_IF_BAD, 'key', '--replicas', '2');
     await create('reread', REREAD, 'source=key,on-change=signal=HUP', '--replicas', '2');
     await create('fixed', REREAD, 'source=key,version=1');
     await allRead('reread', 'one', 2);
@@ -74,17 +74,17 @@ describe('another content of a secret', { skip }, () => {
       .split('\n')
       .find((line) => line.endsWith('Leader'))
       ?.split(' ')[0];
-    const asked = MANAGERS.find((host) => host !== leader) ?? 'h1';
+    const manager = MANAGERS.find((host) => host !== leader) ?? 'h1';
     const file = await fileWith(value('two'));
-    const said = await requireSkep(cluster, asked, 'secret', 'update', 'key', file);
+    const output = await requireSkep(cluster, manager, 'secret', 'update', 'key', file);
     assert.match(
-      said,
+      output,
       /^The secret key is now at version 2\nfixed: it is pinned .*\npicky: .*replaced.*\nreread: .*HUP\n$/,
     );
     await killDaemon(cluster.name, leader ?? 'h1', { hold: true });
     try {
-      await eventually('the new leader goes on', async () => {
-        const { stdout } = await skep(cluster, asked, 'service', 'inspect', '--pretty', 'picky');
+      await eventually('the new leader continues', async () => {
+        const { stdout } = await skep(cluster, manager, 'service', 'inspect', '--pretty', 'picky');
         return /key \(version 2\)/.test(stdout) ? '' : stdout;
       });
     } finally {
@@ -111,7 +111,7 @@ describe('another content of a secret', { skip }, () => {
     await allRead('reread', 'two', 2);
   });
 
-  it('never lies on a disk of a worker, and is in no log of a daemon', async () => {
+  it("is never written to a disk of a worker or to a daemon's log", async () => {
     const search = ['grep', '-rl', '--exclude=*-json.log*', 'of-a-secret', '/var/lib/skep', '/run/skep'];
     const { exitCode, stdout } = await execInHost(cluster.name, WORKER, search);
     assert.deepEqual([exitCode, stdout], [1, '']);
@@ -120,7 +120,7 @@ describe('another content of a secret', { skip }, () => {
     assert.equal(await manage('secret', 'ls', '--quiet'), '');
   });
 
-  it('comes with the stack whose file changed, to the services that use it alone', async () => {
+  it('is deployed with a stack, and only affects services that use the secret', async () => {
     const service = (file: string) => `
     image: hello-web:1
     command: ["sh", "-c", ${JSON.stringify(REREAD.replaceAll('$', '$$'))}]

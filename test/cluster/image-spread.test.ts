@@ -19,10 +19,10 @@ import {
 } from './test-cluster.ts';
 
 const [MANAGER, FIRST, SECOND, THIRD] = ['h1', 'h2', 'h3', 'h4'] as const;
-/** More than one part of a layer, and nothing that could be compressed away. */
+/** Random data that does not compress, in more than one part of a layer. */
 const BALLAST_BYTES = 11 * 1024 * 1024;
 
-/** Makes `spread:VERSION` on one host, a web server with ballast. */
+/** Imports the image `spread:VERSION`, a web server with random data, on one host. */
 async function importOn(cluster: TestCluster, host: string, version: string): Promise<void> {
   const archive = join(cluster.folder, `spread-${version}.tar`);
   const script = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
@@ -35,7 +35,7 @@ async function importOn(cluster: TestCluster, host: string, version: string): Pr
   await requireSkep(cluster, host, 'image', 'import', archive, `spread:${version}`, ...change);
 }
 
-/** Hosts that have an image, as the managers know. */
+/** Returns the hosts that have an image, according to the managers. */
 async function holders(cluster: TestCluster, reference: string): Promise<readonly string[]> {
   const { nodes } = await ask(cluster, (call) => call.listNodes({}));
   return nodes
@@ -58,14 +58,14 @@ function create(cluster: TestCluster, name: string, image: string, hosts: readon
   return requireSkep(cluster, MANAGER, 'service', 'create', ...flags, ...constraints, image);
 }
 
-describe('images between the nodes of a cluster', { skip }, () => {
+describe('images on the nodes of a cluster', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
     cluster = await bringUp('spread', { managers: 1, workers: 3 });
   });
   after(() => cluster?.close());
 
-  it('reach every node that runs a task of them, from the one where they were made', async () => {
+  it('are copied to each node that runs a task with them', async () => {
     await importOn(cluster, FIRST, '1');
     await awaitHolders(cluster, 'spread:1', [FIRST]);
     await create(cluster, 'everywhere', 'spread:1', [MANAGER, FIRST, SECOND, THIRD]);
@@ -78,20 +78,20 @@ describe('images between the nodes of a cluster', { skip }, () => {
     assert.match(await requireSkep(cluster, MANAGER, 'image', 'ls', '--cluster', 'spread'), /all 4\n$/);
   });
 
-  it('are to be had when the node where they were made is gone', async () => {
+  it('are available after the node with the original is lost', async () => {
     await importOn(cluster, FIRST, '2');
     await awaitHolders(cluster, 'spread:2', [FIRST]);
     await create(cluster, 'second', 'spread:2', [SECOND]);
     await awaitUp(cluster, 'second', 1);
     await awaitHolders(cluster, 'spread:2', [FIRST, SECOND]);
-    // The managers still believe that it is there: who fetches finds out.
+    // The managers still list the image on this node, so the next one has to find another source.
     await killDaemon(cluster.name, FIRST, { hold: true });
     await create(cluster, 'third', 'spread:2', [THIRD]);
     await awaitUp(cluster, 'third', 1);
     assert.match((await holders(cluster, 'spread:2')).join(), new RegExp(THIRD));
   });
 
-  it('are shown to nobody without a certificate of the cluster', async () => {
+  it('cannot be downloaded without a certificate of the cluster', async () => {
     const { description } = await nodeOf(cluster, SECOND);
     const options = {
       host: description?.dataPathAddress,

@@ -34,7 +34,7 @@ describe('the domain of a service', { skip }, () => {
     );
   }
 
-  /** Asks a node from outside the cluster, and returns the status. */
+  /** Sends a request from outside the cluster, and returns the status code. */
   async function statusOf(host: string, scheme: 'http' | 'https'): Promise<string> {
     const address = cluster.state.hosts.find((each) => each.host === host)?.address ?? '';
     const to = ['--resolve', `${HOST}:443:${address}`, '--resolve', `${HOST}:80:${address}`];
@@ -48,17 +48,17 @@ describe('the domain of a service', { skip }, () => {
       return status === '200' ? '' : status;
     });
 
-  /** The processes of HAProxy on a host. */
+  /** Returns the HAProxy processes on a host. */
   const processes = async (host: string) =>
     (await execInHost(cluster.name, host, ['pgrep', 'haproxy'])).stdout.trim();
 
-  it('leads to its tasks from every node, over HTTP and HTTPS', async () => {
+  it('is served on every node, with HTTP and HTTPS', async () => {
     assert.match((await nodeOf(cluster, 'h2')).description?.webServer ?? '', /^HAProxy \d/);
     await route({ routes: [{ host: HOST, path: '', port: 8080 }], redirects: [] });
     await awaitUp(cluster, 'web', 2);
     for (const host of cluster.hosts) {
       await untilServed(host);
-      // The site is served without HTTPS until its certificate is there.
+      // HTTP is not redirected until the site has a certificate.
       await eventually(`${host} redirects to HTTPS`, async () => {
         const status = await statusOf(host, 'http');
         return status === '308' ? '' : status;
@@ -66,7 +66,7 @@ describe('the domain of a service', { skip }, () => {
     }
   });
 
-  it('is served while the daemon is away, and by the same process afterwards', async () => {
+  it('is served by the same process during and after a restart of the daemon', async () => {
     const before = await processes('h2');
     await killDaemon(cluster.name, 'h2');
     assert.equal(await statusOf('h2', 'https'), '200');
@@ -78,7 +78,7 @@ describe('the domain of a service', { skip }, () => {
     assert.equal(await processes('h2'), before);
   });
 
-  it('is no longer served by a node that has left the swarm', async () => {
+  it('is not served by a node after it leaves the swarm', async () => {
     await requireSkep(cluster, 'h2', 'swarm', 'leave');
     await eventually('HAProxy has ended', () => processes('h2'));
     assert.equal(await statusOf('h1', 'https'), '200');

@@ -21,71 +21,71 @@ import {
   type TestCluster,
 } from './test-cluster.ts';
 
-/** A subnet that no playground takes: they end at 250. */
-const PLANTED: PlaygroundMarks = { name: `t-planted-${process.pid}`, subnet: 254 };
-/** Share of a playground's processes that is killed before it is taken down. */
+/** Playgrounds use subnets up to 250, so this one is free. */
+const MARKS: PlaygroundMarks = { name: `t-planted-${process.pid}`, subnet: 254 };
+/** The share of processes to kill before the playground is removed. */
 const KILLED_SHARE = 0.5;
-/** How often `playground up` is killed, at the latest so long after it began. */
+/** How often `playground up` is killed, and the maximum delay before that. */
 const CRASHES = 4;
 const MAX_CRASH_DELAY_MS = 1_000;
 
-interface Plant {
+interface Leftover {
   readonly what: string;
-  readonly seen: RegExp;
-  readonly plant: () => Promise<unknown>;
+  readonly expected: RegExp;
+  readonly create: () => Promise<unknown>;
   readonly remove: () => Promise<unknown>;
 }
 
-const { switchName, uplink } = linkNames(PLANTED.name);
+const { switchName, uplink } = linkNames(MARKS.name);
 const ip = (...words: string[]) => requireCommand(['ip', ...words]);
-const groupPath = `/sys/fs/cgroup/pids/${CGROUP_ROOT}/${PLANTED.name}/h1`;
-const folder = join(DATA_ROOT, PLANTED.name);
-const mountPoint = `/tmp/${PLANTED.name}/h1`;
-const nftTable = ['table', 'ip', PLANTED.name];
+const groupPath = `/sys/fs/cgroup/pids/${CGROUP_ROOT}/${MARKS.name}/h1`;
+const folder = join(DATA_ROOT, MARKS.name);
+const mountPoint = `/tmp/${MARKS.name}/h1`;
+const nftTable = ['table', 'ip', MARKS.name];
 
-const PLANTS: readonly Plant[] = [
+const LEFTOVERS: readonly Leftover[] = [
   {
     what: 'a network namespace',
-    seen: /^network namespace/,
-    plant: () => ip('netns', 'add', switchName),
+    expected: /^network namespace/,
+    create: () => ip('netns', 'add', switchName),
     remove: () => ip('netns', 'del', switchName),
   },
   {
     what: 'a link',
-    seen: /^link/,
-    plant: () => ip('link', 'add', uplink, 'type', 'veth'),
+    expected: /^link/,
+    create: () => ip('link', 'add', uplink, 'type', 'veth'),
     remove: () => ip('link', 'del', uplink),
   },
   {
     what: 'a route',
-    seen: /^route/,
-    plant: () => ip('route', 'add', 'blackhole', `172.30.${PLANTED.subnet}.9`),
-    remove: () => ip('route', 'del', 'blackhole', `172.30.${PLANTED.subnet}.9`),
+    expected: /^route/,
+    create: () => ip('route', 'add', 'blackhole', `172.30.${MARKS.subnet}.9`),
+    remove: () => ip('route', 'del', 'blackhole', `172.30.${MARKS.subnet}.9`),
   },
   {
     what: 'an nftables rule',
-    seen: /^nftables/,
-    plant: () =>
+    expected: /^nftables/,
+    create: () =>
       requireCommand(['nft', '-f', '-'], {
-        input: `${nftTable.join(' ')} { chain c { ip saddr 172.30.${PLANTED.subnet}.9 accept; }; }\n`,
+        input: `${nftTable.join(' ')} { chain c { ip saddr 172.30.${MARKS.subnet}.9 accept; }; }\n`,
       }),
     remove: () => requireCommand(['nft', 'delete', ...nftTable]),
   },
   {
     what: 'a control group',
-    seen: /^control group/,
-    plant: () => mkdir(groupPath, { recursive: true }),
+    expected: /^control group/,
+    create: () => mkdir(groupPath, { recursive: true }),
     remove: async () => {
       await rmdir(groupPath);
       await rmdir(join(groupPath, '..'));
-      // Shared with other playgrounds, which may be there.
+      // Other playgrounds may use this group.
       await rmdir(join(groupPath, '..', '..')).catch(() => undefined);
     },
   },
   {
     what: 'a folder',
-    seen: /^folder/,
-    plant: () => mkdir(folder, { recursive: true }),
+    expected: /^folder/,
+    create: () => mkdir(folder, { recursive: true }),
     remove: async () => {
       await rmdir(folder);
       await rmdir(DATA_ROOT).catch(() => undefined);
@@ -93,8 +93,8 @@ const PLANTS: readonly Plant[] = [
   },
   {
     what: 'a mount',
-    seen: /^mount seen by/,
-    plant: async () => {
+    expected: /^mount seen by/,
+    create: async () => {
       await mkdir(mountPoint, { recursive: true });
       await requireCommand(['mount', '-t', 'tmpfs', 'none', mountPoint]);
     },
@@ -105,46 +105,46 @@ const PLANTS: readonly Plant[] = [
   },
 ];
 
-describe('the search for leftovers', { skip }, () => {
-  for (const { what, seen, plant, remove } of PLANTS) {
+describe('findLeftovers', { skip }, () => {
+  for (const { what, expected, create, remove } of LEFTOVERS) {
     it(`finds ${what}`, async (t) => {
       if (what === 'a control group' && !(await readdir('/sys/fs/cgroup')).includes('pids')) {
         t.skip('control groups are of version 2');
         return;
       }
-      assert.deepEqual(await findLeftovers(PLANTED), []);
-      await plant();
+      assert.deepEqual(await findLeftovers(MARKS), []);
+      await create();
       try {
-        const found = await findLeftovers(PLANTED);
+        const found = await findLeftovers(MARKS);
         assert.ok(
-          found.some((line) => seen.test(line)),
+          found.some((line) => expected.test(line)),
           `${what} was missed: ${found.join('; ')}`,
         );
       } finally {
         await remove();
       }
-      assert.deepEqual(await findLeftovers(PLANTED), []);
+      assert.deepEqual(await findLeftovers(MARKS), []);
     });
   }
 
-  it('finds a process in mounts of its own', async () => {
+  it('finds a process in another mount namespace', async () => {
     const script =
       'mkdir -p /run/lock/$0/h1 && mount --bind /run/lock/$0/h1 /run/lock/$0/h1 && exec sleep 30';
-    const sleeping = runCommand(['timeout', '30', 'unshare', '--mount', 'sh', '-c', script, PLANTED.name]);
-    const isIt = async () =>
-      (await findLeftovers(PLANTED)).find((line) => /^mount seen by process/.test(line));
+    const sleeping = runCommand(['timeout', '30', 'unshare', '--mount', 'sh', '-c', script, MARKS.name]);
+    const findMount = async () =>
+      (await findLeftovers(MARKS)).find((line) => /^mount seen by process/.test(line));
     let line: string | undefined;
-    for (let attempt = 0; attempt < 100 && line === undefined; attempt++) line = await isIt();
+    for (let attempt = 0; attempt < 100 && line === undefined; attempt++) line = await findMount();
     const pid = Number(/process (\d+)/.exec(line ?? '')?.[1]);
     assert.ok(pid > 0, 'it was never found');
     process.kill(pid, 'SIGKILL');
     await sleeping;
-    await rm(`/run/lock/${PLANTED.name}`, { recursive: true });
-    assert.deepEqual(await findLeftovers(PLANTED), []);
+    await rm(`/run/lock/${MARKS.name}`, { recursive: true });
+    assert.deepEqual(await findLeftovers(MARKS), []);
   });
 });
 
-describe('a playground that is taken down', { skip }, () => {
+describe('removing a playground', { skip }, () => {
   const names: string[] = [];
 
   after(async () => {
@@ -162,7 +162,7 @@ describe('a playground that is taken down', { skip }, () => {
     return cluster;
   }
 
-  it('leaves nothing behind while a service runs', async () => {
+  it('leaves nothing behind while a service is running', async () => {
     const traces = await machineTraces();
     const cluster = await withService();
     const marks = { name: cluster.name, subnet: cluster.state.subnet };
@@ -193,14 +193,14 @@ describe('a playground that is taken down', { skip }, () => {
     const cluster = await withService();
     const marks = { name: cluster.name, subnet: cluster.state.subnet };
     const pids = await groupProcesses(await readHierarchies(), `${CGROUP_ROOT}/${cluster.name}`);
-    for (const pid of pids) if (random() < KILLED_SHARE) killIfThere(pid);
+    for (const pid of pids) if (random() < KILLED_SHARE) killProcess(pid);
     if (random() < KILLED_SHARE) await rm(join(RUN_ROOT, cluster.name, 'playground.json'));
     await cluster.close();
     assert.deepEqual(await findLeftovers(marks), []);
     assert.deepEqual(await machineTraces(), traces);
   });
 
-  it('leaves nothing behind when the command that brings it up is killed on its way', async (t) => {
+  it('leaves nothing behind after the start was interrupted', async (t) => {
     const random = randomNumbers(startingSeed(t));
     const name = `t-crash-${process.pid}`;
     names.push(name);
@@ -219,18 +219,18 @@ describe('a playground that is taken down', { skip }, () => {
   });
 });
 
-function killIfThere(pid: number): void {
+function killProcess(pid: number): void {
   try {
     process.kill(pid, 'SIGKILL');
   } catch {
-    // It died with another one.
+    // The process has already ended.
   }
 }
 
-/** The subnet of a playground that is coming up, as soon as it has chosen one. */
+/** Returns the subnet of a playground that is starting, as soon as it is known. */
 async function subnetOf(name: string): Promise<number> {
   let subnet = 0;
-  await eventually('the file that tells what the playground is', async () => {
+  await eventually('the configuration file of the playground', async () => {
     const text = await readFile(join(RUN_ROOT, name, 'playground.json'), 'utf8');
     subnet = (JSON.parse(text) as PlaygroundMarks).subnet;
     return '';

@@ -5,14 +5,14 @@ import { readHierarchies } from '../../cli/playground/cgroup.ts';
 import { requireCommand } from '../../cli/playground/command.ts';
 import { CGROUP_ROOT, DATA_ROOT, linkNames, RUN_ROOT } from '../../cli/playground/core/names.ts';
 
-/** What a playground can be recognised by. */
+/** The properties that identify a playground. */
 export interface PlaygroundMarks {
   readonly name: string;
-  /** Third number of its 172.30.x.0/24. */
+  /** The third number of its subnet 172.30.x.0/24. */
   readonly subnet: number;
 }
 
-/** Lines of a text that hold one of the marks. */
+/** Returns the lines that contain one of the marks. */
 function linesWith(text: string, marks: readonly string[]): readonly string[] {
   return text
     .split('\n')
@@ -20,8 +20,8 @@ function linesWith(text: string, marks: readonly string[]): readonly string[] {
     .map((line) => line.trim());
 }
 
-/** Before the name of what was looked at, after all that was said of it. */
-const END_OF_LOOK = '== ';
+/** Marks the end of each command's output, and precedes its name. */
+const END_MARK = '== ';
 
 async function groups({ name }: PlaygroundMarks): Promise<readonly string[]> {
   const paths = (await readHierarchies()).map(({ mountPoint }) => join(mountPoint, CGROUP_ROOT, name));
@@ -42,8 +42,8 @@ async function folders({ name }: PlaygroundMarks): Promise<readonly string[]> {
   return (await Promise.all(found)).flat();
 }
 
-/** What `read` answers; empty when the process has ended meanwhile. */
-function ofProcess(read: () => string): string {
+/** Returns the result of `read`, or an empty string if the process has ended. */
+function readProcess(read: () => string): string {
   try {
     return read();
   } catch {
@@ -52,24 +52,24 @@ function ofProcess(read: () => string): string {
 }
 
 /**
- * Of every process: by its groups, its command line, and what it sees mounted, in whatever namespace. There are
- * hundreds of them, and a promise for each file would cost more than all the files.
+ * Finds processes by cgroup, command line and mounts in all namespaces. Synchronous, because promises would take longer
+ * than reading hundreds of small files.
  */
 function processes({ name }: PlaygroundMarks): readonly string[] {
   const namespaces = new Set<string>();
   const findOf = (pid: string): readonly string[] => {
-    const read = (file: string) => ofProcess(() => readFileSync(`/proc/${pid}/${file}`, 'utf8'));
+    const read = (file: string) => readProcess(() => readFileSync(`/proc/${pid}/${file}`, 'utf8'));
     const words = read('cmdline').replaceAll('\0', ' ').trim();
     if (read('cgroup').includes(`/${CGROUP_ROOT}/${name}`)) {
-      // A dead process holds nothing; the machine's init has only not asked for its exit status yet.
+      // A zombie process holds no resources.
       return /^State:\s+[ZX]/m.test(read('status')) ? [] : [`process ${pid} in its groups: ${words}`];
     }
     const isNamed = [RUN_ROOT, DATA_ROOT].some((root) => words.includes(`${root}/${name}/`));
     if (isNamed) return [`process ${pid} that names its folders: ${words}`];
-    const namespace = ofProcess(() => readlinkSync(`/proc/${pid}/ns/mnt`));
+    const namespace = readProcess(() => readlinkSync(`/proc/${pid}/ns/mnt`));
     if (namespace === '' || namespaces.has(namespace)) return [];
     const mounts = read('mountinfo');
-    // Whoever ended just now said nothing about it.
+    // An empty result means that the process has ended.
     if (mounts !== '') namespaces.add(namespace);
     return linesWith(mounts, [`/${name}/`]).map((line) => `mount seen by process ${pid}: ${line}`);
   };
@@ -90,13 +90,13 @@ async function network({ name, subnet }: PlaygroundMarks): Promise<readonly stri
     neighbour: 'ip neigh show nud all',
     'nftables rule': 'nft list ruleset',
   };
-  const commands = Object.entries(looks).map(([what, command]) => `${command}; echo '${END_OF_LOOK}${what}'`);
-  const said = await requireCommand(['sh', '-ec', commands.join('\n')]);
+  const commands = Object.entries(looks).map(([what, command]) => `${command}; echo '${END_MARK}${what}'`);
+  const output = await requireCommand(['sh', '-ec', commands.join('\n')]);
   const found: string[] = [];
   let lines: string[] = [];
-  for (const line of said.split('\n')) {
-    if (line.startsWith(END_OF_LOOK)) {
-      const what = line.slice(END_OF_LOOK.length);
+  for (const line of output.split('\n')) {
+    if (line.startsWith(END_MARK)) {
+      const what = line.slice(END_MARK.length);
       found.push(...linesWith(lines.join('\n'), marks).map((each) => `${what}: ${each}`));
       lines = [];
     } else lines.push(line);
@@ -104,7 +104,7 @@ async function network({ name, subnet }: PlaygroundMarks): Promise<readonly stri
   return found;
 }
 
-/** nftables tables and links that Skep itself makes: on the machine they would come from a daemon that got out. */
+/** Returns nftables tables and links of Skep outside of playgrounds, which only a misplaced daemon would create. */
 export async function machineTraces(): Promise<readonly string[]> {
   const tables = linesWith(await requireCommand(['nft', 'list', 'tables']), ['skep']);
   const links = await requireCommand(['ip', '-o', 'link', 'show']);
@@ -114,7 +114,7 @@ export async function machineTraces(): Promise<readonly string[]> {
   ].sort();
 }
 
-/** Everything of a playground that is on the machine, by looking at the machine; empty when nothing is. */
+/** Returns all traces of a playground on the machine. */
 export async function findLeftovers(marks: PlaygroundMarks): Promise<readonly string[]> {
   const found = await Promise.all([groups, folders, processes, network].map((look) => look(marks)));
   return found.flat();

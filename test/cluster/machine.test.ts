@@ -17,9 +17,9 @@ import {
   tasksOf,
 } from './test-cluster.ts';
 
-/** Serves a page, and says in a file of its own that it was told to stop. */
+/** Serves a page, and creates a file when it receives the stop signal. */
 const PROGRAM =
-  'httpd -f -p 8080 -h /bin & trap "echo told > /out/$TASK; sleep 1; exit 0" TERM; while :; do sleep 0.1; done';
+  'httpd -f -p 8080 -h /bin & trap "echo stopped > /out/$TASK; sleep 1; exit 0" TERM; while :; do sleep 0.1; done';
 
 interface Row {
   readonly Check: string;
@@ -28,7 +28,7 @@ interface Row {
   readonly Remedy: string;
 }
 
-describe('a machine of a swarm', { skip }, () => {
+describe('a node of a swarm', { skip }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -50,7 +50,7 @@ describe('a machine of a swarm', { skip }, () => {
     return { exitCode, rows, ofNodes: rows.filter(({ Check }) => Check.startsWith('node ')) };
   };
 
-  it('finds every way to the other nodes open', async () => {
+  it('reports open connections to all other nodes', async () => {
     const { exitCode, rows, ofNodes } = await check('h1');
     assert.deepEqual(
       rows.filter(({ State }) => State === 'fails'),
@@ -65,7 +65,7 @@ describe('a machine of a swarm', { skip }, () => {
       assert.match(Found, /7946\/tcp, 2377\/tcp, 2378\/tcp, 4789\/udp with 1450/);
   });
 
-  it('names each way that a firewall closes, from both ends', async () => {
+  it('reports each port that a firewall blocks, on both nodes', async () => {
     const address = hostAddress(cluster.state.subnet, 'h1');
     const rules = [
       'add table inet closed',
@@ -75,24 +75,24 @@ describe('a machine of a swarm', { skip }, () => {
     ];
     await inHost('h2', rules.map((rule) => `nft '${rule}'`).join(' && '));
     try {
-      const [here, there] = await Promise.all([check('h1'), check('h2')]);
-      assert.equal(here.exitCode, 1);
-      const said = (rows: readonly Row[], node: string) =>
+      const [blocked, blocking] = await Promise.all([check('h1'), check('h2')]);
+      assert.equal(blocked.exitCode, 1);
+      const failures = (rows: readonly Row[], node: string) =>
         rows
           .filter(({ Check, State }) => Check === `node ${node}` && State === 'fails')
           .map(({ Found }) => Found);
       assert.match(
-        said(here.ofNodes, 'h2').join('; '),
+        failures(blocked.ofNodes, 'h2').join('; '),
         /does not answer on 7946\/tcp.*packets of 1450 bytes/,
       );
-      assert.match(said(there.ofNodes, 'h1').join('; '), /cannot reach this node on 7946\/tcp/);
-      assert.deepEqual(said(here.ofNodes, 'h3'), []);
+      assert.match(failures(blocking.ofNodes, 'h1').join('; '), /cannot reach this node on 7946\/tcp/);
+      assert.deepEqual(failures(blocked.ofNodes, 'h3'), []);
     } finally {
       await inHost('h2', 'nft delete table inet closed');
     }
   });
 
-  it('ends in order: out of the mesh, stop signal, grace, and the lead to others', async () => {
+  it('stops its tasks gracefully, and hands over the leadership', async () => {
     const mount = `type=bind,source=${cluster.folder},target=/out`;
     await requireSkep(
       ...[cluster, 'h1', 'service', 'create', '--quiet', '--name', 'web', '--mode', 'global'],
@@ -114,12 +114,12 @@ describe('a machine of a swarm', { skip }, () => {
       '1000',
     );
     const { id } = await nodeOf(cluster, 'h1');
-    // As systemd does after this exit code, the host leaves the daemon alone.
+    // Prevents the host from restarting the daemon, as systemd does with this exit code.
     await writeFile(join(hostPaths(cluster.name, 'h1').control, 'hold'), '');
     await requireSkep(cluster, 'h1', 'system', 'stop');
-    const own = tasks.filter(({ nodeId }) => nodeId === id).map((task) => task.id);
-    const told = (await readdir(cluster.folder)).filter((name) => own.includes(name));
-    assert.deepEqual(told, own);
+    const expected = tasks.filter(({ nodeId }) => nodeId === id).map((task) => task.id);
+    const stopped = (await readdir(cluster.folder)).filter((name) => expected.includes(name));
+    assert.deepEqual(stopped, expected);
     assert.deepEqual(await containersOn(cluster, 'h1'), []);
     await eventually('another manager leads', async () => {
       const { stdout } = await skep(cluster, 'h2', 'info', '--format', '{{.quorum.leaderId}}');
@@ -128,7 +128,7 @@ describe('a machine of a swarm', { skip }, () => {
     });
   });
 
-  it('runs everything again once it is back', async () => {
+  it('runs all containers again after its restart', async () => {
     await releaseDaemon(cluster.name, 'h1');
     await awaitUp(cluster, 'web', 3);
     await eventually('the container of the node runs', async () =>

@@ -8,27 +8,25 @@ import { createWriteLedger } from './write-ledger.ts';
 import { awaitAcknowledged, keepWriting, newTally, pick, type Random } from './writers.ts';
 
 const MANAGERS = 5;
-/** A minority: the others must go on. */
-const MOST_BROKEN = 2;
-/** Faults are others each time: many runs try many. The simulation has a hundred seeds of them in each. */
+/** Fewer than half, so that the others keep the quorum. */
+const MAX_BROKEN = 2;
+/** The faults are random, so that repeated runs cover many cases. The simulation covers many more. */
 const DURATION_MS = Number(process.env.SKEP_FAULTS_SECONDS ?? 15) * 1_000;
 const WRITERS = 3;
 const WRITE_PAUSE_MS = 50;
-/** Long enough to be noticed, and for elections; short enough for many of them. */
+/** Long enough for elections, and short enough for many faults in one run. */
 const SHORTEST_FAULT_MS = 300;
 const LONGEST_FAULT_MS = 4_000;
-const LONGEST_PEACE_MS = 1_500;
+const MAX_PAUSE_MS = 1_500;
 const DATA_LIMIT_BYTES = 192 * 1024 * 1024;
 
-/** Breaks one or two managers, each in its own way, for a while. */
+/** Causes a random fault on one or two managers, and ends it after a while. */
 async function oneRoundOfFaults(
   cluster: TestCluster,
   count: Record<Fault, number>,
   random: Random,
 ): Promise<void> {
-  const hosts = [...cluster.hosts]
-    .sort(() => random() - 0.5)
-    .slice(0, 1 + Math.floor(random() * MOST_BROKEN));
+  const hosts = [...cluster.hosts].sort(() => random() - 0.5).slice(0, 1 + Math.floor(random() * MAX_BROKEN));
   const broken = hosts.map((host) => ({ host, fault: pick(FAULTS, random) ?? 'kill' }));
   await Promise.all(
     broken.map(async ({ host, fault }) => {
@@ -38,10 +36,10 @@ async function oneRoundOfFaults(
   );
   await pause(SHORTEST_FAULT_MS + random() * (LONGEST_FAULT_MS - SHORTEST_FAULT_MS));
   await Promise.all(broken.map(({ host, fault }) => mendHost(cluster, host, fault)));
-  await pause(random() * LONGEST_PEACE_MS);
+  await pause(random() * MAX_PAUSE_MS);
 }
 
-describe('a minority of managers that fails', { skip, timeout: DURATION_MS + 240_000 }, () => {
+describe('a minority of failing managers', { skip, timeout: DURATION_MS + 240_000 }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -50,7 +48,7 @@ describe('a minority of managers that fails', { skip, timeout: DURATION_MS + 240
 
   after(() => cluster?.close());
 
-  it('loses no acknowledged write, and all managers agree in the end', async (t) => {
+  it('causes no loss of acknowledged writes, and all managers agree in the end', async (t) => {
     const random = randomNumbers(startingSeed(t));
     const ledger = createWriteLedger();
     const faults = Object.fromEntries(FAULTS.map((fault) => [fault, 0])) as Record<Fault, number>;

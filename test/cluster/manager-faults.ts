@@ -11,7 +11,7 @@ import {
 } from '../../cli/playground/playground.ts';
 import type { TestCluster } from './test-cluster.ts';
 
-/** What can be wrong with a host, beside being gone for good. */
+/** The temporary faults of a host. */
 export const FAULTS = ['kill', 'cut', 'cut inbound', 'cut outbound', 'pause', 'full disk'] as const;
 export type Fault = (typeof FAULTS)[number];
 
@@ -21,7 +21,7 @@ function fillerOf(cluster: TestCluster, host: string): string {
   return join(hostPaths(cluster.name, host).data, 'filler');
 }
 
-/** Writes until nothing fits any more, whatever the daemon removes meanwhile. */
+/** Writes until the disk is full, even while the daemon removes files. */
 async function fillDisk(cluster: TestCluster, host: string): Promise<void> {
   if (cluster.state.dataLimitBytes === undefined)
     throw new Error(`${host} has no disk of its own to be filled`);
@@ -35,7 +35,7 @@ async function fillDisk(cluster: TestCluster, host: string): Promise<void> {
   }
 }
 
-/** Makes something be wrong with a host. */
+/** Causes a fault on a host. */
 export async function breakHost(cluster: TestCluster, host: string, fault: Fault): Promise<void> {
   const { name } = cluster;
   switch (fault) {
@@ -54,7 +54,7 @@ export async function breakHost(cluster: TestCluster, host: string, fault: Fault
   }
 }
 
-/** Makes it right again. */
+/** Ends a fault on a host. */
 export async function mendHost(cluster: TestCluster, host: string, fault: Fault): Promise<void> {
   const { name } = cluster;
   switch (fault) {

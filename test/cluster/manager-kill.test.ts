@@ -9,9 +9,9 @@ import {
   bringUp,
   containersOf,
   eventually,
+  formatContainer,
+  formatTask,
   pause,
-  sayContainer,
-  sayTask,
   skip,
   type TestCluster,
   tasksOf,
@@ -20,14 +20,14 @@ import { createWriteLedger, type WriteLedger } from './write-ledger.ts';
 import { newSpec, type Random, writeUntil } from './writers.ts';
 
 const MANAGER = 'h1';
-/** At other moments each time: many runs try many. */
+/** The kills happen at random times, so that repeated runs cover many cases. */
 const KILLS = 5;
-/** Writers that each wait for the answer to one write before they send the next. */
+/** Concurrent writers. Each waits for the response before its next write. */
 const WRITERS = 3;
-/** The kill comes within this time after the writers began; writes take a few milliseconds. */
+/** The maximum time before the kill. A write takes a few milliseconds. */
 const MAX_DELAY_MS = 300;
 
-/** Writes until the manager is killed under the writers' hands; a refused write would be a failure of its own. */
+/** Writes until the manager is killed during a write. Fails if a write is refused before that. */
 async function writeUnderKill(cluster: TestCluster, ledger: WriteLedger, random: Random): Promise<void> {
   let killed = false;
   const writers = Array.from({ length: WRITERS }, (_, writer) =>
@@ -45,7 +45,7 @@ async function writeUnderKill(cluster: TestCluster, ledger: WriteLedger, random:
   await releaseDaemon(cluster.name, MANAGER);
 }
 
-/** What is wrong with the tasks, given what every service is wanted to be; empty once all is settled. */
+/** Returns the differences between the tasks and the wanted services, or an empty string. */
 function taskProblem(wanted: ReadonlyMap<string, ServiceSpec>, tasks: readonly Task[]): string {
   const problems: string[] = [];
   for (const [name, { mode }] of wanted) {
@@ -60,13 +60,13 @@ function taskProblem(wanted: ReadonlyMap<string, ServiceSpec>, tasks: readonly T
   for (const task of tasks) {
     const settled =
       task.desiredState === 'RUNNING' ? task.status.state === 'RUNNING' : isTerminal(task.status.state);
-    if (!settled) problems.push(sayTask(task));
-    if (!wanted.has(task.serviceName)) problems.push(`${sayTask(task)} is of no service`);
+    if (!settled) problems.push(formatTask(task));
+    if (!wanted.has(task.serviceName)) problems.push(`${formatTask(task)} is of no service`);
   }
   return problems.join('; ');
 }
 
-describe('a manager that is killed', { skip }, () => {
+describe('a manager that is killed during writes', { skip }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -84,11 +84,11 @@ describe('a manager that is killed', { skip }, () => {
     const ids = new Set((await tasksOf(cluster, service)).map(({ id }) => id));
     return (await containersOf(cluster))
       .filter(({ id }) => ids.has(id))
-      .map(sayContainer)
+      .map(formatContainer)
       .sort();
   }
 
-  it(`keeps every acknowledged write, doubles no task and stops no container over ${KILLS} kills`, async (t) => {
+  it(`keeps acknowledged writes, and neither duplicates tasks nor stops containers, over ${KILLS} kills`, async (t) => {
     const random = randomNumbers(startingSeed(t));
     const ledger = createWriteLedger();
     const steady = newSpec('steady', 0, 4);

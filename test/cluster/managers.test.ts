@@ -10,8 +10,8 @@ import {
   containersOf,
   createWeb,
   eventually,
+  formatContainer,
   requireSkep,
-  sayContainer,
   skep,
   skip,
   type TestCluster,
@@ -20,7 +20,7 @@ import {
 const MANAGERS = ['h1', 'h2', 'h3'];
 const WORKER = 'h4';
 
-function partOf({ spec, manager }: Node): string {
+function roleOf({ spec, manager }: Node): string {
   if (manager === undefined) return spec.role;
   return manager.leader ? 'leader' : manager.reachability;
 }
@@ -30,24 +30,24 @@ describe('a swarm of three managers and a worker', { skip }, () => {
 
   before(async () => {
     cluster = await bringUp('managers', { managers: 3, workers: 1 });
-    // A node whose daemon is held is silent for longer where the machine is busy, and its tasks are to stay.
+    // A longer heartbeat prevents the managers from replacing tasks while a daemon is stopped.
     await requireSkep(cluster, 'h1', 'swarm', 'update', '--dispatcher-heartbeat', '20s');
   });
 
   after(() => cluster?.close());
 
-  /** What each host is, by the word of one of them. */
-  async function partsBy(host: string): Promise<Readonly<Record<string, string>>> {
+  /** Returns the role of each host, according to one of them. */
+  async function rolesFrom(host: string): Promise<Readonly<Record<string, string>>> {
     const { nodes } = await ask(cluster, (call) => call.listNodes({}), host);
-    return Object.fromEntries(nodes.map((node) => [node.description?.hostname, partOf(node)]));
+    return Object.fromEntries(nodes.map((node) => [node.description?.hostname, roleOf(node)]));
   }
 
-  async function awaitParts(by: string, wanted: Readonly<Record<string, string>>): Promise<void> {
-    await eventually(`by the word of ${by}: ${JSON.stringify(wanted)}`, async () => {
-      const parts = await partsBy(by);
-      return Object.entries(wanted).every(([host, part]) => parts[host] === part)
+  async function awaitRoles(by: string, wanted: Readonly<Record<string, string>>): Promise<void> {
+    await eventually(`roles according to ${by}: ${JSON.stringify(wanted)}`, async () => {
+      const roles = await rolesFrom(by);
+      return Object.entries(wanted).every(([host, role]) => roles[host] === role)
         ? ''
-        : JSON.stringify(parts);
+        : JSON.stringify(roles);
     });
   }
 
@@ -55,8 +55,8 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     let found: string | undefined;
     await eventually('a leader', async () => {
       for (const host of MANAGERS) {
-        const parts = await partsBy(host).catch(() => ({}));
-        found = Object.entries(parts).find(([, part]) => part === 'leader')?.[0];
+        const roles = await rolesFrom(host).catch(() => ({}));
+        found = Object.entries(roles).find(([, role]) => role === 'leader')?.[0];
         if (found !== undefined) return '';
       }
       return 'nobody leads';
@@ -66,7 +66,7 @@ describe('a swarm of three managers and a worker', { skip }, () => {
 
   const others = (host: string) => MANAGERS.filter((other) => other !== host);
 
-  it('gives the same answer whichever manager is asked', async () => {
+  it('responds equally on all managers', async () => {
     const running = await createWeb(cluster, 4, 'h3');
     assert.equal(new Set(running.map(({ nodeId }) => nodeId)).size, 4);
     const seen = await Promise.all(
@@ -78,7 +78,7 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     assert.match(refused.stderr, /not a swarm manager/);
   });
 
-  it('shows a write on another manager as soon as it is acknowledged', async () => {
+  it('shows a write on other managers as soon as it is acknowledged', async () => {
     for (let label = 1; label <= 20; label++) {
       const [writer = 'h1', reader = 'h2'] = [MANAGERS[label % 3], MANAGERS[(label + 1) % 3]];
       await ask(
@@ -95,29 +95,29 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     }
   });
 
-  it('goes on when its leader is killed, without touching a container', async () => {
+  it('keeps working and keeps its containers when the leader is killed', async () => {
     const first = await leader();
     const [witness = 'h2'] = others(first);
-    const containers = (await containersOf(cluster)).map(sayContainer).sort();
+    const containers = (await containersOf(cluster)).map(formatContainer).sort();
     assert.equal(containers.length, 4);
     await killDaemon(cluster.name, first, { hold: true });
     await requireSkep(cluster, witness, 'network', 'create', 'after-kill');
-    await eventually('the loss is seen', async () => {
-      const parts = await partsBy(witness);
-      return parts[first] === 'unreachable' ? '' : JSON.stringify(parts);
+    await eventually('the manager is shown as unreachable', async () => {
+      const roles = await rolesFrom(witness);
+      return roles[first] === 'unreachable' ? '' : JSON.stringify(roles);
     });
     await releaseDaemon(cluster.name, first);
-    await awaitParts(witness, { [first]: 'reachable' });
+    await awaitRoles(witness, { [first]: 'reachable' });
     await awaitUp(cluster, 'web', 4);
-    assert.deepEqual((await containersOf(cluster)).map(sayContainer).sort(), containers);
+    assert.deepEqual((await containersOf(cluster)).map(formatContainer).sort(), containers);
     assert.match(await requireSkep(cluster, first, 'network', 'ls'), /after-kill/);
   });
 
-  it('replaces its root certificate though its leader is lost meanwhile, without touching a container', async () => {
+  it('completes a rotation of the root certificate despite the loss of the leader', async () => {
     const first = await leader();
     const [witness = 'h2'] = others(first);
     const root = await requireSkep(cluster, witness, 'swarm', 'ca');
-    const containers = (await containersOf(cluster)).map(sayContainer).sort();
+    const containers = (await containersOf(cluster)).map(formatContainer).sort();
     await requireSkep(cluster, witness, 'swarm', 'ca', '--rotate', '--detach');
     await killDaemon(cluster.name, first, { hold: true });
     await releaseDaemon(cluster.name, first);
@@ -127,15 +127,15 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     });
     for (const host of MANAGERS) await requireSkep(cluster, host, 'network', 'create', `by-${host}`);
     await awaitUp(cluster, 'web', 4);
-    assert.deepEqual((await containersOf(cluster)).map(sayContainer).sort(), containers);
+    assert.deepEqual((await containersOf(cluster)).map(formatContainer).sort(), containers);
   });
 
-  it('makes a worker of its leader, which hands over first', async () => {
+  it('can demote its leader, which first hands over', async () => {
     const first = await leader();
     const [witness = 'h2', third = 'h3'] = others(first);
     await requireSkep(cluster, witness, 'node', 'demote', first);
-    await awaitParts(witness, { [first]: 'worker' });
-    assert.equal((await partsBy(witness))[WORKER], 'worker');
+    await awaitRoles(witness, { [first]: 'worker' });
+    assert.equal((await rolesFrom(witness))[WORKER], 'worker');
     await eventually('the demoted node answers as a worker', async () => {
       const { exitCode, stderr } = await skep(cluster, first, 'node', 'ls');
       return exitCode === 1 && /not a swarm manager/.test(stderr) ? '' : stderr;
@@ -143,26 +143,26 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     const refused = await killAndDemote(third, witness);
     assert.match(refused, /quorum|majority/);
     await requireSkep(cluster, witness, 'node', 'promote', first);
-    await awaitParts(witness, { [first]: 'reachable' });
-    await eventually('a vote for all three', async () => {
+    await awaitRoles(witness, { [first]: 'reachable' });
+    await eventually('all three managers can vote', async () => {
       const info = await requireSkep(cluster, witness, 'info');
       return (info.match(/\(voter/g) ?? []).length === 3 ? '' : info;
     });
   });
 
-  /** With one of two managers down, the other cannot let it go: it would have to agree. */
+  /** Demotes one of two managers while the other is down, which must fail because there is no quorum. */
   async function killAndDemote(broken: string, by: string): Promise<string> {
     await killDaemon(cluster.name, broken, { hold: true });
     const { exitCode, stderr } = await skep(cluster, by, 'node', 'demote', by);
     assert.equal(exitCode, 1);
     await releaseDaemon(cluster.name, broken);
-    await awaitParts(by, { [broken]: 'reachable' }).catch(() => awaitParts(by, { [broken]: 'leader' }));
+    await awaitRoles(by, { [broken]: 'reachable' }).catch(() => awaitRoles(by, { [broken]: 'leader' }));
     return stderr;
   }
 
-  it('says what is missing when most of its managers are down, and goes on once they are back', async () => {
+  it('explains a lost quorum, and works again after the managers return', async () => {
     const [up = 'h1', ...down] = MANAGERS;
-    const containers = (await containersOf(cluster)).map(sayContainer).sort();
+    const containers = (await containersOf(cluster)).map(formatContainer).sort();
     await Promise.all(down.map((host) => killDaemon(cluster.name, host, { hold: true })));
     const { exitCode, stderr } = await skep(cluster, up, 'network', 'create', 'never');
     assert.equal(exitCode, 1);
@@ -175,10 +175,10 @@ describe('a swarm of three managers and a worker', { skip }, () => {
     await Promise.all(down.map((host) => releaseDaemon(cluster.name, host)));
     await requireSkep(cluster, up, 'network', 'create', 'again');
     await awaitUp(cluster, 'web', 4);
-    assert.deepEqual((await containersOf(cluster)).map(sayContainer).sort(), containers);
+    assert.deepEqual((await containersOf(cluster)).map(formatContainer).sort(), containers);
   });
 
-  it('finds a manager again whose address changed while it was off', async () => {
+  it('accepts a manager whose address changed while it was down', async () => {
     const host = 'h3';
     const [witness = 'h1'] = others(host);
     const old = hostAddress(cluster.state.subnet, host);
@@ -197,16 +197,16 @@ describe('a swarm of three managers and a worker', { skip }, () => {
       const info = await requireSkep(cluster, witness, 'info');
       return info.includes(`${fresh}:2378`) && info.includes(`${fresh}:2377`) ? '' : info;
     });
-    await awaitParts(witness, { [host]: 'reachable' }).catch(() => awaitParts(witness, { [host]: 'leader' }));
+    await awaitRoles(witness, { [host]: 'reachable' }).catch(() => awaitRoles(witness, { [host]: 'leader' }));
     await requireSkep(cluster, host, 'network', 'create', 'from-the-new-address');
   });
 
-  it('lets a manager leave by force, and goes on with the two that remain', async () => {
+  it('keeps working with two managers after the third leaves with --force', async () => {
     const refused = await skep(cluster, 'h3', 'swarm', 'leave');
     assert.equal(refused.exitCode, 1);
     assert.match(refused.stderr, /one of 3 managers/);
     await requireSkep(cluster, 'h3', 'swarm', 'leave', '--force');
-    await awaitParts('h1', { h3: 'worker' });
+    await awaitRoles('h1', { h3: 'worker' });
     await requireSkep(cluster, 'h2', 'network', 'create', 'by-two');
     await eventually('two votes', async () => {
       const info = await requireSkep(cluster, await leader(), 'info');

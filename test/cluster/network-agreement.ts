@@ -12,13 +12,13 @@ import { DEFAULT_DATA_PATH_PORT } from '../../lib/defaults.ts';
 import type { AssignmentItem, NetworkState } from '../../lib/domain/assignment.ts';
 import { networkItems } from '../../manager/dispatcher/core/assignment-set.ts';
 import { stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';
-import { sendFrames } from '../agent/network/lasting-sender.ts';
+import { sendFrames } from '../agent/network/netlink-sender.ts';
 import { compileSender, readAnswers } from '../agent/network/overlay-hosts.ts';
 import { ask, type TestCluster } from './test-cluster.ts';
 
-const REPAIRED = 'The kernel had lost or changed parts of the network';
+const REPAIRED = 'Repaired parts of the network that another program had removed';
 
-/** The network state that the store's content stands for, made from what a manager answers. */
+/** Returns the expected network state, calculated from the objects of a manager. */
 export async function networkStateOfStore(cluster: TestCluster, manager: string): Promise<NetworkState> {
   const everything = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
   const lists = await ask(
@@ -34,13 +34,13 @@ export async function networkStateOfStore(cluster: TestCluster, manager: string)
   const objects = [...lists.nodes, ...lists.services, ...lists.networks, ...lists.tasks];
   const view = viewOfState(stateFromObjects(objects, 0));
   const items = [...networkItems(view).values()];
-  const ofKind = <Kind extends AssignmentItem['kind']>(kind: Kind) =>
+  const itemsOf = <Kind extends AssignmentItem['kind']>(kind: Kind) =>
     items.filter((item): item is Extract<AssignmentItem, { kind: Kind }> => item.kind === kind);
   return {
-    peers: ofKind('peer'),
-    networks: ofKind('network'),
-    balancers: ofKind('balancer'),
-    backends: ofKind('backend'),
+    peers: itemsOf('peer'),
+    networks: itemsOf('network'),
+    balancers: itemsOf('balancer'),
+    backends: itemsOf('backend'),
   };
 }
 
@@ -58,8 +58,7 @@ function senderOf(program: string, pid: number): SendNetlink {
 }
 
 /**
- * What differs on each node between its kernel and the store: routes, rules, neighbours, forwarding entries, addresses and
- * devices, every element of the ruleset, and connections to addresses that no task has. Empty when they agree.
+ * Returns the differences between the kernel of each node and the store, and connections to addresses without a task.
  */
 export async function disagreements(cluster: TestCluster, manager: string): Promise<readonly string[]> {
   const program = compileSender(cluster.folder);
@@ -107,7 +106,7 @@ async function meshDifference(
   ]);
 }
 
-/** What the daemons say that their regular comparing had to repair since they started; it should never have to. */
+/** Returns log lines about repaired parts of the network. Any such repair is an error. */
 export async function repairs(cluster: TestCluster): Promise<readonly string[]> {
   const found = cluster.hosts.map(async (host) => {
     const text = await readFile(hostPaths(cluster.name, host).log, 'utf8').catch(() => '');

@@ -3,21 +3,21 @@ import { startHost, stopHost } from '../../cli/playground/playground.ts';
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_DOWN } from '../../lib/defaults.ts';
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { LOSS_MS, RETURN_MS, type TrialEvent } from './network-verdict.ts';
-import { ask, eventually, isUp, requireSkep, sayTask, type TestCluster } from './test-cluster.ts';
+import { ask, eventually, formatTask, isUp, requireSkep, type TestCluster } from './test-cluster.ts';
 
-/** What a trial does to its cluster. */
+/** The possible changes of a trial. */
 export const CHANGES = ['scale up', 'scale down', 'update', 'drain', 'power cut', ...FAULTS] as const;
 export type Change = (typeof CHANGES)[number];
 
-/** A host stays away for between as long and three times as long, with a heartbeat each second: both less and more than it takes to call it down. */
-const AWAY_MS = 2_500;
-/** More than the time in which a failure counts as explained, so that each failure has one explanation. */
+/** A host is away for one to three times this period, so that it is sometimes marked as down. */
+const MIN_LOSS_MS = 2_500;
+/** Longer than the time in which failures are attributed to a loss, so that each failure belongs to only one loss. */
 const REST_AFTER_LOSS_MS = RETURN_MS + 1_000;
 
-/** These end the daemon. */
-const DEADLY: readonly Change[] = ['power cut', 'kill'];
+/** Changes that end the daemon. */
+const ENDS_DAEMON: readonly Change[] = ['power cut', 'kill'];
 
-/** A service of the trial: how many tasks it has now, and between how many it may be scaled. */
+/** A service with its current number of tasks and the range for scaling. */
 export interface TrialService {
   readonly name: string;
   replicas: number;
@@ -30,13 +30,13 @@ export interface TrialCluster {
   readonly cluster: TestCluster;
   readonly managers: readonly string[];
   readonly services: readonly TrialService[];
-  /** Tasks that run once on each node. */
+  /** The name of a service with one task on each node. */
   readonly globalService: string;
-  /** The manager that leads is not lost. */
+  /** Whether the leader is excluded from losses. */
   readonly sparesLeader: boolean;
-  /** Hosts whose daemons live from the beginning to the end, whatever else happens to them. */
+  /** Hosts whose daemons are never ended. */
   readonly steadyHosts: readonly string[];
-  /** Between the heartbeats of a node: three missed ones call it down. */
+  /** The heartbeat period of the nodes. A node is marked as down after three missed heartbeats. */
   readonly heartbeatMs: number;
   readonly random: () => number;
   readonly pause: (durationMs: number) => Promise<void>;
@@ -48,7 +48,7 @@ function pickOf<Item>(trial: TrialCluster, items: readonly Item[]): Item {
   return item;
 }
 
-/** Waits until every service has its tasks, none on the hosts `without`, and nothing of the past goes on. */
+/** Waits until every service has all its tasks, none of them on the hosts `without`. */
 export async function awaitAllUp(
   trial: TrialCluster,
   manager: string,
@@ -73,7 +73,7 @@ export async function awaitAllUp(
     const late = tasks.filter(
       (task) => wanted.has(task.serviceName) && task.desiredState === 'RUNNING' && !isUp(task),
     );
-    return [...wrong, ...late.slice(0, 3).map(sayTask)].join('; ');
+    return [...wrong, ...late.slice(0, 3).map(formatTask)].join('; ');
   });
 }
 
@@ -127,25 +127,25 @@ function awaitNodes({ cluster }: TrialCluster, manager: string): Promise<void> {
   );
 }
 
-function isToBeLost(trial: TrialCluster, host: string, leader: string, change: Change): boolean {
+function mayBeLost(trial: TrialCluster, host: string, leader: string, change: Change): boolean {
   if (trial.sparesLeader && host === leader) return false;
-  return !(DEADLY.includes(change) && trial.steadyHosts.includes(host));
+  return !(ENDS_DAEMON.includes(change) && trial.steadyHosts.includes(host));
 }
 
-/** Takes a host away, or a part of it, and gives it back; the event lasts until it is back. */
+/** Causes a loss or fault of a host, and waits until the host has recovered. */
 async function lose(trial: TrialCluster, change: 'power cut' | Fault): Promise<TrialEvent> {
   const { cluster } = trial;
   const leader = await leaderOf(trial);
   const host = pickOf(
     trial,
-    cluster.hosts.filter((candidate) => isToBeLost(trial, candidate, leader, change)),
+    cluster.hosts.filter((candidate) => mayBeLost(trial, candidate, leader, change)),
   );
   const manager = pickOf(
     trial,
     trial.managers.filter((candidate) => candidate !== host),
   );
   const durationMs =
-    (AWAY_MS * (1 + trial.random() * 2) * trial.heartbeatMs) / DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs;
+    (MIN_LOSS_MS * (1 + trial.random() * 2) * trial.heartbeatMs) / DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs;
   const startMs = Date.now();
   try {
     await (change === 'power cut' ? stopHost(cluster.name, host) : breakHost(cluster, host, change));
@@ -159,15 +159,15 @@ async function lose(trial: TrialCluster, change: 'power cut' | Fault): Promise<T
   await awaitAllUp(trial, manager);
   const part = host === leader ? ', the leader,' : '';
   const what = `${change} of ${host}${part} for ${(durationMs / 1_000).toFixed(1)} s`;
-  // Nothing that runs needs the disk: a full one explains no failed request.
+  // Running tasks do not write to the disk, so this fault cannot cause failed requests.
   if (change === 'full disk') return { what, startMs, endMs };
-  const runsOn = change === 'kill' || change === 'pause';
-  const feltMs =
+  const onlyDaemon = change === 'kill' || change === 'pause';
+  const effectMs =
     LOSS_MS + HEARTBEATS_BEFORE_DOWN * (trial.heartbeatMs - DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs);
-  return { what, lost: host, dies: change === 'power cut', runsOn, feltMs, startMs, endMs };
+  return { what, lost: host, losesPower: change === 'power cut', onlyDaemon, effectMs, startMs, endMs };
 }
 
-/** Carries out one change and waits until the cluster is whole again. */
+/** Makes one change, and waits until the cluster is stable again. */
 export async function carryOut(trial: TrialCluster, change: Change): Promise<TrialEvent> {
   const startMs = Date.now();
   const make = () => {
@@ -190,7 +190,7 @@ export async function carryOut(trial: TrialCluster, change: Change): Promise<Tri
   return { what: made, startMs, endMs: Date.now() };
 }
 
-/** Makes every node and service what it is to be, whatever a change that went wrong has left. */
+/** Restores all nodes and services after a failed change. */
 export async function settle(trial: TrialCluster): Promise<void> {
   const { cluster, services } = trial;
   await awaitNodes(trial, 'h1');

@@ -21,16 +21,16 @@ import {
 } from './test-cluster.ts';
 import { compileTraffic, SERVER_PORT, TRAFFIC, trafficMount } from './traffic-program.ts';
 
-/** API and raft of managers, and images from node to node. */
+/** The ports of the API, of Raft, and for image transfers. */
 const NODE_PORTS = [2377, 2378, 7946];
 const GATEWAY = '169.254.1.1';
 const LISTENER_PORT = 9999;
 const OUTSIDE_PORT = 9000;
-/** Time for a datagram that is on its way. */
+/** The maximum time until a datagram arrives. */
 const ARRIVAL_MS = 400;
 
-/** A task of the trial and what it can be met at. */
-interface Party {
+/** A task, with the addresses at which others could reach it. */
+interface Peer {
   readonly name: string;
   readonly host: string;
   readonly address: string;
@@ -40,13 +40,13 @@ interface Party {
 let cluster: TestCluster;
 let program: string;
 const children: ChildProcess[] = [];
-/** Task ids by service. */
+/** The task ID of each service. */
 const ids = new Map<string, string>();
 
-/** attacker and friend share a network over two hosts; near and far share another one; inner is on an internal one. */
-const parties = new Map<string, Party>();
-const party = (name: string): Party => {
-  const found = parties.get(name);
+/** attacker and friend share a network on two hosts, near and far another one. inner is on an internal network. */
+const peers = new Map<string, Peer>();
+const peer = (name: string): Peer => {
+  const found = peers.get(name);
   assert.ok(found !== undefined, `${name} runs`);
   return found;
 };
@@ -63,12 +63,12 @@ async function start(name: string, network: string, host: string): Promise<void>
   const service = await serviceOf(cluster, name);
   const address = task?.attachments[0]?.address ?? '';
   ids.set(name, task?.id ?? '');
-  parties.set(name, { name, host, address, vip: service.endpoint?.vips[0]?.address ?? '' });
+  peers.set(name, { name, host, address, vip: service.endpoint?.vips[0]?.address ?? '' });
 }
 
-/** What each attempt of a task came to: the lines that `traffic` printed, by the words of the attempt. All at once. */
-async function attempts(from: string, tries: readonly string[]): Promise<ReadonlyMap<string, string>> {
-  const lines = tries.map((words) => `(echo "${words}=$(${TRAFFIC} ${words} 2>&1)") &`);
+/** Runs `traffic` with each of these arguments at the same time, and returns the outputs. */
+async function attempts(from: string, commands: readonly string[]): Promise<ReadonlyMap<string, string>> {
+  const lines = commands.map((words) => `(echo "${words}=$(${TRAFFIC} ${words} 2>&1)") &`);
   const text = await requireSkep(cluster, 'h1', 'exec', `${from}.1`, 'sh', '-c', `${lines.join('\n')}\nwait`);
   return new Map(
     text
@@ -83,34 +83,34 @@ async function attempts(from: string, tries: readonly string[]): Promise<Readonl
 
 const tcp = (address: string, port = SERVER_PORT) => `tcp ${address} ${port}`;
 
-/** Asserts of a batch of attempts which ones come through, and that all others do not. */
-async function reaches(from: string, allowed: readonly string[], refused: readonly string[]): Promise<void> {
-  const outcomes = await attempts(from, [...allowed, ...refused]);
+/** Asserts that exactly the allowed attempts succeed. */
+async function checkOpen(from: string, allowed: readonly string[], closed: readonly string[]): Promise<void> {
+  const outcomes = await attempts(from, [...allowed, ...closed]);
   const open = [...outcomes].filter(([, outcome]) => outcome === 'open').map(([words]) => words);
   assert.deepEqual(open.sort(), [...allowed].sort(), JSON.stringify([...outcomes]));
-  assert.equal(outcomes.size, allowed.length + refused.length, 'every attempt has an outcome');
+  assert.equal(outcomes.size, allowed.length + closed.length, 'every attempt has an outcome');
 }
 
-/** Listens for datagrams in a task; answers with what has come, as lines of source and word. */
+/** Listens for datagrams in a task. The returned function lists those that have arrived. */
 async function listenIn(name: string): Promise<() => readonly string[]> {
-  const { host } = party(name);
+  const { host } = peer(name);
   const container = (await containersOn(cluster, host)).find(({ id }) => ids.get(name) === id);
   assert.ok(container !== undefined, `${name} has a container`);
   const argv = ['--target', String(container.pid), '--net', program, 'listen', String(LISTENER_PORT)];
   const child = spawn('nsenter', argv, { stdio: ['ignore', 'pipe', 'inherit'] });
   children.push(child);
-  let heard = '';
+  let output = '';
   child.stdout.on('data', (text: Buffer) => {
-    heard += text.toString();
+    output += text.toString();
   });
-  await eventually(`${name} listens`, async () => (heard.startsWith('ready') ? '' : 'not yet'));
-  return () => heard.trim().split('\n').slice(1);
+  await eventually(`${name} listens`, async () => (output.startsWith('ready') ? '' : 'not yet'));
+  return () => output.trim().split('\n').slice(1);
 }
 
-describe('what tasks cannot reach', { skip }, () => {
+describe('the isolation of tasks', { skip }, () => {
   let routers: readonly string[] = [];
-  let friendHears: () => readonly string[] = () => [];
-  let farHears: () => readonly string[] = () => [];
+  let friendLog: () => readonly string[] = () => [];
+  let farLog: () => readonly string[] = () => [];
 
   before(async () => {
     cluster = await bringUp('isolation', { managers: 1, workers: 1 });
@@ -129,12 +129,12 @@ describe('what tasks cannot reach', { skip }, () => {
     routers = await Promise.all(
       cluster.hosts.map(async (host) => (await nodeOf(cluster, host)).routerAddress),
     );
-    friendHears = await listenIn('friend');
-    farHears = await listenIn('far');
+    friendLog = await listenIn('friend');
+    farLog = await listenIn('far');
     const outside = await spawnInHost(cluster.name, CLIENT_HOST, [program, 'serve', String(OUTSIDE_PORT)]);
     children.push(outside);
-    await eventually('all can be reached that should be', async () => {
-      const outcomes = await attempts('attacker', [tcp(party('friend').address)]);
+    await eventually('the task in the same network is reachable', async () => {
+      const outcomes = await attempts('attacker', [tcp(peer('friend').address)]);
       return [...outcomes.values()].join() === 'open' ? '' : JSON.stringify([...outcomes]);
     });
   });
@@ -144,8 +144,8 @@ describe('what tasks cannot reach', { skip }, () => {
     await cluster?.close();
   });
 
-  // A node's own address on its network is reached as any other machine there, by tasks that may go out at all.
-  it('keeps the ports of nodes from the overlay: by router, gateway, VIP or a neighbour', async () => {
+  // Tasks with external access can reach a node's address on its physical network, like any other machine.
+  it('blocks the ports of nodes through addresses of the overlay', async () => {
     const { stdout } = await execInHost(cluster.name, CLIENT_HOST, [
       program,
       'tcp',
@@ -153,53 +153,53 @@ describe('what tasks cannot reach', { skip }, () => {
       '2377',
     ]);
     assert.equal(stdout.trim(), 'open', 'a manager can be reached where it should be');
-    const around = [
+    const addresses = [
       ...routers,
       GATEWAY,
-      ...['friend', 'near', 'far'].flatMap((name) => [party(name).address, party(name).vip]),
+      ...['friend', 'near', 'far'].flatMap((name) => [peer(name).address, peer(name).vip]),
     ];
-    await reaches(
+    await checkOpen(
       'attacker',
-      [tcp(GATEWAY, 53), tcp(party('friend').address)],
-      around.flatMap((address) => NODE_PORTS.map((port) => tcp(address, port))),
+      [tcp(GATEWAY, 53), tcp(peer('friend').address)],
+      addresses.flatMap((address) => NODE_PORTS.map((port) => tcp(address, port))),
     );
   });
 
-  it('keeps tasks and virtual addresses of other networks apart, on the same host too', async () => {
-    const { friend, ...strangers } = Object.fromEntries(parties);
+  it('blocks tasks and virtual addresses of other networks, even on the same host', async () => {
+    const { friend, ...strangers } = Object.fromEntries(peers);
     const others = [strangers.near, strangers.far, strangers.inner, strangers['inner-far']];
-    await reaches(
+    await checkOpen(
       'attacker',
       [tcp(friend?.address ?? ''), tcp(friend?.vip ?? '')],
       others.flatMap((other) => [tcp(other?.address ?? ''), tcp(other?.vip ?? '')]),
     );
-    await reaches('near', [tcp(party('far').address)], [tcp(party('attacker').address)]);
+    await checkOpen('near', [tcp(peer('far').address)], [tcp(peer('attacker').address)]);
   });
 
-  it('lets nobody out of an internal network, nor in', async () => {
+  it('blocks connections between an internal network and the outside', async () => {
     const outside = tcp(hostAddress(CLIENT_HOST), OUTSIDE_PORT);
-    await reaches('attacker', [outside], []);
+    await checkOpen('attacker', [outside], []);
     const nodes = cluster.hosts.map((host) => tcp(hostAddress(host), 7946));
-    await reaches('inner', [tcp(party('inner-far').address)], [outside, ...nodes]);
+    await checkOpen('inner', [tcp(peer('inner-far').address)], [outside, ...nodes]);
   });
 
-  it('lets nobody out of an internal network who makes himself a route either', async () => {
+  it('blocks external connections even if a task adds a default route', async () => {
     const container = (await containersOn(cluster, 'h1')).find(({ id }) => id === ids.get('inner'));
     const inNetwork = ['nsenter', '--target', String(container?.pid), '--net'];
     const route = ['ip', 'route', 'add', 'default', 'via', GATEWAY, 'dev', 'eth0', 'onlink'];
     assert.equal((await runCommand([...inNetwork, ...route])).exitCode, 0);
     const outside = tcp(hostAddress(CLIENT_HOST), OUTSIDE_PORT);
     const nodes = cluster.hosts.flatMap((host) => NODE_PORTS.map((port) => tcp(hostAddress(host), port)));
-    await reaches('inner', [tcp(party('inner-far').address)], [outside, ...nodes]);
+    await checkOpen('inner', [tcp(peer('inner-far').address)], [outside, ...nodes]);
   });
 
-  it('drops what a task sends under an address that is not its own', async () => {
-    const own = party('attacker').address;
-    const sources = [party('friend').address, party('near').address, hostAddress('h1'), hostAddress('h2')];
+  it('drops packets with a forged source address', async () => {
+    const own = peer('attacker').address;
+    const sources = [peer('friend').address, peer('near').address, hostAddress('h1'), hostAddress('h2')];
     const forged = [...sources, ...routers, GATEWAY, hostAddress(CLIENT_HOST), '127.0.0.1'];
     const spoof = (source: string, to: string, word: string) =>
       `spoof ${source} ${to} ${LISTENER_PORT} ${word}`;
-    const [friend, far] = [party('friend').address, party('far').address];
+    const [friend, far] = [peer('friend').address, peer('far').address];
     const outcomes = await attempts('attacker', [
       spoof(own, friend, 'honest'),
       spoof(own, far, 'stranger'),
@@ -209,24 +209,24 @@ describe('what tasks cannot reach', { skip }, () => {
       ]),
     ]);
     assert.ok([...outcomes.values()].filter((outcome) => outcome === 'sent').length > forged.length);
-    await eventually('the honest datagram', async () =>
-      friendHears().includes(`${own} honest`) ? '' : friendHears().join(),
+    await eventually('the datagram with the correct address', async () =>
+      friendLog().includes(`${own} honest`) ? '' : friendLog().join(),
     );
     await pause(ARRIVAL_MS);
-    assert.deepEqual(friendHears(), [`${own} honest`]);
-    assert.deepEqual(farHears(), []);
+    assert.deepEqual(friendLog(), [`${own} honest`]);
+    assert.deepEqual(farLog(), []);
   });
 
-  it('takes no overlay packet from a task or from outside, only from nodes', async () => {
+  it('drops overlay packets from tasks and from outside, but accepts them from nodes', async () => {
     const [fromRouter = '', toRouter = ''] = routers;
-    const [far, near] = [party('far').address, party('near').address];
+    const [far, near] = [peer('far').address, peer('near').address];
     const wrapped = (node: string, word: string) =>
       [
         ...['vxlan', node, DEFAULT_DATA_PATH_PORT, OVERLAY_ID, overlayMac(fromRouter), overlayMac(toRouter)],
         ...[near, far, LISTENER_PORT, word],
       ].map(String);
     const nodes = ['h1', 'h2'].map(hostAddress);
-    const before = farHears().length;
+    const before = farLog().length;
     const sent = await attempts(
       'attacker',
       [...nodes, GATEWAY].map((node) => wrapped(node, 'from-task').join(' ')),
@@ -235,23 +235,23 @@ describe('what tasks cannot reach', { skip }, () => {
     for (const node of nodes)
       await execInHost(cluster.name, CLIENT_HOST, [program, ...wrapped(node, 'from-outside')]);
     await pause(ARRIVAL_MS);
-    assert.deepEqual(farHears().slice(before), []);
+    assert.deepEqual(farLog().slice(before), []);
     await execInHost(cluster.name, 'h1', [program, ...wrapped(hostAddress('h2'), 'from-node')]);
-    await eventually('the same packet of a node', async () =>
-      farHears().includes(`${near} from-node`) ? '' : farHears().join(),
+    await eventually('the same packet from a node', async () =>
+      farLog().includes(`${near} from-node`) ? '' : farLog().join(),
     );
   });
 
-  it('believes no task that says it is the gateway, or a neighbour', async () => {
+  it('ignores forged ARP messages for the gateway and other tasks', async () => {
     const neighbours = async (host: string) =>
       (await execInHost(cluster.name, host, ['ip', '-4', 'neigh', 'show'])).stdout
         .split('\n')
         .filter((line) => / dev sk/.test(line))
         .sort();
     const before = await neighbours('h1');
-    assert.ok(before.some((line) => line.includes(party('near').address) && line.includes('PERMANENT')));
-    const claims = [GATEWAY, party('near').address, party('friend').address].flatMap((address) =>
-      [party('near').address, GATEWAY, party('attacker').address].map(
+    assert.ok(before.some((line) => line.includes(peer('near').address) && line.includes('PERMANENT')));
+    const claims = [GATEWAY, peer('near').address, peer('friend').address].flatMap((address) =>
+      [peer('near').address, GATEWAY, peer('attacker').address].map(
         (target) => `claim eth0 ${address} ${target}`,
       ),
     );
@@ -259,7 +259,7 @@ describe('what tasks cannot reach', { skip }, () => {
     assert.deepEqual(new Set(outcomes.values()), new Set(['sent']));
     await pause(ARRIVAL_MS);
     assert.deepEqual(await neighbours('h1'), before);
-    await reaches('near', [tcp(GATEWAY, 53), tcp(party('far').address)], []);
-    await reaches('attacker', [tcp(party('friend').address)], [tcp(party('near').address)]);
+    await checkOpen('near', [tcp(GATEWAY, 53), tcp(peer('far').address)], []);
+    await checkOpen('attacker', [tcp(peer('friend').address)], [tcp(peer('near').address)]);
   });
 });

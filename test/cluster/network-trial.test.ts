@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { runTrial, sayReport } from './network-trial.ts';
+import { formatReport, runTrial } from './network-trial.ts';
 import { startingSeed } from './random-numbers.ts';
 import { skip } from './test-cluster.ts';
 
-/** A host that gets no processor time is no different from a lost one: beside other tests the verdict would be theirs. */
-const skipBesideOthers =
+/** A host without processor time looks like a lost one, so other tests would affect the result. */
+const skipWithOtherTests =
   process.env.SKEP_NETWORK_TRIAL === undefined
     ? 'needs the machine for itself: set SKEP_NETWORK_TRIAL and run it alone'
     : skip;
 
-describe('the network under load', { skip: skipBesideOthers }, () => {
-  it('fails no request for a planned change, and only what went to a lost host for its loss', async (t) => {
+describe('the network under load', { skip: skipWithOtherTests }, () => {
+  it('has no failed requests during planned changes, and few after the loss of a host', async (t) => {
     const report = await runTrial({
       name: 'network',
       seed: startingSeed(t),
@@ -21,9 +21,9 @@ describe('the network under load', { skip: skipBesideOthers }, () => {
       workers: 2,
       sparesLeader: true,
       size: 0.5,
-      tell: (line) => t.diagnostic(line),
+      log: (line) => t.diagnostic(line),
     });
-    t.diagnostic(sayReport(report));
+    t.diagnostic(formatReport(report));
     assert.deepEqual(report.problems, []);
   });
 });

@@ -15,17 +15,17 @@ import {
   type TrialCluster,
   type TrialService,
 } from './network-changes.ts';
-import { gapsMs, sayFailure, type TrialEvent, unexplained } from './network-verdict.ts';
+import { formatFailure, gapsMs, type TrialEvent, unexplained } from './network-verdict.ts';
 import { randomNumbers } from './random-numbers.ts';
-import { sayStarved } from './soak/starvation.ts';
+import { starvationText } from './soak/starvation.ts';
 import {
   ask,
   bringUp,
   eventually,
+  formatTask,
   importHelloWeb,
   pause,
   requireSkep,
-  sayTask,
   specOf,
   type TestCluster,
 } from './test-cluster.ts';
@@ -33,18 +33,18 @@ import { type Counts, type Failure, readLogs } from './traffic-log.ts';
 import { compileTraffic, SERVER_PORT, TRAFFIC, trafficMount } from './traffic-program.ts';
 
 const INTERVAL_MS = 250;
-/** Each host's own, so that one can be filled. */
+/** The disk size of each host, for the fault "full disk". */
 const DATA_LIMIT_BYTES = 256 * 1024 * 1024;
-/** A server that is to stop goes on for at least so long, and for two requests of each client, which it has close. */
+/** The minimum time for which a stopping server continues to respond. It is at least two request intervals. */
 const LINGER_MS = 1_500;
 const SETTLE_MS = 3_000;
 const REST_MS = 1_500;
-/** Failures told one by one. */
-const MOST_TOLD = 20;
-const LOOKS_FOR_LEFTOVERS = 4;
+/** The maximum number of failures to report individually. */
+const MAX_REPORTED = 20;
+const LEFTOVER_ATTEMPTS = 4;
 const LOAD = 'load';
 
-/** The services, for 60 tasks with one of the load on each of five nodes. */
+/** The services, with 60 tasks in total. The load runs on each of five nodes. */
 const SERVICES: readonly {
   readonly name: string;
   readonly replicas: number;
@@ -65,49 +65,49 @@ const KINDS = ['new', 'kept', 'udp', 'flow'] as const;
 export interface TrialOptions {
   readonly name: string;
   readonly seed: number;
-  /** Changes are made for so long; absent: each kind of change once, in an order of the seed's. */
+  /** How long to make changes. Absent: each kind of change once, in random order. */
   readonly durationMs?: number;
-  /** Only these; absent: all. */
+  /** The kinds of changes. Absent: all. */
   readonly changes?: readonly Change[];
   readonly managers: number;
   readonly workers: number;
-  /** The manager that leads is not lost: a new one waits longer than others may feel a loss before it calls a node down. */
+  /** Excludes the leader from losses, because a new leader waits before it marks nodes as down. */
   readonly sparesLeader: boolean;
-  /** Of 1: 60 tasks. */
+  /** The scale of the services: 1 means 60 tasks. */
   readonly size: number;
-  /** Between two requests of a client; absent: a quarter of a second. */
+  /** The interval between requests of a client. Absent: 250 ms. */
   readonly intervalMs?: number;
-  /** Between two changes. */
+  /** The pause between two changes. */
   readonly restMs?: number;
   readonly steadyHosts?: readonly string[];
-  /** Between the heartbeats of a node; absent: the default. */
+  /** The heartbeat period of the nodes. Absent: the default. */
   readonly heartbeatMs?: number;
-  /** Who does more with the cluster than this trial, while it goes on. */
+  /** Adds other work on the cluster during the trial. */
   readonly companion?: (trial: TrialCluster) => Promise<Companion>;
-  readonly tell: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface Companion {
-  /** After each change, when all tasks run again. */
+  /** Runs after each change, when all tasks are running again. */
   afterChange(): Promise<void>;
-  /** After the last. Answers with what was wrong. */
+  /** Runs after the last change, and returns problems. */
   finish(): Promise<readonly string[]>;
-  /** Also after a trial that was broken off. */
+  /** Also called after a failed trial. */
   close(): void;
-  /** Times in which the machine gave a host no processor. */
+  /** Periods in which a host got no processor time. */
   starvations(): readonly TrialEvent[];
 }
 
 export interface TrialReport {
-  /** Each is a reason why the trial has failed. */
+  /** Each problem means that the trial has failed. */
   readonly problems: readonly string[];
   readonly counts: Counts;
   readonly events: readonly TrialEvent[];
-  /** Requests that failed and that the loss of a host explains. */
+  /** The number of failed requests that are explained by the loss of a host. */
   readonly explained: number;
-  /** Requests that failed while the machine gave a host no processor. */
+  /** The number of failed requests while a host got no processor time. */
   readonly starving: number;
-  /** How long after each loss of a host others still began a request that failed. */
+  /** For each lost host, the time until the last failed request on other hosts. */
   readonly gaps: ReturnType<typeof gapsMs>;
 }
 
@@ -144,7 +144,7 @@ async function createServices(
       name,
       network: [...networks],
       replicas: String(count),
-      // An update stops tasks before it starts others, and each may take seconds to drain.
+      // Updates are parallel, because stopping each task can take seconds.
       updateParallelism: String(Math.max(1, Math.floor(count / 4))),
       env: ['IDENTITY={{.Task.Name}}@{{.Node.Hostname}}', `LINGER_MS=${Math.max(LINGER_MS, 2 * intervalMs)}`],
       healthCmd: `${TRAFFIC} ask 127.0.0.1 ${SERVER_PORT}`,
@@ -180,7 +180,7 @@ async function createLoad(
   await ask(cluster, (call) => call.createService({ spec }));
 }
 
-/** Through every node's published ports, from outside. */
+/** Sends requests from outside through the published ports of every node. */
 function startOutsideLoad(
   cluster: TestCluster,
   program: string,
@@ -210,7 +210,7 @@ function shuffled<Item>(items: readonly Item[], random: () => number): readonly 
 
 interface Changes {
   readonly events: readonly TrialEvent[];
-  /** Changes that did not come to their end. */
+  /** Changes that failed. */
   readonly problems: readonly string[];
 }
 
@@ -229,15 +229,15 @@ async function makeChanges(
       const changeMs = Date.now();
       try {
         const event = await carryOut(trial, change);
-        options.tell(`${event.what}: ${((event.endMs - event.startMs) / 1_000).toFixed(1)} s`);
+        options.log(`${event.what}: ${((event.endMs - event.startMs) / 1_000).toFixed(1)} s`);
         events.push(event);
         await companion?.afterChange();
       } catch (thrown) {
         const why = `${change} at ${((changeMs - startMs) / 1_000).toFixed(1)} s: ${String(thrown)}`;
-        const starved = sayStarved(companion?.starvations() ?? [], changeMs, Date.now());
+        const starved = starvationText(companion?.starvations() ?? [], changeMs, Date.now());
         problems.push(why + starved);
-        options.tell(`FAILED ${why}${starved}`);
-        await settle(trial).catch((again: unknown) => options.tell(`it stays so: ${String(again)}`));
+        options.log(`FAILED ${why}${starved}`);
+        await settle(trial).catch((again: unknown) => options.log(`it stays so: ${String(again)}`));
       }
       await pause(options.restMs ?? REST_MS);
       if (options.durationMs !== undefined && Date.now() > untilMs) break;
@@ -250,20 +250,20 @@ function addressOf({ reason }: Failure): string {
   return reason.split('@')[1] ?? '';
 }
 
-/** Whose each address of the overlay is or was, in words that go behind a failure. */
+/** Returns a description of the tasks that have or had each overlay address, to append to a failure. */
 async function addressHolders(cluster: TestCluster, manager: string): Promise<ReadonlyMap<string, string>> {
   const everything = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
   const { tasks } = await ask(cluster, (call) => call.listTasks(everything), manager);
   const holders = new Map<string, string>();
   for (const task of tasks) {
-    const told = `; it is held by ${sayTask(task)} since ${new Date(task.status.timestampMs).toISOString()}`;
-    for (const { address } of task.attachments) holders.set(address, (holders.get(address) ?? '') + told);
+    const holder = `; it is held by ${formatTask(task)} since ${new Date(task.status.timestampMs).toISOString()}`;
+    for (const { address } of task.attachments) holders.set(address, (holders.get(address) ?? '') + holder);
   }
   return holders;
 }
 
-/** What is wrong with a finished trial. */
-async function judge(
+/** Evaluates a completed trial. */
+async function evaluate(
   cluster: TestCluster,
   manager: string,
   logs: string,
@@ -276,18 +276,18 @@ async function judge(
   const unexpected = unexplained(failures, events);
   const bad = unexplained(unexpected, starved);
   const holders = await addressHolders(cluster, manager);
-  const told = bad
-    .slice(0, MOST_TOLD)
+  const reported = bad
+    .slice(0, MAX_REPORTED)
     .map(
       (failure) =>
-        sayFailure(failure, events, sinceMs) +
+        formatFailure(failure, events, sinceMs) +
         (holders.get(addressOf(failure)) ?? '') +
-        sayStarved(starved, failure.startMs, failure.endMs),
+        starvationText(starved, failure.startMs, failure.endMs),
     );
   const problems = [
     ...broken,
-    ...told,
-    ...(bad.length > told.length ? [`and ${bad.length - told.length} more failed requests`] : []),
+    ...reported,
+    ...(bad.length > reported.length ? [`and ${bad.length - reported.length} more failed requests`] : []),
     ...KINDS.filter((kind) => counts.answered[kind] === 0).map((kind) => `nothing of "${kind}" was answered`),
     ...(await agreementProblems(cluster, manager)),
     ...(await repairs(cluster)),
@@ -310,10 +310,10 @@ async function agreementProblems(cluster: TestCluster, manager: string): Promise
   }
 }
 
-/** A killed process may take a moment to be gone. */
+/** Waits, because killed processes may take a moment to end. */
 async function leftovers(cluster: TestCluster): Promise<readonly string[]> {
   let left: readonly string[] = [];
-  for (let look = 0; look < LOOKS_FOR_LEFTOVERS; look++) {
+  for (let look = 0; look < LEFTOVER_ATTEMPTS; look++) {
     left = await findLeftovers({ name: cluster.name, subnet: cluster.state.subnet });
     if (left.length === 0) break;
     await pause(REST_MS);
@@ -321,16 +321,16 @@ async function leftovers(cluster: TestCluster): Promise<readonly string[]> {
   return left;
 }
 
-/** Brings a cluster up, changes it under load, judges, and takes it down again. */
+/** Starts a cluster, changes it under load, evaluates the result, and removes the cluster. */
 export async function runTrial(options: TrialOptions): Promise<TrialReport> {
   const {
     managers,
     workers,
-    tell,
+    log,
     intervalMs = INTERVAL_MS,
     heartbeatMs = DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs,
   } = options;
-  tell(`seed ${options.seed}`);
+  log(`seed ${options.seed}`);
   const cluster = await bringUp(options.name, { managers, workers, dataLimitBytes: DATA_LIMIT_BYTES });
   let companion: Companion | undefined;
   let outside: ChildProcess | undefined;
@@ -358,12 +358,12 @@ export async function runTrial(options: TrialOptions): Promise<TrialReport> {
     outside = await startOutsideLoad(cluster, program, logs, intervalMs);
     await pause(SETTLE_MS);
     const sinceMs = Date.now();
-    tell('the load runs');
+    log('the load runs');
     companion = await options.companion?.(trial);
     const changes = await makeChanges(trial, options, companion);
     await pause(REST_MS);
     const wrong = await companion?.finish().catch((thrown: unknown) => [String(thrown)]);
-    report = await judge(cluster, 'h1', logs, sinceMs, changes, companion);
+    report = await evaluate(cluster, 'h1', logs, sinceMs, changes, companion);
     report = { ...report, problems: [...(wrong ?? []), ...report.problems] };
   } finally {
     companion?.close();
@@ -374,8 +374,8 @@ export async function runTrial(options: TrialOptions): Promise<TrialReport> {
   return { ...report, problems: [...report.problems, ...left.map((line) => `left over: ${line}`)] };
 }
 
-/** The report in lines. */
-export function sayReport({ counts, events, explained, starving, problems, gaps }: TrialReport): string {
+/** Formats the report. */
+export function formatReport({ counts, events, explained, starving, problems, gaps }: TrialReport): string {
   const { answered, again } = counts;
   const lost = events.filter((event) => event.lost !== undefined).length;
   return [

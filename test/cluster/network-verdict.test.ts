@@ -19,18 +19,18 @@ function failure(given: Partial<Failure>): Failure {
   return { ...blank, startMs, endMs: startMs + 100, ...given } as Failure;
 }
 
-describe('the verdict over failed requests', () => {
-  it('never takes a planned change for an explanation', () => {
+describe('the evaluation of failed requests', () => {
+  it('never accepts a failure during a planned change', () => {
     assert.deepEqual(unexplained([failure({})], [PLANNED]), [failure({})]);
   });
 
-  it('takes the loss of a host for one, for 5 s', () => {
+  it('accepts failures for 5 s after the loss of a host', () => {
     assert.ok(isExplained(failure({ startMs: 15_000 }), LOSS));
     assert.ok(!isExplained(failure({ startMs: 15_001 }), LOSS));
-    assert.ok(!isExplained(failure({ startMs: 9_000 }), LOSS), 'it was over before');
+    assert.ok(!isExplained(failure({ startMs: 9_000 }), LOSS), 'the request ended before the loss');
   });
 
-  it('lets a kept connection fail only when it led to the lost host', () => {
+  it('accepts the failure of an existing connection only if it led to the lost host', () => {
     for (const kind of ['kept', 'flow'] as const) {
       const reason = 'answer/EAGAIN@10.1.0.9';
       assert.ok(isExplained(failure({ kind, reason, answeringHost: 'h3' }), LOSS));
@@ -38,27 +38,27 @@ describe('the verdict over failed requests', () => {
     }
   });
 
-  it('takes no refusal for the silence of a lost host', () => {
+  it('does not accept a refused connection for a host that was disconnected', () => {
     assert.ok(!isExplained(failure({ reason: 'connect/ECONNREFUSED@10.1.0.9' }), LOSS));
     assert.ok(!isExplained(failure({ reason: 'answer/ECONNRESET@10.1.0.9' }), LOSS));
     assert.ok(!isExplained(failure({ reason: 'name/dns-no-such-name@' }), LOSS));
   });
 
-  it('takes a refusal for the death of a host that lost its power, for a second', () => {
-    const dying = { ...LOSS, dies: true };
+  it('accepts refused connections for one second after a power cut', () => {
+    const losingPower = { ...LOSS, losesPower: true };
     const reason = 'connect/ECONNREFUSED@10.1.0.9';
-    assert.ok(isExplained(failure({ reason, startMs: 10_900 }), dying));
-    assert.ok(!isExplained(failure({ reason, startMs: 11_100 }), dying));
+    assert.ok(isExplained(failure({ reason, startMs: 10_900 }), losingPower));
+    assert.ok(!isExplained(failure({ reason, startMs: 11_100 }), losingPower));
   });
 
-  it('lets clients of the lost host, and those that come in through it, fail until it is back', () => {
+  it('accepts failures of clients on or through the lost host until it has returned', () => {
     for (const side of [{ from: 'h3' }, { target: 'h3' }]) {
       assert.ok(isExplained(failure({ ...side, startMs: 22_999 }), LOSS));
       assert.ok(!isExplained(failure({ ...side, startMs: 23_001 }), LOSS));
     }
   });
 
-  it('tells how long after a loss others still felt it', () => {
+  it('measures the time until the last failure on other hosts', () => {
     const felt = [failure({ startMs: 12_500 }), failure({ startMs: 17_000, from: 'h3' })];
     assert.deepEqual(gapsMs(felt, [LOSS, PLANNED]), [{ what: LOSS.what, gapMs: 2_500 }]);
   });
@@ -73,14 +73,14 @@ describe('the log of the load', () => {
     'F 5000 50',
   ].join('\n');
 
-  it('gives failures with the host that answered before, and leaves out what was before and a broken line', () => {
+  it('is parsed into failures, without earlier and incomplete lines', () => {
     const { failures } = parseLog('h1', text, 100);
     const where = { from: 'h1', target: 'api', answeringHost: 'h4' };
     const what = { kind: 'kept', reason: 'answer/EAGAIN@10.1.0.9', startMs: 100, endMs: 4_100 };
     assert.deepEqual(failures, [{ ...where, ...what }]);
   });
 
-  it('adds up what was answered', () => {
+  it('is summarized into counts of responses', () => {
     const { counts } = parseLog('h1', text, 100);
     assert.deepEqual([counts.answered.udp, counts.again.udp, counts.worstMs], [15, 1, 45]);
   });

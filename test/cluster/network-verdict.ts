@@ -1,62 +1,62 @@
 import type { Failure } from './traffic-log.ts';
 
-/** Something that happened to the cluster. */
+/** A change or fault during the trial. */
 export interface TrialEvent {
   readonly what: string;
-  /** The host that was lost or cut off; absent for a change that someone planned. */
+  /** The host that was lost or disconnected. Absent for planned changes. */
   readonly lost?: string;
-  /** The host's power was cut. */
-  readonly dies?: boolean;
-  /** Only its daemon was away: its containers and its network went on. */
-  readonly runsOn?: boolean;
-  /** For how long others may feel it; absent: {@link LOSS_MS}. */
-  readonly feltMs?: number;
+  /** The host lost its power. */
+  readonly losesPower?: boolean;
+  /** Only the daemon was stopped; containers and the network kept working. */
+  readonly onlyDaemon?: boolean;
+  /** How long the loss can affect other hosts. Absent: {@link LOSS_MS}. */
+  readonly effectMs?: number;
   readonly startMs: number;
-  /** It was done, or the host was given back. */
+  /** When the change was complete or the host returned. */
   readonly endMs: number;
 }
 
-/** A lost host may be felt by others for as long (issue's bar: new connections are right within 5 s). */
+/** How long the loss of a host may affect others. New connections must work after 5 s. */
 export const LOSS_MS = 5_000;
-/** A host that comes back learns within this time what it missed; until then its own clients may feel it. */
+/** How long a returned host may take to update its network state. Until then, its clients may fail. */
 export const RETURN_MS = 5_000;
 
-/** Whose power is cut loses its processes one after another, its network last: until then it may refuse and reset. */
+/** At a power cut, processes end before the network does, so connections can be refused for this time. */
 export const DYING_MS = 1_000;
 
-/** Words of failures in which nobody answered; anything else was said by someone alive. */
+/** Reasons of failures without any response. All others come from a running host. */
 const SILENCE = /ETIMEDOUT|EAGAIN|EINPROGRESS|EHOSTUNREACH|ENETUNREACH|late|dns-timeout/;
 
-/** A daemon answers its node's questions for names. One that is called down has its tasks replaced, and held connections cut. */
-function isOfDaemon({ from, kind, answeringHost, reason, startMs }: Failure, event: TrialEvent): boolean {
+/** A stopped daemon does not resolve names. If its node is marked as down, existing connections to its tasks end. */
+function isByDaemon({ from, kind, answeringHost, reason, startMs }: Failure, event: TrialEvent): boolean {
   if (startMs > event.endMs + RETURN_MS) return false;
   if (reason.startsWith('name/')) return from === event.lost;
   return (kind === 'kept' || kind === 'flow') && answeringHost === event.lost;
 }
 
-/** True for a failure that the loss of a host explains. */
+/** Returns whether the event explains the failure. */
 export function isExplained(failure: Failure, event: TrialEvent): boolean {
   const { lost } = event;
   if (lost === undefined || failure.endMs < event.startMs) return false;
-  if (event.runsOn === true) return isOfDaemon(failure, event);
-  // Its own clients, and those that come in through it: as long as it is away.
+  if (event.onlyDaemon === true) return isByDaemon(failure, event);
+  // Clients on the host, or that connect through it, can fail until it has returned.
   if (failure.from === lost || failure.target === lost) return failure.startMs <= event.endMs + RETURN_MS;
-  if (failure.startMs > event.startMs + (event.feltMs ?? LOSS_MS)) return false;
-  if (failure.startMs <= event.startMs + DYING_MS && event.dies === true) return true;
-  const isHeld = failure.kind === 'kept' || failure.kind === 'flow';
-  // A connection that is held had its answers from a known host. Of a new one nobody knows which task it was sent to.
-  if (isHeld && failure.answeringHost !== '' && !failure.reason.startsWith('connect')) {
+  if (failure.startMs > event.startMs + (event.effectMs ?? LOSS_MS)) return false;
+  if (failure.startMs <= event.startMs + DYING_MS && event.losesPower === true) return true;
+  const isExisting = failure.kind === 'kept' || failure.kind === 'flow';
+  // The host of an existing connection is known from earlier responses. For a new connection, it is not.
+  if (isExisting && failure.answeringHost !== '' && !failure.reason.startsWith('connect')) {
     return failure.answeringHost === lost;
   }
   return SILENCE.test(failure.reason);
 }
 
-/** The failures that nothing explains. */
+/** Returns the failures that no event explains. */
 export function unexplained(failures: readonly Failure[], events: readonly TrialEvent[]): readonly Failure[] {
   return failures.filter((failure) => !events.some((event) => isExplained(failure, event)));
 }
 
-/** For each lost host, how long after the loss the last request began that failed elsewhere, explained or not. */
+/** Returns for each lost host the time until the last failed request on other hosts, explained or not. */
 export function gapsMs(
   failures: readonly Failure[],
   events: readonly TrialEvent[],
@@ -71,8 +71,8 @@ export function gapsMs(
   });
 }
 
-/** A failure in a line, with what happened around it. */
-export function sayFailure(failure: Failure, events: readonly TrialEvent[], originMs: number): string {
+/** Formats a failure with the events at that time. */
+export function formatFailure(failure: Failure, events: readonly TrialEvent[], originMs: number): string {
   const { from, kind, target, answeringHost, reason, startMs, endMs } = failure;
   const at = (ms: number) => ((ms - originMs) / 1_000).toFixed(2);
   const near = events

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
-/** Serves its own host name on port 8080. */
+/** A web server that returns its host name on port 8080. */
 const IMAGE = 'hello-web:1';
 
-describe('networks of nodes of a swarm', { skip }, () => {
+describe('networks of nodes and of the swarm', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
     cluster = await bringUp('nodenets', { managers: 1, workers: 1 });
   });
   after(() => cluster.close());
 
-  const at = (host: string, ...words: string[]) => requireSkep(cluster, host, ...words);
+  const onHost = (host: string, ...words: string[]) => requireSkep(cluster, host, ...words);
   const run = (host: string, name: string, ...flags: string[]) =>
-    at(host, 'run', '-d', '--name', name, ...flags, IMAGE);
+    onHost(host, 'run', '-d', '--name', name, ...flags, IMAGE);
   async function refused(pattern: RegExp, host: string, ...words: string[]): Promise<void> {
     const { exitCode, stderr } = await skep(cluster, host, ...words);
     assert.notEqual(exitCode, 0);
@@ -30,20 +30,20 @@ describe('networks of nodes of a swarm', { skip }, () => {
         return places.map((place) => cells[place]).join(' ');
       });
 
-  it('are listed beside those of the swarm, on a manager and on a worker', async () => {
-    await at('h1', 'network', 'create', '--driver', 'bridge', 'red');
-    await at('h2', 'network', 'create', '--driver', 'bridge', 'red');
-    await at('h1', 'network', 'create', '--attachable', 'wide');
-    const listed = columns(await at('h1', 'network', 'ls'), 1, 2, 3);
+  it('are listed together on managers and workers', async () => {
+    await onHost('h1', 'network', 'create', '--driver', 'bridge', 'red');
+    await onHost('h2', 'network', 'create', '--driver', 'bridge', 'red');
+    await onHost('h1', 'network', 'create', '--attachable', 'wide');
+    const listed = columns(await onHost('h1', 'network', 'ls'), 1, 2, 3);
     const all = ['bridge bridge local', 'host host local', 'ingress overlay swarm', 'none none local'];
     assert.deepEqual(listed, [...all, 'red bridge local', 'wide overlay swarm']);
-    await eventually('the worker knows of it', async () => {
-      const text = await at('h2', 'network', 'ls');
+    await eventually('the worker knows the network', async () => {
+      const text = await onHost('h2', 'network', 'ls');
       return columns(text, 1, 2, 3).join() === listed.join() ? '' : text;
     });
   });
 
-  it('cannot have a name that the other kind has', async () => {
+  it('cannot have the same name', async () => {
     await refused(
       /already has a local network named red/,
       'h1',
@@ -66,11 +66,11 @@ describe('networks of nodes of a swarm', { skip }, () => {
     await refused(/not a swarm manager/, 'h2', 'network', 'create', 'broad');
   });
 
-  it('leave the containers of two nodes apart, while an attachable one of the swarm joins them', async () => {
+  it('connect containers of different nodes only if they belong to the swarm', async () => {
     await Promise.all([run('h1', 'one', '--network', 'red'), run('h2', 'two', '--network', 'red')]);
-    await at('h1', 'network', 'connect', '--alias', 'left', 'wide', 'one');
+    await onHost('h1', 'network', 'connect', '--alias', 'left', 'wide', 'one');
     await run('h2', 'three', '--network', 'name=wide,alias=right');
-    await eventually('names of the other node', async () => {
+    await eventually('the container finds those on the other node by name', async () => {
       const { stderr, exitCode } = await skep(
         cluster,
         'h1',
@@ -83,14 +83,14 @@ describe('networks of nodes of a swarm', { skip }, () => {
       );
       return exitCode === 0 ? '' : stderr;
     });
-    await at('h2', 'exec', 'three', 'wget', '-q', '-O-', 'http://left:8080/');
-    await at('h2', 'exec', 'three', 'wget', '-q', '-O-', 'http://one:8080/');
+    await onHost('h2', 'exec', 'three', 'wget', '-q', '-O-', 'http://left:8080/');
+    await onHost('h2', 'exec', 'three', 'wget', '-q', '-O-', 'http://one:8080/');
   });
 
-  it('of the swarm hold tasks and containers, and inspect shows both', async () => {
-    await at('h1', 'service', 'create', '-d', '--name', 'web', '--network', 'wide', IMAGE);
+  it('of the swarm can contain tasks and containers, which inspect lists', async () => {
+    await onHost('h1', 'service', 'create', '-d', '--name', 'web', '--network', 'wide', IMAGE);
     await awaitUp(cluster, 'web', 1);
-    await eventually('the service by its name', async () => {
+    await eventually('the container finds the service by name', async () => {
       const { stderr, exitCode } = await skep(
         cluster,
         'h2',
@@ -103,12 +103,12 @@ describe('networks of nodes of a swarm', { skip }, () => {
       );
       return exitCode === 0 ? '' : stderr;
     });
-    const [wide] = JSON.parse(await at('h1', 'network', 'inspect', '-v', 'wide'));
+    const [wide] = JSON.parse(await onHost('h1', 'network', 'inspect', '-v', 'wide'));
     assert.equal(wide.Scope, 'swarm');
     assert.deepEqual(Object.keys(wide.Services), ['web']);
     assert.deepEqual(wide.Attached.map(({ Name }: { Name: string }) => Name).sort(), ['one', 'three']);
     assert.ok(wide.IPAM.Config[0].Used >= 4);
-    const [red] = JSON.parse(await at('h1', 'network', 'inspect', 'red'));
+    const [red] = JSON.parse(await onHost('h1', 'network', 'inspect', 'red'));
     assert.deepEqual(
       Object.values(red.Containers as Record<string, { Name: string }>).map(({ Name }) => Name),
       ['one'],
@@ -116,28 +116,28 @@ describe('networks of nodes of a swarm', { skip }, () => {
     await refused(/in use by .*(one|three|web)/, 'h1', 'network', 'rm', 'wide');
   });
 
-  it('are left by a container that is disconnected or stops, on all nodes', async () => {
-    await at('h1', 'network', 'disconnect', 'wide', 'one');
-    await at('h2', 'stop', '-t', '0', 'three');
-    await eventually('no container in it', async () => {
-      const [wide] = JSON.parse(await at('h1', 'network', 'inspect', '-v', 'wide'));
+  it('are left by containers that disconnect or stop', async () => {
+    await onHost('h1', 'network', 'disconnect', 'wide', 'one');
+    await onHost('h2', 'stop', '-t', '0', 'three');
+    await eventually('the network has no containers', async () => {
+      const [wide] = JSON.parse(await onHost('h1', 'network', 'inspect', '-v', 'wide'));
       return wide.Attached.length === 0 ? '' : JSON.stringify(wide.Attached);
     });
-    await at('h2', 'start', 'three');
-    const [three] = JSON.parse(await at('h2', 'inspect', 'three'));
+    await onHost('h2', 'start', 'three');
+    const [three] = JSON.parse(await onHost('h2', 'inspect', 'three'));
     assert.match(three.NetworkSettings.Networks.wide.IPAddress, /^10\./);
   });
 
-  it('are pruned where nothing is in them', async () => {
-    await at('h1', 'service', 'rm', 'web');
-    await at('h2', 'rm', '-f', 'three');
-    await at('h1', 'rm', '-f', 'one');
-    let said = '';
-    await eventually('networks that are gone', async () => {
-      said += await at('h1', 'network', 'prune', '--force');
-      return said.includes('red\n') && said.includes('wide\n') ? '' : said;
+  it('are pruned if they are unused', async () => {
+    await onHost('h1', 'service', 'rm', 'web');
+    await onHost('h2', 'rm', '-f', 'three');
+    await onHost('h1', 'rm', '-f', 'one');
+    let output = '';
+    await eventually('the networks are removed', async () => {
+      output += await onHost('h1', 'network', 'prune', '--force');
+      return output.includes('red\n') && output.includes('wide\n') ? '' : output;
     });
-    assert.equal(said.includes('ingress'), false);
-    assert.deepEqual(columns(await at('h2', 'network', 'ls', '--filter', 'type=custom'), 1), ['red']);
+    assert.equal(output.includes('ingress'), false);
+    assert.deepEqual(columns(await onHost('h2', 'network', 'ls', '--filter', 'type=custom'), 1), ['red']);
   });
 });

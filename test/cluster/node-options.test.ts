@@ -9,8 +9,8 @@ import { projectRoot } from '../../cli/project.ts';
 import {
   bringUpBare,
   eventually,
+  formatTask,
   requireSkep,
-  sayTask,
   skip,
   type TestCluster,
   tasksOf,
@@ -19,7 +19,7 @@ import {
 const HOST = 'h1';
 const IMAGE = 'volumes:1';
 
-describe('what a service takes of its node', { skip }, () => {
+describe('the resources that a service uses on its node', { skip }, () => {
   let cluster: TestCluster;
   let folder: string;
   before(async () => {
@@ -57,10 +57,10 @@ describe('what a service takes of its node', { skip }, () => {
   const shows = (name: string, wanted: RegExp) =>
     eventually(`${name} shows ${wanted}`, async () => {
       const text = await manage('service', 'logs', '--raw', name);
-      return wanted.test(text) ? '' : `${text}; ${(await tasksOf(cluster, name)).map(sayTask).join('; ')}`;
+      return wanted.test(text) ? '' : `${text}; ${(await tasksOf(cluster, name)).map(formatTask).join('; ')}`;
     });
 
-  it('are generic resources that the node names, with their devices, one task for each', async () => {
+  it('include generic resources and their devices, each for one task', async () => {
     assert.match(
       await manage('node', 'inspect', '--pretty', 'self'),
       / Generic Resources:\tGPU=A, GPU=B, SSD=3\n/,
@@ -91,7 +91,7 @@ describe('what a service takes of its node', { skip }, () => {
     await manage('service', 'rm', 'late');
   });
 
-  it('are rights, devices, shares and a volume that its image declares', async () => {
+  it('include privileges, devices, CPU shares, and a volume declared by the image', async () => {
     const show =
       'grep CapEff /proc/self/status; grep -o "Cpus_allowed_list.*" /proc/self/status; stat -c "%t:%T" /dev/own; mount | grep -o " /srv/data type"; ' +
       'cat /sys/fs/cgroup/cpu*/cpu.shares /sys/fs/cgroup/cpu.weight 2>/dev/null; echo shown; exec sleep 100000';
@@ -111,6 +111,6 @@ describe('what a service takes of its node', { skip }, () => {
     );
     assert.equal((await manage('volume', 'ls', '--quiet')).trim().split('\n').length, 1);
     await manage('service', 'rm', 'rights');
-    await eventually('the volume goes with its task', async () => manage('volume', 'ls', '--quiet'));
+    await eventually('the volume is removed with its task', async () => manage('volume', 'ls', '--quiet'));
   });
 });

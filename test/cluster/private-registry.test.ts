@@ -10,10 +10,10 @@ import {
   awaitUp,
   bringUp,
   eventually,
+  formatTask,
   skip as needsRoot,
   nodeOf,
   requireSkep,
-  sayTask,
   serviceOf,
   type TestCluster,
   tasksOf,
@@ -24,17 +24,17 @@ const skip = needsRoot || reasonToSkip();
 
 let cluster: TestCluster;
 let registry: ChildProcess;
-/** As in references. */
+/** The address in image references. */
 let server: string;
 
-/** An image that no other one shares its id with, on one host. */
+/** Imports an image with a unique ID on one host. */
 async function importOn(host: string, reference: string): Promise<void> {
   const archive = join(cluster.folder, 'hello-web-1.tar');
   const changes = ['--change', 'CMD ["/bin/hello-web"]', '--change', `LABEL name=${reference}`];
   await requireSkep(cluster, host, 'image', 'import', archive, reference, ...changes);
 }
 
-/** Debian's registry on the client's host, where bob alone may do anything. */
+/** Starts a registry on the client's host, with the user bob. */
 async function startRegistry(): Promise<void> {
   const folder = join(cluster.folder, 'registry');
   await mkdir(folder);
@@ -78,7 +78,7 @@ describe('images of a private registry', { skip }, () => {
     await cluster?.close();
   });
 
-  it('are pushed, pinned by digest, and pulled again with the login of their service', async () => {
+  it('are pulled by digest on other nodes, with the login of the service', async () => {
     const reference = `${server}/team/web:1`;
     await asBob('h1', 'login', '--username', USERNAME, '--password', PASSWORD, server);
     await importOn('h1', reference);
@@ -90,9 +90,9 @@ describe('images of a private registry', { skip }, () => {
     const [first] = await awaitUp(cluster, 'private', 1);
     const service = await serviceOf(cluster, 'private');
     assert.match(service.spec.task.container.image, /^[\d.]+:5000\/team\/web:1@sha256:[0-9a-f]{64}$/);
-    assert.equal(JSON.stringify(service).includes(PASSWORD), false, 'nobody is shown the login');
+    assert.equal(JSON.stringify(service).includes(PASSWORD), false, 'it hides the password');
 
-    // The other worker has nothing, and the node that had the image is off: only the registry is left.
+    // The node with the image is off, so the other worker can only use the registry.
     const host = first?.nodeId === (await nodeOf(cluster, 'h2')).id ? 'h2' : 'h3';
     await stopHost(cluster.name, host);
     await eventually('the task runs on the other worker', async () => {
@@ -100,7 +100,7 @@ describe('images of a private registry', { skip }, () => {
       const moved = tasks.find(
         ({ nodeId, status }) => nodeId !== first?.nodeId && status.state === 'RUNNING',
       );
-      return moved === undefined ? tasks.map(sayTask).join('; ') : '';
+      return moved === undefined ? tasks.map(formatTask).join('; ') : '';
     });
   });
 });

@@ -1,6 +1,6 @@
 import type { TestContext } from 'node:test';
 
-/** The seed of a test's random choices: SKEP_TEST_SEED, or a new one. Printed, so that a run can be repeated. */
+/** Returns the seed for random choices: SKEP_TEST_SEED or a new one. It is printed, so that a run can be repeated. */
 export function startingSeed(context: TestContext): number {
   const given = process.env.SKEP_TEST_SEED;
   const seed = given === undefined ? Math.floor(Math.random() * 2 ** 32) : Number(given);
@@ -8,7 +8,7 @@ export function startingSeed(context: TestContext): number {
   return seed;
 }
 
-/** Numbers from 0 up to 1, the same for the same seed (mulberry32). */
+/** Returns a generator of numbers from 0 to 1, which only depend on the seed (mulberry32). */
 export function randomNumbers(seed: number): () => number {
   let state = seed >>> 0;
   return () => {

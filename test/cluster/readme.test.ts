@@ -10,7 +10,7 @@ const PLAYGROUND = 't-readme';
 const TIMEOUT_MS = 60_000;
 const ROOT = projectRoot();
 
-/** The commands of the README's first steps, in a playground of their own name. */
+/** The commands of the README's first steps, with a separate playground name. */
 function commands(): readonly string[] {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
   const block = /<!-- executed by test\/cluster\/readme\.test\.ts -->\n```sh\n([\s\S]*?)```/.exec(
@@ -30,7 +30,7 @@ describe('the first steps of the README', { skip: process.getuid?.() === 0 ? fal
     rmSync(join(ROOT, 'hello-web.tar'), { force: true });
   });
 
-  it('all do what they say', () => {
+  it('succeed', () => {
     for (const command of commands()) {
       const result = spawnSync('sh', ['-ec', command], { cwd: ROOT, encoding: 'utf8', timeout: TIMEOUT_MS });
       assert.equal(result.status, 0, `${command}\n${result.stdout}${result.stderr}`);

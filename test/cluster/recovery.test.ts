@@ -10,18 +10,18 @@ import {
   containersOn,
   createWeb,
   eventually,
+  formatContainer,
   requireSkep,
-  sayContainer,
   skep,
   skip,
   type TestCluster,
 } from './test-cluster.ts';
 
 const WORKER = 'h4';
-/** The data root as the host sees it; backups are written there. */
+/** The data folder, as the host sees it. Backups are written there. */
 const DATA = '/var/lib/skep';
 
-describe('a swarm that was locked, saved, and lost', { skip }, () => {
+describe('a swarm with autolock and backups', { skip }, () => {
   let cluster: TestCluster;
   let unlockKey = '';
 
@@ -38,7 +38,7 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
   };
   const dataOf = (host: string, file: string) => join(hostPaths(cluster.name, host).data, file);
 
-  /** Gives the key on standard input, as a script would. */
+  /** Passes the key on standard input, as a script would. */
   async function unlock(host: string, key: string): Promise<{ exitCode: number; stderr: string }> {
     const child = await spawnInHost(cluster.name, host, ['sh', '-c', 'echo "$0" | skep swarm unlock', key]);
     let stderr = '';
@@ -49,23 +49,23 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
     return { exitCode, stderr };
   }
 
-  it('keeps a restarted manager locked until it is given the key', async () => {
+  it('keeps a restarted manager locked until it gets the key', async () => {
     await requireSkep(cluster, 'h2', 'swarm', 'update', '--autolock=true');
     unlockKey = (await requireSkep(cluster, 'h1', 'swarm', 'unlock-key', '-q')).trim();
     assert.match(unlockKey, /^SWMKEY-1-/);
-    await eventually('the keys on the disk of h3 are sealed', async () => {
+    await eventually('the keys on the disk of h3 are encrypted', async () => {
       const [keys, identity] = await Promise.all([
         readFile(dataOf('h3', 'manager/log.key'), 'utf8'),
         readFile(dataOf('h3', 'certificates/node.pem'), 'utf8'),
       ]);
       return keys.includes('dataKeys') || identity.includes('BEGIN PRIVATE KEY') ? 'they are not' : '';
     });
-    const containers = (await containersOn(cluster, 'h3')).map(sayContainer);
+    const containers = (await containersOn(cluster, 'h3')).map(formatContainer);
     await restart('h3');
     assert.match(await requireSkep(cluster, 'h3', 'info'), /Swarm: locked/);
     const refused = await skep(cluster, 'h3', 'node', 'ls');
     assert.match(refused.stderr, /locked/);
-    assert.deepEqual((await containersOn(cluster, 'h3')).map(sayContainer), containers);
+    assert.deepEqual((await containersOn(cluster, 'h3')).map(formatContainer), containers);
     const wrong = await unlock('h3', `SWMKEY-1-${'A'.repeat(43)}`);
     assert.equal(wrong.exitCode, 1);
     assert.match(wrong.stderr, /invalid key/);
@@ -77,7 +77,7 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
     });
   });
 
-  it('takes the old key once from a manager that was down while the key was changed', async () => {
+  it('accepts the old key once on a manager that was down during a key rotation', async () => {
     await killDaemon(cluster.name, 'h3', { hold: true });
     await requireSkep(cluster, 'h1', 'swarm', 'unlock-key', '--rotate', '-q');
     const fresh = (await requireSkep(cluster, 'h1', 'swarm', 'unlock-key', '-q')).trim();
@@ -93,15 +93,15 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
     assert.equal((await unlock('h3', unlockKey)).exitCode, 1);
     assert.equal((await unlock('h3', fresh)).exitCode, 0);
     await requireSkep(cluster, 'h1', 'swarm', 'update', '--autolock=false');
-    await eventually('the keys of h3 are open', async () => {
+    await eventually('the keys of h3 are unencrypted', async () => {
       const keys = await readFile(dataOf('h3', 'manager/log.key'), 'utf8');
-      return keys.includes('dataKeys') ? '' : 'they are sealed';
+      return keys.includes('dataKeys') ? '' : 'they are encrypted';
     });
     await restart('h3');
     assert.doesNotMatch(await requireSkep(cluster, 'h3', 'info'), /locked/);
   });
 
-  it('saves what it knows into a file that only its owner reads', async () => {
+  it('is saved to a file that only its owner can read', async () => {
     const path = `${DATA}/swarm.backup`;
     await requireSkep(cluster, 'h2', 'swarm', 'snapshot', 'save', path);
     const { mode } = await stat(dataOf('h2', 'swarm.backup'));
@@ -110,7 +110,7 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
     assert.equal(again.exitCode, 1);
   });
 
-  it('goes on with the one manager that is left, by force, without touching its containers', async () => {
+  it('continues with one remaining manager after --force-new-cluster, without stopping containers', async () => {
     await Promise.all(['h2', 'h3'].map((host) => killDaemon(cluster.name, host, { hold: true })));
     const refused = await skep(cluster, 'h1', 'network', 'create', 'never');
     assert.equal(refused.exitCode, 1);
@@ -124,14 +124,14 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
       return /h4 +Ready/.test(listed) ? '' : listed;
     });
     const now = [...(await containersOn(cluster, 'h1')), ...(await containersOn(cluster, WORKER))];
-    const running = now.map(sayContainer);
+    const running = now.map(formatContainer);
     assert.deepEqual(
-      containers.map(sayContainer).filter((one) => !running.includes(one)),
+      containers.map(formatContainer).filter((one) => !running.includes(one)),
       [],
     );
   });
 
-  it('lets a former manager join anew once it has forgotten', async () => {
+  it('accepts a former manager again after that manager left the old swarm', async () => {
     await releaseDaemon(cluster.name, 'h2');
     await requireSkep(cluster, 'h2', 'swarm', 'leave', '--force');
     const token = (await requireSkep(cluster, 'h1', 'swarm', 'join-token', '-q', 'manager')).trim();
@@ -145,7 +145,7 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
     assert.match(await requireSkep(cluster, 'h2', 'network', 'ls'), /alone/);
   });
 
-  it('is restored from its backup on a node that is in no swarm, but not from a damaged one', async () => {
+  it('can be restored from its backup, but not from a truncated one', async () => {
     await copyFile(dataOf('h2', 'swarm.backup'), dataOf('h1', 'swarm.backup'));
     const whole = await readFile(dataOf('h2', 'swarm.backup'));
     await writeFile(dataOf('h1', 'cut.backup'), whole.subarray(0, whole.length - 40));
@@ -162,7 +162,7 @@ describe('a swarm that was locked, saved, and lost', { skip }, () => {
       return /h4 +Ready/.test(listed) ? '' : listed;
     });
     await awaitUp(cluster, 'web', 4);
-    await eventually('all of it on the two hosts that are there', async () => {
+    await eventually('all tasks run on the two remaining hosts', async () => {
       const listed = await requireSkep(cluster, 'h1', 'service', 'ps', 'web');
       const elsewhere = listed.split('\n').filter((line) => / h[23] .*Running +Running/.test(line));
       return elsewhere.join('\n');

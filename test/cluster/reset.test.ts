@@ -16,8 +16,8 @@ import {
   type TestCluster,
 } from './test-cluster.ts';
 
-/** What a kernel can hold of Skep, as its own tools tell it. */
-const LOOK = `
+/** Lists everything of Skep in the kernel of a host. */
+const LIST = `
 ip -o link show | grep -oE '(skep|skt)[^:@ ]*'
 nft list tables | grep skep
 for protocol in 83 84; do
@@ -41,21 +41,21 @@ describe('skep system reset', { skip }, () => {
 
   after(() => cluster?.close());
 
-  const look = async (host: string) => (await execInHost(cluster.name, host, ['sh', '-c', LOOK])).stdout;
-  /** The host's init would start the daemon again, which systemd does not after such an end. */
+  const traces = async (host: string) => (await execInHost(cluster.name, host, ['sh', '-c', LIST])).stdout;
+  /** Prevents the host from restarting the daemon, as systemd does with this exit code. */
   const holdDaemon = (host: string) => writeFile(join(hostPaths(cluster.name, host).control, 'hold'), '');
   const dataOf = (host: string) => readdir(hostPaths(cluster.name, host).data);
 
-  it('asks first, says what the node is to its swarm, and changes nothing without a yes', async () => {
+  it('explains the effect on the swarm, and changes nothing without confirmation', async () => {
     const { stdout, exitCode } = await skep(cluster, 'h1', 'system', 'reset');
     assert.equal(exitCode, 0);
     assert.match(stdout, /only manager: the swarm is lost/);
-    assert.match(stdout, /Go on\? \[y\/N\]/);
+    assert.match(stdout, /Do you want to continue\? \[y\/N\]/);
     assert.equal((await nodeOf(cluster, 'h1')).status.state, 'ready');
   });
 
-  it('leaves nothing of a worker but its volumes, and names what it removes', async () => {
-    // A firewall that drops makes Skep add rules to it.
+  it('removes everything of a worker except for its volumes, and lists it', async () => {
+    // Skep only adds firewall rules if the default policy is to drop packets.
     await execInHost(cluster.name, 'h2', ['iptables', '-P', 'FORWARD', 'DROP']);
     const words = ['--mount', 'source=kept,target=/kept', '--publish', '8080:8080', '--mode', 'global'];
     await requireSkep(
@@ -71,18 +71,18 @@ describe('skep system reset', { skip }, () => {
     );
     await awaitUp(cluster, 'web', 2);
     await eventually('rules in the firewall', async () =>
-      (await look('h2')).includes('SKEP-FORWARD') ? '' : 'none',
+      (await traces('h2')).includes('SKEP-FORWARD') ? '' : 'none',
     );
     await holdDaemon('h2');
-    const said = await requireSkep(cluster, 'h2', 'system', 'reset', '--force');
-    assert.match(said, /left the swarm.*process skepd.*process skep-keeper.*control group.*skep\/image/s);
-    assert.equal(await look('h2'), '');
+    const output = await requireSkep(cluster, 'h2', 'system', 'reset', '--force');
+    assert.match(output, /left the swarm.*process skepd.*process skep-keeper.*control group.*skep\/image/s);
+    assert.equal(await traces('h2'), '');
     assert.deepEqual(await containersOn(cluster, 'h2'), []);
     assert.deepEqual(await dataOf('h2'), ['volumes']);
     assert.ok((await readdir(join(hostPaths(cluster.name, 'h2').data, 'volumes'))).includes('kept'));
   });
 
-  it('removes volumes too when it is told to, without a daemon as well', async () => {
+  it('removes volumes with --volumes, even without a daemon', async () => {
     const group = `/${hostPaths(cluster.name, 'h2').cgroup}/containers`;
     const rest = ['--volumes', '--force', '--cgroup-parent', group];
     assert.match(
@@ -92,12 +92,12 @@ describe('skep system reset', { skip }, () => {
     assert.deepEqual(await dataOf('h2'), []);
   });
 
-  it('finds everything without the daemon too, which did not end in order', async () => {
+  it('removes everything after the daemon was killed', async () => {
     await killDaemon(cluster.name, 'h1', { hold: true });
     assert.equal((await containersOn(cluster, 'h1')).length, 1);
     const group = `/${hostPaths(cluster.name, 'h1').cgroup}/containers`;
     const rest = ['--force', '--volumes', '--cgroup-parent', group];
-    const said = await requireSkep(cluster, 'h1', 'system', 'reset', ...rest);
+    const output = await requireSkep(cluster, 'h1', 'system', 'reset', ...rest);
     for (const what of [
       /skep-keeper/,
       /table ip skep/,
@@ -106,14 +106,14 @@ describe('skep system reset', { skip }, () => {
       /link skep0/,
       /address 169/,
     ]) {
-      assert.match(said, what);
+      assert.match(output, what);
     }
     assert.deepEqual(await containersOn(cluster, 'h1'), []);
-    assert.equal(await look('h1'), '');
+    assert.equal(await traces('h1'), '');
     assert.deepEqual(await dataOf('h1'), []);
   });
 
-  it('keeps the data while a process is left that it cannot end, and says so', async () => {
+  it('keeps the data and reports an error while a process cannot be ended', async () => {
     const { cgroup, data } = hostPaths(cluster.name, 'h1');
     const group = `/${cgroup}/containers`;
     await mkdir(join(data, 'volumes/kept'), { recursive: true });

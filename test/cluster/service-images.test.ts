@@ -14,7 +14,7 @@ import { awaitUp, eventually, serviceOf, skip, type TestCluster, tasksOf } from 
 const [MANAGER, WORKER, OTHER] = ['h1', 'h2', 'h3'] as const;
 const TIMEOUT_MS = 60_000;
 
-describe('the images of services', { skip: skip || reasonToSkip() }, () => {
+describe('images of services', { skip: skip || reasonToSkip() }, () => {
   const name = `t-service-images-${process.pid}`;
   let cluster: TestCluster;
   let registry: TestRegistry;
@@ -73,9 +73,9 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
     await registry?.close();
   });
 
-  it('that one node alone has reach every node, without a registry', async () => {
+  it('are copied from one node to all others without a registry', async () => {
     await must(WORKER, 'image', 'import', archive, 'own:1', '--change', 'CMD ["/bin/hello-web"]');
-    await eventually('the managers know of it', async () => {
+    await eventually('the managers know the image', async () => {
       const { exitCode, stderr } = await create('own', '--mode', 'global', 'own:1');
       if (exitCode !== 0 || stderr === '') return stderr;
       await must(MANAGER, 'service', 'rm', 'own');
@@ -88,13 +88,13 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
     assert.match(await must(OTHER, 'image', 'ls'), /own +1 /);
   });
 
-  it('in a registry that asks who one is come with the user’s login, and by digest', async () => {
+  it('of a private registry are pulled with the login of the user, and by digest', async () => {
     const image = `${registry.host}/team/web:1`;
     await must(WORKER, 'image', 'tag', 'own:1', image);
     await must(WORKER, 'login', '-u', USERNAME, '-p', PASSWORD, registry.host);
     await must(WORKER, 'image', 'push', image);
     await must(WORKER, 'image', 'rm', image);
-    // Another image than the one that the nodes have by now: only the registry can give it.
+    // A different image from the one on the nodes, so that only the registry has it.
     await must(
       WORKER,
       'image',
@@ -136,7 +136,7 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
       assert.deepEqual(await filesWith(hostPaths(name, host).data, PASSWORD), []);
   });
 
-  it('stop no task of an update before they are there, and a rollback passes over those that never were', async () => {
+  it('are pulled before an update stops tasks, and a rollback skips versions without an image', async () => {
     const update = (...words: string[]) => must(MANAGER, 'service', 'update', '--detach', ...words, 'calm');
     const statusIs = (state: string, message: RegExp) =>
       eventually(`the update is ${state}`, async () => {
@@ -160,10 +160,10 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
     assert.deepEqual(
       (await awaitUp(cluster, 'calm', 3)).map(({ id }) => id),
       first,
-      'every task ran on',
+      'no task was replaced',
     );
 
-    // Every node has the port taken by the task that is to run until its successor is up.
+    // The port is in use on every node, because the old task runs until the new one has started.
     await update('--update-order', 'start-first', '--env-add', 'NEXT=yes');
     await statusIs('updating', /host port 8095\/tcp in use on 3 nodes\).*--update-order stop-first/);
     await update('--update-order', 'stop-first');
@@ -173,7 +173,7 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
     await must(MANAGER, 'service', 'rm', 'calm');
   });
 
-  it('that nobody gives are accepted with a warning, and the tasks say why', async () => {
+  it('that cannot be pulled cause a warning, and an error in the task', async () => {
     const image = `${registry.host}/team/secret:1`;
     const { exitCode, stderr } = await create('secret', '--restart-condition', 'none', image);
     assert.equal(exitCode, 0);
@@ -187,7 +187,7 @@ describe('the images of services', { skip: skip || reasonToSkip() }, () => {
   });
 });
 
-/** The files below a folder that hold a text. */
+/** Returns the files below a folder that contain a text. */
 async function filesWith(folder: string, text: string): Promise<readonly string[]> {
   const found: string[] = [];
   for (const entry of await readdir(folder, { withFileTypes: true, recursive: true })) {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { type Stage, sendRequests, startLoad } from '../../cli/demo/main.ts';
+import { type Stage, sendRequests, startLoad } from '../../cli/demo/steps.ts';
 import { execInHost, startHost, stopHost } from '../../cli/playground/playground.ts';
 import { projectRoot } from '../../cli/project.ts';
 import type { Task } from '../../lib/domain/objects.ts';
@@ -12,14 +12,14 @@ import {
   containersOf,
   containersOn,
   eventually,
+  formatContainer,
+  formatTask,
   importArchive,
   importHelloWeb,
   isUp,
   nodeOf,
   pause,
   requireSkep,
-  sayContainer,
-  sayTask,
   serviceOf,
   skep,
   skip,
@@ -30,14 +30,13 @@ import {
 
 const MANAGER = 'h1';
 const LAST = 'h3';
-/** Enough for a fair balancer to reach each of a few replicas. */
+/** Enough requests to reach each of a few replicas. */
 const PROBES = 60;
 const PER_SECOND = 60;
-/** Says all the time what it sees of the service `echo`. */
-const ASK_AROUND =
+const PRINT_ADDRESSES =
   'while :; do echo VIP $(nslookup echo); echo TASKS $(nslookup tasks.echo); wget -q -O - http://echo:8080/; sleep 0.5; done';
 
-describe('the line from service to container', { skip }, () => {
+describe('a service in a cluster', { skip }, () => {
   let cluster: TestCluster;
   let stage: Stage;
 
@@ -72,7 +71,7 @@ describe('the line from service to container', { skip }, () => {
       .sort();
   }
 
-  it('answers on every host with the true client address, grows, and is updated without a failed request', async () => {
+  it('responds on every host, sees client addresses, and is scaled and updated without failed requests', async () => {
     const flags = [
       '--replicas',
       '3',
@@ -89,7 +88,7 @@ describe('the line from service to container', { skip }, () => {
       '--update-monitor',
       '500ms',
     ];
-    // Without a check a task gets connections before its program listens.
+    // Without a health check, a task would get connections before its program listens.
     const health = [
       '--health-cmd',
       'wget -q -O /dev/null http://127.0.0.1:8080/healthz',
@@ -121,7 +120,7 @@ describe('the line from service to container', { skip }, () => {
     });
   });
 
-  it('runs a job to its end, and says before a change what that will do', async () => {
+  it('can run as a job, and a plan shows the effect of a change', async () => {
     const job = ['--name', 'job', '--mode', 'replicated-job', '--replicas', '3', '--max-concurrent', '2'];
     await manage('service', 'create', '--quiet', ...job, '--entrypoint', 'true', 'hello-web:1');
     try {
@@ -137,7 +136,7 @@ describe('the line from service to container', { skip }, () => {
     }
   });
 
-  it('has a task stop for one of higher priority, and explains why the next one waits', async () => {
+  it('replaces tasks of lower priority, and task explain shows the reason', async () => {
     const cpus = ((await nodeOf(cluster, LAST)).description?.nanoCpus ?? 0) / 1e9;
     const whole = ['--constraint', `node.hostname==${LAST}`, '--reserve-cpu', String(cpus), 'hello-web:1'];
     await withService('low', whole, async () => {
@@ -155,7 +154,7 @@ describe('the line from service to container', { skip }, () => {
     });
   });
 
-  it('deploys a stack, leaves it alone when its file did not change, and removes all of it', async () => {
+  it('is deployed with a stack, is unchanged without changes in the file, and is removed with it', async () => {
     const file = join(projectRoot(), 'cluster-examples', 'hello-web', 'stack.yml');
     const deploy = () => manage('stack', 'deploy', '-c', file, 'hello');
     assert.match(await deploy(), /Creating network hello_default\n.*verify: 2 of 2 services running\n$/s);
@@ -163,13 +162,13 @@ describe('the line from service to container', { skip }, () => {
     assert.match(await deploy(), /^No changes in hello\n/);
     assert.deepEqual(await tasksOf(cluster, 'hello_web'), tasks);
     await manage('stack', 'rm', 'hello');
-    // What went leaves nothing in the way of what comes.
+    // Deploy again, to check that nothing of the removed stack causes a conflict.
     await deploy();
     assert.match(await manage('stack', 'rm', 'hello'), /verify: removed hello\n$/);
-    assert.deepEqual((await containersOf(cluster)).map(sayContainer), []);
+    assert.deepEqual((await containersOf(cluster)).map(formatContainer), []);
   });
 
-  it('finds a service and its tasks by name on a network that they share, and shows their logs', async () => {
+  it('is found by name on a shared network, and has logs', async () => {
     await manage('network', 'create', '--driver', 'overlay', 'shared');
     try {
       const echo = [
@@ -187,8 +186,8 @@ describe('the line from service to container', { skip }, () => {
           attachments.map(({ address }) => address),
         );
         assert.equal(addresses.length, 2);
-        // On every host, so that names and addresses of other hosts are asked for.
-        const asker = [
+        // One client on every host, so that names are also resolved for other hosts.
+        const client = [
           '--mode',
           'global',
           '--stop-signal',
@@ -198,13 +197,13 @@ describe('the line from service to container', { skip }, () => {
           'hello-web:1',
           'sh',
           '-c',
-          ASK_AROUND,
+          PRINT_ADDRESSES,
         ];
-        await withService('asker', asker, async () => {
-          const askers = await awaitUp(cluster, 'asker', 3);
-          assert.deepEqual(await hostsOf(askers), [...cluster.hosts]);
-          await eventually('what the tasks on every host see', async () => {
-            const logs = await manage('service', 'logs', 'asker');
+        await withService('client', client, async () => {
+          const resolvers = await awaitUp(cluster, 'client', 3);
+          assert.deepEqual(await hostsOf(resolvers), [...cluster.hosts]);
+          await eventually('the tasks on every host find all addresses', async () => {
+            const logs = await manage('service', 'logs', 'client');
             const wanted = cluster.hosts.flatMap((host) => [
               `${host}.*VIP .*${vip}`,
               ...addresses.map((address) => `${host}.*TASKS .*${address}`),
@@ -224,29 +223,29 @@ describe('the line from service to container', { skip }, () => {
     }
   });
 
-  it('gives tasks secrets and configs, which no disk of their node holds', async () => {
+  it('can read secrets and configs, which are never written to a disk', async () => {
     const value = `value-${process.pid}-of-a-secret`;
     const [secret, config] = ['key', 'site'].map((name) => join(cluster.folder, name));
     await writeFile(secret ?? '', value);
     await writeFile(config ?? '', 'on {{.Node.Hostname}}');
     await manage('secret', 'create', 'key', secret ?? '');
     await manage('config', 'create', '--template-driver', 'golang', 'site', config ?? '');
-    // A line is told once it ends.
+    // The last echo ends the line, so that the log contains it.
     const read = 'id -u; cat /run/secrets/key /srv/site; echo; exec sleep 1000';
     const files = ['--secret', 'source=key,uid=1000,mode=0400', '--config', 'source=site,target=/srv/site'];
     const place = ['--user', '1000', '--constraint', `node.hostname==${LAST}`, '--stop-grace-period', '0s'];
     await withService('holder', [...files, ...place, 'hello-web:1', 'sh', '-c', read], async () => {
-      await eventually('what the task reads', async () => {
+      await eventually('the task reads both values', async () => {
         const logs = await manage('service', 'logs', '--raw', 'holder');
         return logs.includes(`1000\n${value}on ${LAST}`) ? '' : logs;
       });
       await writeFile(secret ?? '', `${value}-later`);
       await manage('secret', 'update', 'key', secret ?? '');
-      await eventually('what the next task reads', async () => {
+      await eventually('the next task reads both values', async () => {
         const logs = await manage('service', 'logs', '--raw', 'holder');
         return logs.includes(`1000\n${value}-lateron ${LAST}`) ? '' : logs;
       });
-      // Its output is the only place that has it, in either version.
+      // Only the output of the task may contain either version.
       const search = ['grep', '-rl', '--exclude=*-json.log*', value, '/var/lib/skep', '/run/skep'];
       const { exitCode, stdout } = await execInHost(cluster.name, LAST, search);
       assert.deepEqual([exitCode, stdout], [1, '']);
@@ -256,7 +255,7 @@ describe('the line from service to container', { skip }, () => {
     await manage('config', 'rm', 'site');
   });
 
-  it('goes back by itself when an update fails', async () => {
+  it('is rolled back after a failed update', async () => {
     const archive = join(cluster.folder, 'hello-web-1.tar');
     await importArchive(cluster, archive, 'hello-web:broken', 'CMD ["/bin/false"]');
     const policy = [
@@ -299,7 +298,7 @@ describe('the line from service to container', { skip }, () => {
     });
   });
 
-  it('waits for work that ends by itself, and tells how it ended', async () => {
+  it('can end by itself, and the command waits and reports the result', async () => {
     const create = (name: string, ...words: string[]) =>
       skep(cluster, MANAGER, 'service', 'create', '--name', name, '--replicas', '2', ...words);
     try {
@@ -326,30 +325,30 @@ describe('the line from service to container', { skip }, () => {
         const tasks = await tasksOf(cluster, 'patient');
         const sick = tasks.find(({ id }) => id === first?.id);
         const replaced = tasks.some((task) => isUp(task) && task.id !== first?.id);
-        const told = /unhealthy/.test(sick?.status.error ?? '');
-        return replaced && told ? '' : tasks.map(sayTask).join('; ');
+        const isReported = /unhealthy/.test(sick?.status.error ?? '');
+        return replaced && isReported ? '' : tasks.map(formatTask).join('; ');
       });
     });
   });
 
-  it('waits for a node that fits a constraint, and says why until then', async () => {
+  it('waits for a node that matches its constraint, and shows the reason', async () => {
     const flags = ['--constraint', 'node.labels.disk==ssd', '--detach', '--replicas', '2', 'hello-web:1'];
     await withService('picky', flags, async () => {
       await eventually('the reason', async () => {
         const tasks = await tasksOf(cluster, 'picky');
-        const told = tasks.filter(({ status }) => /no suitable node/.test(status.error ?? status.message));
-        return told.length === 2 ? '' : `none yet; ${tasks.map(sayTask).join('; ')}`;
+        const reasons = tasks.filter(({ status }) => /no suitable node/.test(status.error ?? status.message));
+        return reasons.length === 2 ? '' : `none yet; ${tasks.map(formatTask).join('; ')}`;
       });
       await manage('node', 'update', '--label-add', 'disk=ssd', 'h2');
       assert.deepEqual(await hostsOf(await awaitUp(cluster, 'picky', 2)), ['h2', 'h2']);
       await manage('node', 'update', '--label-rm', 'disk', 'h2');
-      await eventually('no task where the constraint does not hold any more', async () =>
-        (await tasksOf(cluster, 'picky')).filter(isUp).map(sayTask).join('; '),
+      await eventually('the task stops when the constraint is violated', async () =>
+        (await tasksOf(cluster, 'picky')).filter(isUp).map(formatTask).join('; '),
       );
     });
   });
 
-  it('moves tasks off a drained node', async () => {
+  it('moves its tasks from a drained node', async () => {
     await withService('mover', ['--replicas', '6', 'hello-web:1'], async () => {
       assert.ok((await hostsOf(await awaitUp(cluster, 'mover', 6))).includes(LAST));
       await manage('node', 'update', '--availability', 'drain', LAST);
@@ -359,7 +358,7 @@ describe('the line from service to container', { skip }, () => {
           return hosts.length === 6 && !hosts.includes(LAST) ? '' : `they are on ${hosts.join(', ')}`;
         });
         await eventually('no container is left', async () =>
-          (await containersOn(cluster, LAST)).map(sayContainer).join('; '),
+          (await containersOn(cluster, LAST)).map(formatContainer).join('; '),
         );
       } finally {
         await manage('node', 'update', '--availability', 'active', LAST);
@@ -367,12 +366,12 @@ describe('the line from service to container', { skip }, () => {
     });
   });
 
-  it('replaces the tasks of a host that lost power, and takes the host back', async () => {
+  it('replaces the tasks of a host that lost power, and uses the host again after its return', async () => {
     await withService('robust', ['--replicas', '3', 'hello-web:1'], async () => {
       assert.deepEqual(await hostsOf(await awaitUp(cluster, 'robust', 3)), [...cluster.hosts]);
       await stopHost(cluster.name, LAST);
       try {
-        await eventually('all tasks on the hosts that are left', async () => {
+        await eventually('all tasks run on the remaining hosts', async () => {
           const hosts = await hostsOf((await tasksOf(cluster, 'robust')).filter(isUp));
           return hosts.length === 3 && !hosts.includes(LAST) ? '' : `they are on ${hosts.join(', ')}`;
         });
@@ -390,12 +389,12 @@ describe('the line from service to container', { skip }, () => {
     });
   });
 
-  it('lets a node leave and come back', async () => {
+  it('moves its task from a node that leaves the swarm, and the node can join again', async () => {
     await withService('stayer', ['--replicas', '3', 'hello-web:1'], async () => {
       const node = await nodeOf(cluster, LAST);
       await requireSkep(cluster, LAST, 'swarm', 'leave');
       assert.deepEqual(await containersOn(cluster, LAST), [], 'its containers end with its membership');
-      await eventually('the node that left is down and its task elsewhere', async () => {
+      await eventually('the node is down, and its task runs on another one', async () => {
         const { status } = await nodeOf(cluster, LAST);
         const hosts = await hostsOf((await tasksOf(cluster, 'stayer')).filter(isUp));
         return status.state === 'down' && hosts.length === 3

@@ -23,7 +23,7 @@ describe('the log driver of a service', { skip }, () => {
       ...[IMAGE, 'sh', '-c', COUNT],
     );
 
-  it('keeps as much as it was asked to, and the newest', async () => {
+  it('keeps the newest lines within the configured size', async () => {
     await create('bounded', '--log-opt', 'max-size=4k', '--log-opt', 'max-file=2');
     const read = (...flags: string[]) => manage('service', 'logs', '--raw', ...flags, 'bounded');
     await eventually('the task has counted', async () =>
@@ -41,7 +41,7 @@ describe('the log driver of a service', { skip }, () => {
     await manage('service', 'rm', 'bounded');
   });
 
-  it('gives a long line as one, to the reader of the service and of the container', async () => {
+  it('returns a long line in one piece for services and containers', async () => {
     await manage('service', 'create', '--quiet', '--detach', '--name', 'long', IMAGE, 'sh', '-c', LONG);
     const line = (number: number) => `${'a'.repeat(100_000)}${number}\n`;
     const read = (...flags: string[]) => manage('service', 'logs', ...flags, 'long');
@@ -56,7 +56,7 @@ describe('the log driver of a service', { skip }, () => {
     await manage('service', 'rm', 'long');
   });
 
-  it('that keeps nothing is named when somebody reads', async () => {
+  it('none causes a warning when the logs are read', async () => {
     await create('silent', '--log-driver', 'none');
     await eventually('the task runs', async () => {
       const { exitCode, stdout, stderr } = await skep(cluster, HOST, 'service', 'logs', 'silent');
@@ -66,7 +66,7 @@ describe('the log driver of a service', { skip }, () => {
     await manage('service', 'rm', 'silent');
   });
 
-  it('sends to a receiver, and the lines can be read all the same', async () => {
+  it('syslog sends lines to a receiver, and skep can still read them', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'skep-syslog-'));
     const sockets = new Set<Socket>();
     let received = '';
@@ -86,7 +86,7 @@ describe('the log driver of a service', { skip }, () => {
         'syslog',
         ...options.flatMap((option) => ['--log-opt', option]),
       );
-      await eventually('the receiver has it all', async () =>
+      await eventually('the receiver has all lines', async () =>
         received.includes('counted') ? '' : 'not yet',
       );
       const texts = received.trimEnd().split('\n');
@@ -102,7 +102,7 @@ describe('the log driver of a service', { skip }, () => {
     }
   });
 
-  it('is refused where nobody has heard of it', async () => {
+  it('is refused if it is unknown', async () => {
     const wrong = await skep(cluster, HOST, 'service', 'create', '--log-driver', 'journald', IMAGE);
     assert.notEqual(wrong.exitCode, 0);
     assert.match(wrong.stderr, /unknown log driver "journald" \(use json-file, none, syslog or tcp\)/);

@@ -1,6 +1,6 @@
-// `node dist/test/cluster/stack-kills-run.js [--rounds 50] [--seed N]`: on five test hosts, a manager is killed in the
-// middle of each deploy, change and removal of a stack. Ends with 0 when each was done whole or not at all, and nothing was
-// left behind.
+// `node dist/test/cluster/stack-kills-run.js [--rounds 50] [--seed N]` kills a manager of five test hosts during each
+// deployment, change and removal of a stack. Exits with 0 if each was completed or had no effect, and nothing was left
+// behind.
 import { parseArgs } from 'node:util';
 import { randomNumbers } from './random-numbers.ts';
 import { measureOperations, newTally, runStackKills } from './stack-kills.ts';
@@ -13,19 +13,19 @@ const { values } = parseArgs({
   },
 });
 const startMs = Date.now();
-const tell = (line: string) =>
+const log = (line: string) =>
   console.log(`${((Date.now() - startMs) / 1_000).toFixed(1).padStart(6)} s  ${line}`);
-tell(`--seed ${values.seed}`);
+log(`--seed ${values.seed}`);
 const tally = newTally();
 const cluster = await bringUp('stack-kills', { managers: 3, workers: 2 });
 try {
   const random = randomNumbers(Number(values.seed));
   const managers = ['h1', 'h2', 'h3'];
-  const trial = { cluster, managers, random, tally, tell };
+  const trial = { cluster, managers, random, tally, log };
   await runStackKills(trial, Number(values.rounds), await measureOperations(trial));
-  tell(`nothing was left behind: ${JSON.stringify(tally)}`);
+  log(`no leftovers: ${JSON.stringify(tally)}`);
 } catch (thrown) {
-  tell(`after ${JSON.stringify(tally)}: ${thrown}`);
+  log(`after ${JSON.stringify(tally)}: ${thrown}`);
   process.exitCode = 1;
 } finally {
   await cluster.close();

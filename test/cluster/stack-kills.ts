@@ -1,4 +1,4 @@
-// Deploys and removals of stacks during which a manager is killed: afterwards each stack is whole, or nothing of it is there.
+// Kills a manager while a stack is deployed or removed. Afterwards, the stack must be complete or absent.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
@@ -8,37 +8,37 @@ import {
   ask,
   containersOf,
   eventually,
+  formatTask,
   isUp,
   pause,
-  sayTask,
   skep,
   type TestCluster,
 } from './test-cluster.ts';
 
 const PORT = 8091;
 const WEB_REPLICAS = 2;
-/** A command that has waited this long goes on in the background. */
+/** After this time, a command returns while the operation continues. */
 const WAIT_TIMEOUT = '60s';
 
-/** Long enough for another manager to lead. */
+/** Long enough for the election of another leader. */
 const AWAY_MS = 3_000;
 
-/** What is done to a stack, in this order, each time while a manager dies. */
+/** The operations on each stack, in this order. A manager is killed during each one. */
 const OPERATIONS = ['deploy', 'change', 'removal'] as const;
 type Operation = (typeof OPERATIONS)[number];
 
-/** How the rounds went: how often each operation had come about in spite of the kill, and how often it had not. */
+/** Counts the results of the rounds. */
 export interface KillTally {
   rounds: number;
   leadersKilled: number;
-  /** The command said that it was done. */
+  /** The command reported success. */
   acknowledged: number;
   whole: number;
-  /** As before, so that the user has to ask again. */
+  /** The operation had no effect, so the user has to repeat it. */
   undone: number;
 }
 
-/** Nothing yet. */
+/** Returns a tally without rounds. */
 export function newTally(): KillTally {
   return { rounds: 0, leadersKilled: 0, acknowledged: 0, whole: 0, undone: 0 };
 }
@@ -48,10 +48,10 @@ export interface KillTrial {
   readonly managers: readonly string[];
   readonly random: () => number;
   readonly tally: KillTally;
-  readonly tell: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
-/** Everything that a stack may have, each part once. The second version has another service in the place of one. */
+/** Returns a stack file with each kind of object. The second version replaces one of the services. */
 function stackFile(version: number): string {
   return `services:
   web:
@@ -72,7 +72,7 @@ configs:
 `;
 }
 
-/** The parts of a stack in one of its versions; of version 0, none. */
+/** Returns the objects of a stack in this version; version 0 has none. */
 function partsOfVersion(stack: string, version: number): readonly string[] {
   if (version === 0) return [];
   const services = [`service ${stack}_side${version}`, `service ${stack}_web ${version}`];
@@ -85,7 +85,7 @@ function partsOfVersion(stack: string, version: number): readonly string[] {
   ];
 }
 
-/** What is there of a stack, by the word of a manager. */
+/** Returns the existing objects of a stack, according to one manager. */
 async function presentParts({ cluster }: KillTrial, stack: string, host: string): Promise<readonly string[]> {
   const isOwn = ({ spec }: { readonly spec: { readonly name: string } }) => spec.name.startsWith(`${stack}_`);
   return ask(
@@ -113,10 +113,10 @@ async function presentParts({ cluster }: KillTrial, stack: string, host: string)
   );
 }
 
-/** The version that the stack is in, by the word of every manager. Waits for a removal that has begun. */
+/** Waits until all managers agree on a complete version of the stack, and returns it. */
 async function settledVersion(trial: KillTrial, stack: string): Promise<number> {
   let version = 0;
-  await eventually(`${stack} is whole or absent`, async () => {
+  await eventually(`${stack} is complete or absent`, async () => {
     const seen = await Promise.all(trial.managers.map((host) => presentParts(trial, stack, host)));
     const versions = seen.map((parts) =>
       [0, 1, 2].find((each) => partsOfVersion(stack, each).join() === parts.join()),
@@ -128,20 +128,20 @@ async function settledVersion(trial: KillTrial, stack: string): Promise<number> 
   return version;
 }
 
-/** Waits until the tasks and containers are those of the version, and every kernel has the network of the store. */
+/** Waits until only the tasks and containers of this version exist, and all kernels match the store. */
 async function awaitOnly({ cluster }: KillTrial, stack: string, version: number): Promise<void> {
   const wanted = version === 0 ? 0 : WEB_REPLICAS + 1;
   await eventually(`${wanted} tasks of ${stack}, their containers, and nothing else`, async () => {
     const request = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
     const { tasks: all } = await ask(cluster, (call) => call.listTasks(request));
     const tasks = all.filter(({ serviceName }) => serviceName.startsWith(`${stack}_`));
-    // Those that ended are kept as history for as long as their service is there.
+    // Completed tasks remain in the history while their service exists.
     const open = tasks.filter((task) => isUp(task) || wanted === 0 || task.desiredState === 'RUNNING');
     const containers = (await containersOf(cluster)).length;
     if (open.length === wanted && open.every(isUp) && containers === wanted) return '';
-    return `${containers} containers; ${tasks.map(sayTask).join('; ')}`;
+    return `${containers} containers; ${tasks.map(formatTask).join('; ')}`;
   });
-  await eventually('the kernels have what the store says', async () =>
+  await eventually('the kernels match the store', async () =>
     (await disagreements(cluster, 'h1')).join('; '),
   );
 }
@@ -161,14 +161,14 @@ async function run({ cluster }: KillTrial, host: string, stack: string, operatio
   return skep(cluster, host, ...words);
 }
 
-/** Has a manager killed while the operation is under way, and makes sure that it was done whole or not at all. */
+/** Kills a manager during the operation, and checks that it was completed or had no effect. */
 async function killDuring(
   trial: KillTrial,
   stack: string,
   operation: Operation,
   usualMs: number,
 ): Promise<void> {
-  const { cluster, managers, random, tally, tell } = trial;
+  const { cluster, managers, random, tally, log } = trial;
   const [before, after] = { deploy: [0, 1], change: [1, 2], removal: [2, 0] }[operation] as [number, number];
   const leader = await leaderOf(trial);
   const pick = () => managers[Math.floor(random() * managers.length)] ?? leader;
@@ -177,21 +177,21 @@ async function killDuring(
   const running = run(trial, caller, stack, operation);
   await pause(delayMs);
   await killDaemon(cluster.name, victim, { hold: true });
-  // Its tasks end only once it is back.
+  // The tasks of the manager can only end after its restart.
   await Promise.race([running, pause(AWAY_MS)]);
   await releaseDaemon(cluster.name, victim);
   const { exitCode, stderr } = await running;
   const version = await settledVersion(trial, stack);
-  const said = `${operation} of ${stack} at ${caller}, ${victim}${victim === leader ? ' (leader)' : ''} killed after ${delayMs.toFixed(0)} ms`;
-  if (version !== before && version !== after) throw new Error(`${said}: it is in version ${version}`);
-  if (exitCode === 0 && version !== after) throw new Error(`${said}: it was acknowledged and is not there`);
+  const round = `${operation} of ${stack} at ${caller}, ${victim}${victim === leader ? ' (leader)' : ''} killed after ${delayMs.toFixed(0)} ms`;
+  if (version !== before && version !== after) throw new Error(`${round}: it is in version ${version}`);
+  if (exitCode === 0 && version !== after) throw new Error(`${round}: it was acknowledged without effect`);
   tally.rounds += 1;
   if (victim === leader) tally.leadersKilled += 1;
   if (exitCode === 0) tally.acknowledged += 1;
   if (version === after) tally.whole += 1;
   else tally.undone += 1;
-  tell(
-    `${said}: ${version === after ? 'done' : 'undone'}; ${exitCode} ${stderr.trim().split('\n').at(-1) ?? ''}`,
+  log(
+    `${round}: ${version === after ? 'done' : 'undone'}; ${exitCode} ${stderr.trim().split('\n').at(-1) ?? ''}`,
   );
   if (version !== after) await mustRun(trial, stack, operation);
   await awaitOnly(trial, stack, after);
@@ -202,18 +202,18 @@ async function mustRun(trial: KillTrial, stack: string, operation: Operation): P
   if (exitCode !== 0) throw new Error(`${operation} of ${stack}: ${stderr}`);
 }
 
-/** How long each operation takes here without a fault. */
+/** Measures the duration of each operation without a fault. */
 export async function measureOperations(trial: KillTrial): Promise<ReadonlyMap<Operation, number>> {
   const usualMs = new Map<Operation, number>();
   for (const operation of OPERATIONS) {
     const startMs = Date.now();
-    await mustRun(trial, 'calm', operation);
+    await mustRun(trial, 'measured', operation);
     usualMs.set(operation, Date.now() - startMs);
   }
   return usualMs;
 }
 
-/** Deploys, changes and removes one stack after another, so many operations in all, each under a kill. */
+/** Deploys, changes and removes stacks for this number of rounds, with a kill during each operation. */
 export async function runStackKills(
   trial: KillTrial,
   rounds: number,

@@ -1,53 +1,52 @@
-// Runs inside a test host: keeps requests coming to a published port of some hosts, over new connections and kept ones.
-// usage: steady-client ADDRESS:PORT,ADDRESS:PORT… [any|each-once]
-// With `each-once` no two connections come from one port, as kernels else choose it for different servers: nodes of the first
-// release take two such connections to one task for the same.
-// Each line of its standard input is answered by one line of JSON, once all requests sent before it have ended: what
-// happened since the answer before. An ADDRESS:PORT in the line is left alone from then on, and nothing that was sent
-// to it is waited for. Ends with its standard input.
+// Runs on a test host and continuously sends requests to a published port, with new and existing connections.
+// Usage: steady-client ADDRESS:PORT,ADDRESS:PORT… [any|each-once]
+// With `each-once`, each connection has a different local port. Nodes of the first release confuse two connections from
+//   the same port to one task.
+// For each input line, prints a line of JSON about the time since the last report, after all earlier requests have
+//   ended. An ADDRESS:PORT in the line excludes that target from now on. Exits at the end of the input.
 import { Agent, get } from 'node:http';
 import { createInterface } from 'node:readline';
 
-/** Between two requests of each of the two kinds. */
+/** The interval between requests, for each of both kinds. */
 const PAUSE_MS = 25;
-/** A kept connection is closed by the client after this long, which is less than the drain time of the service. */
+/** The client closes existing connections after this time, which is shorter than the drain time of the service. */
 const KEPT_FOR_MS = 1_500;
-/** Longer than any machine under load takes. */
+/** Longer than any response on a busy machine. */
 const REQUEST_TIMEOUT_MS = 10_000;
 
-/** What happened within some time. */
+/** The results since the last report. */
 export interface SteadyReport {
   readonly answers: number;
   readonly keptAnswers: number;
-  /** What each failed request said, and when, in milliseconds since 1970. */
+  /** The reason and time of each failed request. */
   readonly failures: readonly { readonly reason: string; readonly atMs: number }[];
-  /** Answers over new connections, by task id. */
+  /** The number of responses over new connections, by task ID. */
   readonly tasks: Readonly<Record<string, number>>;
 }
 
-/** Below those that the kernel chooses from. */
-const FIRST_OWN_PORT = 10_000;
-const LAST_OWN_PORT = 32_000;
+/** Below the range from which the kernel selects ports. */
+const FIRST_LOCAL_PORT = 10_000;
+const LAST_LOCAL_PORT = 32_000;
 
 const targets = (process.argv[2] ?? '').split(',');
-const hasOwnPorts = process.argv[3] === 'each-once';
-let ownPort = FIRST_OWN_PORT;
+const usesEachPortOnce = process.argv[3] === 'each-once';
+let localPort = FIRST_LOCAL_PORT;
 let answers = 0;
 let keptAnswers = 0;
 let failures: { reason: string; atMs: number }[] = [];
 let tasks: Record<string, number> = {};
-/** Requests that have not ended, with their targets. */
-const underWay = new Map<Promise<unknown>, string>();
-const leftAlone = new Set<string>();
+/** The pending requests with their targets. */
+const pending = new Map<Promise<unknown>, string>();
+const excluded = new Set<string>();
 
-/** The local port of the next connection. */
+/** Selects the local port of the next connection. */
 function nextPort(): { readonly localPort?: number } {
-  if (!hasOwnPorts) return {};
-  ownPort = ownPort >= LAST_OWN_PORT ? FIRST_OWN_PORT : ownPort + 1;
-  return { localPort: ownPort };
+  if (!usesEachPortOnce) return {};
+  localPort = localPort >= LAST_LOCAL_PORT ? FIRST_LOCAL_PORT : localPort + 1;
+  return { localPort };
 }
 
-/** Resolves with the answer's text. */
+/** Returns the text of the response. */
 function request(target: string, agent: Agent | false): Promise<string> {
   return new Promise((resolve, reject) => {
     const call = get(
@@ -79,13 +78,13 @@ async function tryRequest(kind: string, target: string, agent: Agent | false): P
     failures.push({ reason: `${kind} to ${target}: ${reason}`, atMs: startedAtMs });
     return undefined;
   });
-  underWay.set(answer, target);
-  return answer.finally(() => underWay.delete(answer));
+  pending.set(answer, target);
+  return answer.finally(() => pending.delete(answer));
 }
 
 async function newConnections(): Promise<void> {
   for (let count = 0; ; count++) {
-    const present = targets.filter((target) => !leftAlone.has(target));
+    const present = targets.filter((target) => !excluded.has(target));
     const target = present[count % present.length] ?? '';
     void tryRequest('a new connection', target, false).then((task) => {
       if (task === undefined) return;
@@ -97,7 +96,7 @@ async function newConnections(): Promise<void> {
 }
 
 async function keptConnections(target: string): Promise<void> {
-  while (!leftAlone.has(target)) {
+  while (!excluded.has(target)) {
     const agent = new Agent({ keepAlive: true, maxSockets: 1, ...nextPort() });
     const untilMs = Date.now() + KEPT_FOR_MS;
     while (Date.now() < untilMs) {
@@ -112,9 +111,9 @@ void newConnections();
 for (const target of [...targets, ...targets]) void keptConnections(target);
 const lines = createInterface({ input: process.stdin });
 lines.on('line', async (line) => {
-  if (line !== '') leftAlone.add(line);
-  await Promise.all([...underWay].flatMap(([answer, target]) => (leftAlone.has(target) ? [] : [answer])));
-  // One turn later all of them are counted.
+  if (line !== '') excluded.add(line);
+  await Promise.all([...pending].flatMap(([answer, target]) => (excluded.has(target) ? [] : [answer])));
+  // The results are counted one turn of the event loop later.
   await pause(0);
   const report: SteadyReport = { answers, keptAnswers, failures, tasks };
   process.stdout.write(`${JSON.stringify(report)}\n`);

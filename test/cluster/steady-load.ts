@@ -9,10 +9,10 @@ import { spawnInHost } from '../../cli/playground/playground.ts';
 import type { SteadyReport } from './steady-client.ts';
 import type { TestCluster } from './test-cluster.ts';
 
-/** Where the service answers on every host. */
+/** The published port of the service. */
 const PORT = 8080;
 
-/** Says its task; is sick while a file of its task's name is there; on SIGTERM finishes what it has begun. */
+/** Returns its task ID, is unhealthy while a file for the task exists, and completes open requests after SIGTERM. */
 const SERVER = `
 const { existsSync } = require('node:fs');
 const sick = '/signals/sick-' + process.env.TASK;
@@ -26,7 +26,7 @@ process.on('SIGTERM', () => server.close(() => process.exit(0)));
 setTimeout(() => server.listen(8080), 300);
 `;
 
-/** What `service create` is to be told for a server that {@link startLoad} asks: flags, image and command. */
+/** Returns the flags, image and command of `service create` for a server that {@link startLoad} can use. */
 export async function steadyServer(cluster: TestCluster): Promise<readonly string[]> {
   await writeFile(join(cluster.folder, 'server.cjs'), SERVER);
   const mount = (source: string, target: string) => [
@@ -54,17 +54,17 @@ export async function steadyServer(cluster: TestCluster): Promise<readonly strin
   ];
 }
 
-/** Requests that come all the time. */
+/** A client that continuously sends requests. */
 export interface Load {
   /**
-   * What became of the requests since the last report, once all that were sent have ended. A host without power is
-   * asked no more, as each request to it would be waited for until its time is over.
+   * Returns the results since the last report, after all sent requests have ended. Excludes a host without power from
+   * now on, because its requests would only time out.
    */
   report(withoutHost?: string): Promise<SteadyReport>;
   stop(): Promise<void>;
 }
 
-/** Asks all hosts all the time. `ports` is how the client's own are chosen: see steady-client.ts. */
+/** Continuously sends requests to all hosts. `ports` determines the local ports: see steady-client.ts. */
 export async function startLoad(cluster: TestCluster, ports: 'any' | 'each-once' = 'any'): Promise<Load> {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`./steady-client.${extension}`, import.meta.url));

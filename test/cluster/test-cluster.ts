@@ -19,27 +19,27 @@ import type { Node, Service, ServiceSpec, Task } from '../../lib/domain/objects.
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { PATIENCE } from '../harness/patience.ts';
 
-/** Test hosts are namespaces, which only root may make. */
+/** Test hosts are namespaces, which only root can create. */
 export const skip = process.getuid?.() === 0 ? false : 'needs root';
 
-/** A machine under load is slow, but what has not come true after this long never will. */
+/** A longer wait would not help, even on a busy machine. */
 const WAIT_TIMEOUT_MS = 120_000 * PATIENCE;
 const WAIT_POLL_MS = 100 * PATIENCE;
-const LONGEST_WAIT_POLL_MS = 1_000 * PATIENCE;
+const MAX_WAIT_POLL_MS = 1_000 * PATIENCE;
 const COMMAND_TIMEOUT_MS = 120_000 * PATIENCE;
 
 /** A cluster of test hosts for one test file. */
 export interface TestCluster {
   readonly name: string;
   readonly state: PlaygroundState;
-  /** Test hosts that run a daemon, managers first. */
+  /** Test hosts with a daemon, managers first. */
   readonly hosts: readonly string[];
-  /** Seen under the same path inside every host. */
+  /** Has the same path on every host. */
   readonly folder: string;
   close(): Promise<void>;
 }
 
-/** A call that is answered too late ends `up`. Called again, it goes on from there. */
+/** Repeats `up` after a timeout, which continues where it stopped. */
 async function bringUpPatiently(options: UpOptions): Promise<PlaygroundState> {
   for (let attempts = 1; ; attempts++) {
     try {
@@ -50,7 +50,7 @@ async function bringUpPatiently(options: UpOptions): Promise<PlaygroundState> {
   }
 }
 
-/** Brings a cluster up under a name of its own, with `hello-web:1` on every node. */
+/** Starts a cluster with a unique name and `hello-web:1` on every node. */
 export async function bringUp(
   purpose: string,
   shape: {
@@ -63,7 +63,7 @@ export async function bringUp(
   const name = `t-${purpose}-${process.pid}`;
   const folder = await mkdtemp(join(tmpdir(), `skep-${name}-`));
   const close = closeInAnyCase(async () => {
-    // To look into a failure: the daemons' logs are gone with their hosts otherwise.
+    // Keeps the logs of the daemons for debugging, which would otherwise be removed with the hosts.
     const keep = process.env.SKEP_TEST_LOGS;
     if (keep !== undefined) await cp(join(DATA_ROOT, name, 'log'), join(keep, name), { recursive: true });
     await down(name);
@@ -81,7 +81,7 @@ export async function bringUp(
   }
 }
 
-/** Brings up one host whose daemon is started by a command of the test's own, and forms no swarm. */
+/** Starts one host with a custom command for the daemon, and without a swarm. */
 export async function bringUpBare(
   purpose: string,
   daemon: (name: string) => readonly string[],
@@ -128,22 +128,22 @@ export async function importArchive(
   );
 }
 
-/** Runs the command line on a host, as its user would. Resolves whatever the exit code. */
+/** Runs `skep` on a host, and returns its result even if it fails. */
 export function skep(cluster: TestCluster, host: string, ...words: string[]): Promise<CommandResult> {
   return execInHost(cluster.name, host, ['skep', ...words], { timeoutMs: COMMAND_TIMEOUT_MS });
 }
 
-/** Runs a command line that has to succeed; answers with its output. */
+/** Runs `skep` on a host, and returns its output. Throws if it fails. */
 export async function requireSkep(cluster: TestCluster, host: string, ...words: string[]): Promise<string> {
   const { exitCode, stdout, stderr } = await skep(cluster, host, ...words);
   if (exitCode === 0) return stdout;
-  const said = stderr.trim() || stdout.trim().split('\n').slice(-3).join(' | ');
-  throw new Error(`on ${host}, skep ${words.join(' ')} ended with ${exitCode}: ${said}`);
+  const text = stderr.trim() || stdout.trim().split('\n').slice(-3).join(' | ');
+  throw new Error(`on ${host}, skep ${words.join(' ')} ended with ${exitCode}: ${text}`);
 }
 
 type ControlCalls = ReturnType<typeof connectControl>;
 
-/** Calls a manager. */
+/** Sends requests to a manager. */
 export function ask<Answer>(
   cluster: TestCluster,
   question: (call: ControlCalls) => Promise<Answer>,
@@ -152,7 +152,7 @@ export function ask<Answer>(
   return question(connectControl(cluster.name, host));
 }
 
-/** The specification that `skep service create` makes of these flags. */
+/** Returns the specification of `skep service create` with these flags. */
 export function specOf(image: string, args: readonly string[], flags: Flags): ServiceSpec {
   return specOfCreate(image, args, flags, { environment: {}, files: {} });
 }
@@ -166,7 +166,7 @@ export function serviceOf(cluster: TestCluster, reference: string): Promise<Serv
   return ask(cluster, (call) => call.getService({ reference }));
 }
 
-/** What a task wrote, without a command line for each look. */
+/** Returns the log of a task through the API, which is faster than the command line. */
 export function logOf(cluster: TestCluster, taskId: string): Promise<string> {
   return ask(cluster, async (call) => {
     const selector = { serviceIds: [], taskIds: [taskId] };
@@ -178,7 +178,7 @@ export function logOf(cluster: TestCluster, taskId: string): Promise<string> {
   });
 }
 
-/** The node that plays a host. */
+/** Returns the node of a test host. */
 export async function nodeOf(cluster: TestCluster, host: string): Promise<Node> {
   const { nodes } = await ask(cluster, (call) => call.listNodes({}));
   const node = nodes.find(({ description }) => description?.hostname === host);
@@ -186,7 +186,7 @@ export async function nodeOf(cluster: TestCluster, host: string): Promise<Node> 
   return node;
 }
 
-/** True for a task that is wanted and runs. */
+/** Returns whether a task should run and does. */
 export function isUp(task: Task): boolean {
   return task.desiredState === 'RUNNING' && task.status.state === 'RUNNING';
 }
@@ -195,26 +195,22 @@ export function pause(durationMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
 
-/**
- * Looks until there is nothing to say against it. `problem` answers with an empty text when all is well; the last
- * one becomes the error when time runs out.
- */
+/** Polls until `problem` returns an empty string. After a timeout, throws an error with the last problem. */
 export async function eventually(what: string, problem: () => Promise<string>): Promise<void> {
   const deadlineMs = Date.now() + WAIT_TIMEOUT_MS;
   for (;;) {
-    const lookedAtMs = Date.now();
-    const said = await problem().catch((thrown: unknown) => String(thrown));
-    if (said === '') return;
+    const polledAtMs = Date.now();
+    const text = await problem().catch((thrown: unknown) => String(thrown));
+    if (text === '') return;
     if (Date.now() > deadlineMs) {
-      throw new Error(`${what} did not come true within ${WAIT_TIMEOUT_MS / 1_000} s: ${said}`);
+      throw new Error(`timeout: ${what}, after ${WAIT_TIMEOUT_MS / 1_000} s: ${text}`);
     }
-    // Most looks start programs or open connections: what is waited for needs the processors more. A look that takes
-    // many seconds has waited for something itself.
-    await pause(Math.min(LONGEST_WAIT_POLL_MS, Math.max(WAIT_POLL_MS, Date.now() - lookedAtMs)));
+    // Polls less often if `problem` is slow, because it competes for the processors with what the test waits for.
+    await pause(Math.min(MAX_WAIT_POLL_MS, Math.max(WAIT_POLL_MS, Date.now() - polledAtMs)));
   }
 }
 
-/** Waits until a service has exactly this many tasks up, and says what they are about otherwise. */
+/** Waits until a service has exactly this number of running tasks. */
 export async function awaitUp(
   cluster: TestCluster,
   service: string,
@@ -224,12 +220,12 @@ export async function awaitUp(
   await eventually(`${replicas} running tasks of ${service}`, async () => {
     const tasks = await tasksOf(cluster, service);
     found = tasks.filter(isUp);
-    return found.length === replicas ? '' : `${found.length} are; ${tasks.map(sayTask).join('; ')}`;
+    return found.length === replicas ? '' : `${found.length} are; ${tasks.map(formatTask).join('; ')}`;
   });
   return found;
 }
 
-/** Creates a service while `use` runs, and removes it with all its containers afterwards. */
+/** Creates a service, calls `use`, and removes the service with its containers. */
 export async function withServiceOn(
   cluster: TestCluster,
   name: string,
@@ -246,13 +242,13 @@ export async function withServiceOn(
     await eventually(`every container of ${name} has ended`, async () =>
       (await containersOf(cluster))
         .filter(({ id }) => ids.has(id))
-        .map(sayContainer)
+        .map(formatContainer)
         .join('; '),
     );
   }
 }
 
-/** Creates the service `web` with so many replicas, and waits until they run. */
+/** Creates the service `web`, and waits until all replicas are running. */
 export async function createWeb(
   cluster: TestCluster,
   replicas: number,
@@ -263,22 +259,22 @@ export async function createWeb(
   return awaitUp(cluster, 'web', replicas);
 }
 
-/** A task in a few words, for messages. */
-export function sayTask({ serviceName, slot, desiredState, status }: Task): string {
+/** Describes a task for messages. */
+export function formatTask({ serviceName, slot, desiredState, status }: Task): string {
   return `${serviceName}.${slot} ${status.state} (wanted ${desiredState}) ${status.error ?? status.message}`;
 }
 
-/** A container as the kernel knows it. */
+/** A container, according to the kernel. */
 export interface RunningContainer {
-  /** Also the id of its task. */
+  /** Equals the ID of its task. */
   readonly id: string;
   readonly host: string;
-  /** Pid of its first process as the machine counts, and when it started, in ticks since boot. */
+  /** The machine's PID of the first process, and its start time in ticks since boot. */
   readonly pid: number;
   readonly startTime: string;
 }
 
-/** First process of a container: PID 1 of a namespace below its host's. */
+/** Returns the first process of a container, which has PID 1 in a namespace below that of the host. */
 async function firstProcess(
   pids: readonly number[],
 ): Promise<{ pid: number; startTime: string } | undefined> {
@@ -294,7 +290,7 @@ async function firstProcess(
   return undefined;
 }
 
-/** The containers that run on a host, from its control groups and processes: nobody's word is taken for it. */
+/** Returns the running containers of a host. Reads only cgroups and processes, and not what Skep reports. */
 export async function containersOn(cluster: TestCluster, host: string): Promise<readonly RunningContainer[]> {
   const [hierarchy] = (await readHierarchies()).filter(({ hasCpuset }) => !hasCpuset);
   if (hierarchy === undefined) throw new Error('no control group hierarchy is mounted');
@@ -311,12 +307,12 @@ export async function containersOn(cluster: TestCluster, host: string): Promise<
   return (await Promise.all(found)).flat();
 }
 
-/** The containers of all hosts. */
+/** Returns the running containers of all hosts. */
 export async function containersOf(cluster: TestCluster): Promise<readonly RunningContainer[]> {
   return (await Promise.all(cluster.hosts.map((host) => containersOn(cluster, host)))).flat();
 }
 
-/** A container by id, host, pid and start: equal texts mean that it is the same one and never stopped. */
-export function sayContainer({ id, host, pid, startTime }: RunningContainer): string {
+/** Describes a container. Equal texts mean that the container was not restarted. */
+export function formatContainer({ id, host, pid, startTime }: RunningContainer): string {
   return `${id} on ${host}: pid ${pid} since ${startTime}`;
 }

@@ -1,29 +1,29 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** A way in which clients ask: see test/cluster/traffic/load.c. */
+/** How a client sends requests: see test/cluster/traffic/load.c. */
 export type FlowKind = 'new' | 'kept' | 'udp' | 'flow';
 
-/** A request that was not answered. */
+/** A failed request. */
 export interface Failure {
-  /** Host of the client. */
+  /** The host of the client. */
   readonly from: string;
   readonly startMs: number;
   readonly endMs: number;
   readonly kind: FlowKind;
-  /** Service that was asked by name, or host whose published port was. */
+  /** The service name, or the host with the published port. */
   readonly target: string;
-  /** Host of the task that answered this flow last; empty when none did. */
+  /** The host of the last task that responded to this flow, or an empty string. */
   readonly answeringHost: string;
   readonly reason: string;
 }
 
-/** What was answered. */
+/** The counts of successful requests. */
 export interface Counts {
   readonly answered: Readonly<Record<FlowKind, number>>;
-  /** Datagrams that were sent twice, and kept connections that were opened anew, by kind. */
+  /** Repeated datagrams and reopened connections, by kind. */
   readonly again: Readonly<Record<FlowKind, number>>;
-  /** Longest that an answered request took. */
+  /** The duration of the slowest successful request. */
   readonly worstMs: number;
 }
 
@@ -32,7 +32,7 @@ export interface TrafficLog {
   readonly counts: Counts;
 }
 
-/** Reads what one load process wrote. Logs are named HOST.REST. A line that a power cut broke off is left out. */
+/** Parses the log of one load process. Ignores the last line, which may be incomplete after a power cut. */
 export function parseLog(from: string, text: string, sinceMs: number): TrafficLog {
   const failures: Failure[] = [];
   const answered = { new: 0, kept: 0, udp: 0, flow: 0 };
@@ -57,7 +57,7 @@ export function parseLog(from: string, text: string, sinceMs: number): TrafficLo
   return { failures, counts: { answered, again, worstMs } };
 }
 
-/** All logs of a folder together. */
+/** Combines all logs of a folder, which are named HOST.REST. */
 export async function readLogs(folder: string, sinceMs: number): Promise<TrafficLog> {
   const logs = await Promise.all(
     (await readdir(folder)).map(async (name) =>

@@ -5,12 +5,12 @@ import { requireCommand } from '../../cli/playground/command.ts';
 import { projectRoot } from '../../cli/project.ts';
 import type { TestCluster } from './test-cluster.ts';
 
-/** Where tasks find the program. */
+/** The path of the program in tasks. */
 export const TRAFFIC = '/traffic';
-/** Where it listens. */
+/** The port of its server. */
 export const SERVER_PORT = 8080;
 
-/** Compiles the server and load of the trials (test/cluster/traffic) into the cluster's folder; its path. */
+/** Compiles the server and load program (test/cluster/traffic) into the cluster's folder, and returns the path. */
 export async function compileTraffic(cluster: TestCluster): Promise<string> {
   const folder = join(projectRoot(), 'test', 'cluster', 'traffic');
   const sources = (await readdir(folder)).filter((name) => name.endsWith('.c'));
@@ -22,7 +22,7 @@ export async function compileTraffic(cluster: TestCluster): Promise<string> {
   return program;
 }
 
-/** The program as a mount of a service. */
+/** Returns the value of `--mount` for the program. */
 export function trafficMount(program: string): string {
   return `type=bind,source=${program},target=${TRAFFIC},readonly`;
 }

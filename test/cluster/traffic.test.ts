@@ -11,21 +11,21 @@ import {
   bringUp,
   containersOf,
   eventually,
+  formatTask,
   isUp,
   nodeOf,
   pause,
   requireSkep,
-  sayTask,
   serviceOf,
   skip,
   type TestCluster,
   tasksOf,
 } from './test-cluster.ts';
 
-/** Long enough for answers from every task, over every host. */
-const LOOK_MS = 500;
+/** Long enough for responses from each task through each host. */
+const SAMPLE_MS = 500;
 
-describe('traffic under load', { skip }, () => {
+describe('requests under load', { skip }, () => {
   let cluster: TestCluster;
   let load: Load;
 
@@ -45,27 +45,27 @@ describe('traffic under load', { skip }, () => {
 
   const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
 
-  /** What was answered while something was done; nothing may have failed. */
-  async function withoutFailure(what: () => Promise<unknown>): Promise<SteadyReport> {
+  /** Returns the results during `action`, and asserts that no request failed. */
+  async function withoutFailure(action: () => Promise<unknown>): Promise<SteadyReport> {
     await load.report();
-    await what();
-    await pause(LOOK_MS);
+    await action();
+    await pause(SAMPLE_MS);
     const report = await load.report();
     assert.deepEqual(report.failures, []);
     assert.ok(report.answers > 0 && report.keptAnswers > 0);
     return report;
   }
 
-  /** The running tasks that are not wanted. */
-  async function oldOnes(): Promise<string> {
+  /** Returns running tasks that should stop. */
+  async function oldTasks(): Promise<string> {
     const old = (await tasksOf(cluster, 'web')).filter(
       (task) => task.desiredState !== 'RUNNING' && task.status.state === 'RUNNING',
     );
-    return old.map(sayTask).join('; ');
+    return old.map(formatTask).join('; ');
   }
 
-  /** The nodes' words about tasks that they stopped without hearing that all others had turned from them. */
-  async function hastyStops(): Promise<readonly string[]> {
+  /** Returns log lines about tasks that were stopped before all nodes had removed them from the load balancing. */
+  async function earlyStops(): Promise<readonly string[]> {
     const logs = await Promise.all(
       cluster.hosts.map((host) => readFile(hostPaths(cluster.name, host).log, 'utf8')),
     );
@@ -74,15 +74,15 @@ describe('traffic under load', { skip }, () => {
       .filter((line) => line.includes('A task is stopped although'));
   }
 
-  /** The tasks that answer over new connections at present. */
-  async function answering(): Promise<readonly string[]> {
+  /** Returns the tasks that currently respond over new connections. */
+  async function respondingTasks(): Promise<readonly string[]> {
     await load.report();
-    await pause(LOOK_MS);
+    await pause(SAMPLE_MS);
     return Object.keys((await load.report()).tasks).sort();
   }
 
   for (const order of ['start-first', 'stop-first']) {
-    it(`an update, ${order}, loses no request over new or kept connections`, async () => {
+    it(`do not fail during an update with the order ${order}`, async () => {
       const before = (await awaitUp(cluster, 'web', 3)).map(({ id }) => id);
       await withoutFailure(async () => {
         await manage('service', 'update', '--detach', '--force', '--update-order', order, 'web');
@@ -90,41 +90,41 @@ describe('traffic under load', { skip }, () => {
           const { updateStatus } = await serviceOf(cluster, 'web');
           return updateStatus?.state === 'completed' ? '' : (updateStatus?.message ?? 'not begun');
         });
-        await eventually('the old tasks have ended', oldOnes);
+        await eventually('the old tasks have ended', oldTasks);
       });
       const now = (await awaitUp(cluster, 'web', 3)).map(({ id }) => id).sort();
       assert.ok(!now.some((id) => before.includes(id)));
-      // A node that is slow may miss the word for one; when it comes for none, every stop waits in vain.
-      const hasty = await hastyStops();
-      const heard = before.filter((id) => !hasty.some((line) => line.includes(id)));
-      assert.ok(heard.length > 0, hasty.join('\n'));
-      assert.deepEqual(await answering(), now);
+      // A slow node may confirm too late for some tasks, but not for all of them.
+      const early = await earlyStops();
+      const confirmed = before.filter((id) => !early.some((line) => line.includes(id)));
+      assert.ok(confirmed.length > 0, early.join('\n'));
+      assert.deepEqual(await respondingTasks(), now);
     });
   }
 
-  it('scaling down and up loses no request', async () => {
+  it('do not fail while a service is scaled down and up', async () => {
     await withoutFailure(async () => {
       await manage('service', 'scale', '--detach', 'web=1');
-      await eventually('the others have ended', oldOnes);
+      await eventually('the others have ended', oldTasks);
       await manage('service', 'scale', '--detach', 'web=3');
       await awaitUp(cluster, 'web', 3);
     });
   });
 
-  it('draining a node loses no request', async () => {
+  it('do not fail while a node is drained', async () => {
     await withoutFailure(async () => {
       await manage('node', 'update', '--availability', 'drain', 'h3');
       const drained = (await nodeOf(cluster, 'h3')).id;
-      await eventually('every task elsewhere', async () => {
+      await eventually('all tasks run on other nodes', async () => {
         const tasks = await tasksOf(cluster, 'web');
-        const here = tasks.filter((task) => task.nodeId === drained && task.status.state === 'RUNNING');
-        return tasks.filter(isUp).length === 3 && here.length === 0 ? '' : tasks.map(sayTask).join('; ');
+        const left = tasks.filter((task) => task.nodeId === drained && task.status.state === 'RUNNING');
+        return tasks.filter(isUp).length === 3 && left.length === 0 ? '' : tasks.map(formatTask).join('; ');
       });
     });
     await manage('node', 'update', '--availability', 'active', 'h3');
   });
 
-  it('an unhealthy task whose check says "drop" leaves the traffic, stays, and returns', async () => {
+  it('skip an unhealthy task with --health-on-unhealthy drop, which keeps running until it is healthy', async () => {
     const up = (await awaitUp(cluster, 'web', 3)).map(({ id }) => id).sort();
     const [sick = '', ...well] = up;
     const file = join(cluster.folder, `sick-${sick}`);
@@ -132,14 +132,14 @@ describe('traffic under load', { skip }, () => {
     await withoutFailure(async () => {
       await writeFile(file, '');
       await eventually('it is unhealthy', async () => ((await healthOf()) === 'unhealthy' ? '' : 'not yet'));
-      await eventually('the others answer alone', async () => sameList(await answering(), well));
+      await eventually('only the healthy tasks answer', async () => sameList(await respondingTasks(), well));
       await rm(file);
-      await eventually('all answer again', async () => sameList(await answering(), up));
+      await eventually('all tasks answer again', async () => sameList(await respondingTasks(), up));
     });
     assert.deepEqual((await awaitUp(cluster, 'web', 3)).map(({ id }) => id).sort(), up);
   });
 
-  it('a task that is killed takes no traffic soon after', async (test) => {
+  it('soon avoid a task that was killed', async (test) => {
     const [victim] = await awaitUp(cluster, 'web', 3);
     const found = (await containersOf(cluster)).find(({ id }) => id === victim?.id);
     assert.ok(found !== undefined);
@@ -148,18 +148,18 @@ describe('traffic under load', { skip }, () => {
     process.kill(found.pid, 'SIGKILL');
     await pause(2_000);
     const { failures } = await load.report();
-    test.diagnostic(`last failure ${Math.max(0, ...failures.map(({ atMs }) => atMs - killedAtMs))} ms after`);
+    test.diagnostic(`last failure ${Math.max(0, ...failures.map(({ atMs }) => atMs - killedAtMs))} ms later`);
     await awaitUp(cluster, 'web', 3);
-    await withoutFailure(() => pause(LOOK_MS));
+    await withoutFailure(() => pause(SAMPLE_MS));
   });
 
-  it('a host that loses its power gets no new connections from the others soon after', async (test) => {
+  it('to other hosts soon avoid a host that lost its power', async (test) => {
     const lost = cluster.state.hosts.find(({ host }) => host === 'h3')?.address ?? '';
-    // The lost host has a task, so that there is something to avoid.
+    // Make sure that the lost host has a task.
     await manage('service', 'scale', '--detach', 'web=5');
     const { id } = await nodeOf(cluster, 'h3');
     assert.ok((await awaitUp(cluster, 'web', 5)).some(({ nodeId }) => nodeId === id));
-    await pause(LOOK_MS);
+    await pause(SAMPLE_MS);
     await load.report();
     const lostAtMs = Date.now();
     await stopHost(cluster.name, 'h3');
@@ -169,15 +169,15 @@ describe('traffic under load', { skip }, () => {
     });
     const elsewhere = ({ reason }: { readonly reason: string }) => !reason.includes(lost);
     const failed: SteadyReport['failures'][number][] = [];
-    await eventually('the other hosts answer all', async () => {
-      await pause(LOOK_MS);
+    await eventually('the other hosts answer all requests', async () => {
+      await pause(SAMPLE_MS);
       const late = (await load.report(lost)).failures.filter(elsewhere);
       failed.push(...late);
       return late.map(({ reason, atMs }) => `${reason} ${atMs - lostAtMs} ms after`).join('; ');
     });
     const last = (kind: string) =>
       Math.max(0, ...failed.filter(({ reason }) => reason.includes(kind)).map(({ atMs }) => atMs - lostAtMs));
-    test.diagnostic(`last failures: ${last('new')} ms after (new), ${last('kept')} ms after (kept)`);
+    test.diagnostic(`last failures: ${last('new')} ms later (new), ${last('kept')} ms later (kept)`);
   });
 });
 

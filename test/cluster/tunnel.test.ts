@@ -25,8 +25,8 @@ const IMAGE = 'hello-web:1';
 
 type Calls = Connection<typeof containerMethods>['call'];
 
-/** Asks the daemon of a host about containers. */
-async function containersAt<Answer>(
+/** Sends requests about containers to the daemon of a host. */
+async function callContainers<Answer>(
   cluster: TestCluster,
   host: string,
   question: (calls: Calls) => Promise<Answer>,
@@ -56,7 +56,7 @@ function type(words: string): StreamInput {
 
 const END: StreamInput = { data: new Uint8Array(), end: true };
 
-/** Runs a script to its end; answers with what it wrote to standard output and how it ended. */
+/** Runs a script, and returns its standard output and exit code. */
 async function exec(
   calls: Calls,
   reference: string,
@@ -75,7 +75,7 @@ async function exec(
   return [text, last?.exitCode];
 }
 
-describe('calls about containers of other nodes', { skip }, () => {
+describe('requests for containers of other nodes', { skip }, () => {
   let cluster: TestCluster;
   let task: Task | undefined;
   let leader = '';
@@ -93,10 +93,10 @@ describe('calls about containers of other nodes', { skip }, () => {
   });
   after(() => cluster?.close());
 
-  it('reach a task on a worker from every manager, under each of its names', async () => {
+  it('find a task on a worker from each manager, by each of its names', async () => {
     const id = task?.id ?? '';
     for (const host of MANAGERS) {
-      await containersAt(cluster, host, async (calls) => {
+      await callContainers(cluster, host, async (calls) => {
         for (const reference of [id, 'web', 'web.1', `web.1.${id}`]) {
           const { taskId, state } = await calls.inspect({ reference, size: false });
           assert.deepEqual([taskId, state], [id, 'running'], `${reference} from ${host}`);
@@ -105,16 +105,16 @@ describe('calls about containers of other nodes', { skip }, () => {
     }
   });
 
-  it('carry input, output and the exit code of a program', () =>
-    containersAt(cluster, follower, async (calls) => {
+  it('forward input, output and the exit code of a program', () =>
+    callContainers(cluster, follower, async (calls) => {
       const script = 'read a; echo "got $a"; cat; exit 7';
       assert.deepEqual(await exec(calls, 'web.1', script, 'one\ntwo\n'), ['got one\ntwo\n', 7]);
       const bytes = 4_000_000;
       assert.deepEqual(await exec(calls, 'web', 'wc -c', 'x'.repeat(bytes)), [`${bytes}\n`, 0]);
     }));
 
-  it('read the log of a task', () =>
-    containersAt(cluster, follower, async (calls) => {
+  it('return the log of a task', () =>
+    callContainers(cluster, follower, async (calls) => {
       const lines: string[] = [];
       for await (const message of calls.logs({ reference: 'web.1', follow: false, tail: -1 })) {
         lines.push(...message.lines.map(({ data }) => Buffer.from(data).toString()));
@@ -122,9 +122,9 @@ describe('calls about containers of other nodes', { skip }, () => {
       assert.match(lines.join(''), /^started/);
     }));
 
-  it('are refused on a worker with a word on who would know, and everywhere for what nobody knows', async () => {
+  it('fail for unknown containers, and on a worker refer to the managers', async () => {
     const refusal = async (host: string, reference: string): Promise<SkepError> => {
-      const thrown: unknown = await containersAt(cluster, host, (calls) =>
+      const thrown: unknown = await callContainers(cluster, host, (calls) =>
         calls.inspect({ reference, size: false }),
       ).catch((error: unknown) => error);
       assert.ok(thrown instanceof SkepError, `${reference} was found on ${host}`);
@@ -139,9 +139,9 @@ describe('calls about containers of other nodes', { skip }, () => {
     assert.equal((await refusal(follower, 'web.2')).code, 'NOT_FOUND');
   });
 
-  it('end with a clear error when the leader is killed meanwhile, and work again after that', async () => {
+  it('fail with a clear error when the leader is killed, and then work again', async () => {
     let isOpen = false;
-    const held = containersAt(cluster, follower, async (calls) => {
+    const held = callContainers(cluster, follower, async (calls) => {
       const requests = async function* () {
         yield run('web.1', 'cat');
         yield type('hello');
@@ -158,9 +158,9 @@ describe('calls about containers of other nodes', { skip }, () => {
     assert.ok(thrown instanceof SkepError, String(thrown));
     assert.deepEqual([thrown.code, /leader/.test(thrown.message)], ['UNAVAILABLE', true], thrown.message);
     await eventually('the container is reached through the next leader', () =>
-      containersAt(cluster, follower, async (calls) => {
-        const said = await exec(calls, 'web.1', 'echo again');
-        return said[0] === 'again\n' ? '' : String(said);
+      callContainers(cluster, follower, async (calls) => {
+        const output = await exec(calls, 'web.1', 'echo again');
+        return output[0] === 'again\n' ? '' : String(output);
       }),
     );
   });

@@ -16,14 +16,14 @@ import {
   withServiceOn,
 } from './test-cluster.ts';
 
-/** A folder that belongs to the test host, unlike the root folder. */
+/** A folder on the disk of the test host, unlike the root folder. */
 const KEPT = '/var/lib/skep/kept';
 
-/** Writes the same number into three files, one after the other, all the time. */
+/** Continuously writes the same number to three files, one after the other. */
 const WRITER =
   'i=0; while :; do i=$((i+1)); for f in a b c; do echo $i > /data/$f.new; mv /data/$f.new /data/$f; done; done';
 
-/** The commands of a chapter of the manual. */
+/** Returns the commands of a chapter of the manual. */
 function commandsOf(heading: string): readonly string[] {
   const page = readFileSync(join(projectRoot(), 'docs/backups.md'), 'utf8');
   const chapter = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
@@ -53,7 +53,7 @@ describe('backups of volumes', { skip }, () => {
     return withServiceOn(cluster, 'db', [...place, 'hello-web:1', 'sh', '-c', WRITER], use);
   };
 
-  /** The numbers in the files of a volume on h2. */
+  /** Returns the numbers in the files of a volume on h2. */
   async function numbersIn(volume: string): Promise<readonly number[]> {
     const folder = `/var/lib/skep/volumes/${volume}/data`;
     return (await onHost('h2', `cd ${folder} && cat a b c`)).trim().split('\n').map(Number);
@@ -61,10 +61,10 @@ describe('backups of volumes', { skip }, () => {
 
   function assertConsistent(numbers: readonly number[]): void {
     const [a = 0, b = 0, c = 0] = numbers;
-    assert.ok(a >= b && b >= c && c >= a - 1 && c > 0, `the files are from one moment: ${numbers.join(' ')}`);
+    assert.ok(a >= b && b >= c && c >= a - 1 && c > 0, `the files are consistent: ${numbers.join(' ')}`);
   }
 
-  it('work as the manual says', async () => {
+  it('work as described in the manual', async () => {
     await withWriter(async () => {
       const chapters = ['Snapshots', 'A backup every night', 'Restore'].flatMap(commandsOf);
       assert.equal(chapters.length, 9);
@@ -79,7 +79,7 @@ describe('backups of volumes', { skip }, () => {
     });
   });
 
-  it('are of one moment when the service stops, and no second task runs meanwhile', async () => {
+  it('are consistent with --stop, which never runs two tasks at the same time', async () => {
     await withWriter(async () => {
       const running = async () =>
         (await tasksOf(cluster, 'db')).filter(({ status }) => status.state === 'RUNNING').length;
@@ -97,7 +97,7 @@ describe('backups of volumes', { skip }, () => {
     });
   });
 
-  it('have what a command wrote before, and are not made when it fails', async () => {
+  it('contain the output of a --before command, and are not created if it fails', async () => {
     await withWriter(async () => {
       const dump = 'echo "all rows" > /data/dump.sql';
       await manage('volume', 'backup', 'data', '--to', KEPT, '--live', '--before', dump);
@@ -121,9 +121,9 @@ describe('backups of volumes', { skip }, () => {
     });
   });
 
-  it('leave no container paused when the daemon is killed, and go on with the next one', async () => {
+  it('do not leave a container paused when the daemon is killed, and continue after its restart', async () => {
     await withWriter(async () => {
-      // Enough to be killed in the middle of the copy.
+      // Enough data to kill the daemon during the copy.
       await onHost('h2', 'head -c 400000000 /dev/urandom > /var/lib/skep/volumes/data/data/big');
       await manage('volume', 'backup', 'data', '--to', KEPT, '--before', '', '--pause', '--detach');
       const paused = 'ls /run/skep/paused 2>/dev/null | grep -q .';

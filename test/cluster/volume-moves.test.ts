@@ -27,8 +27,8 @@ describe('a service that moves with its volume', { skip }, () => {
   const run = async (host: string, ...words: string[]): Promise<string> =>
     (await execInHost(cluster.name, host, words, { timeoutMs: 60_000 })).stdout;
 
-  it('takes its data along, and keeps it in place when the move fails', async () => {
-    // The only manager goes on while the node of the service is down.
+  it('keeps its data on the new node, or stays in place if the move fails', async () => {
+    // Keeps the service off the only manager, so that the test can stop the node of the service.
     const onWorkers = ['--constraint', 'node.role==worker'];
     await withServiceOn(cluster, 'db', ['--detach', ...onWorkers, ...COUNTING], async () => {
       const first = await placeOf(cluster, 'db');
@@ -39,7 +39,7 @@ describe('a service that moves with its volume', { skip }, () => {
       assert.ok((await countOn(cluster, second)) >= before);
       assert.match(await manage('volume', 'ls'), new RegExp(`data_moved_\\S+ +${first}`));
 
-      // The old node has not enough room for the data and something else.
+      // Fill the disk of the old node.
       const folder = '/var/lib/skep/volumes';
       await run(second, 'sh', '-c', `head -c ${60 * MEBIBYTE} /dev/urandom > ${folder}/data/data/large`);
       await run(first, 'sh', '-c', `head -c ${400 * MEBIBYTE} /dev/zero > ${folder}/ballast; true`);
@@ -48,7 +48,7 @@ describe('a service that moves with its volume', { skip }, () => {
       await run(first, 'truncate', '-s', '-20M', `${folder}/ballast`);
       const full = await skep(cluster, HOST, 'service', 'move', 'db', '--to', first);
       assert.equal(full.exitCode, 1);
-      assert.match(full.stderr, /volume data was not moved: volume data needs .*, and the new node has/);
+      assert.match(full.stderr, /volume data was not moved: volume data needs .*, but the new node has/);
       await run(first, 'rm', `${folder}/ballast`);
       assert.equal(await placeOf(cluster, 'db'), second);
 
@@ -61,7 +61,7 @@ describe('a service that moves with its volume', { skip }, () => {
       await releaseDaemon(cluster.name, first);
       const after = await countOn(cluster, second);
 
-      // The task waits for its node instead of starting without data.
+      // The task must wait for its node instead of starting without data.
       await awaitUp(cluster, 'db', 1);
       const [task] = await tasksOf(cluster, 'db');
       await killDaemon(cluster.name, second, { hold: true });

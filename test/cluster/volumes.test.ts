@@ -8,9 +8,9 @@ import {
   bringUp,
   containersOn,
   eventually,
+  formatTask,
   isUp,
   requireSkep,
-  sayTask,
   skep,
   skip,
   type TestCluster,
@@ -20,8 +20,8 @@ import {
 
 const HOST = 'h1';
 const IMAGE = 'hello-web:1';
-/** The image has a file `healthz` in /www; every start of a task adds a line to another file there. */
-const NOTE_START = 'echo start >> /www/starts; exec sleep 100000';
+/** The image has a file `healthz` in /www. Each start of a task adds a line to another file there. */
+const RECORD_START = 'echo start >> /www/starts; exec sleep 100000';
 
 describe('volumes of services', { skip }, () => {
   let cluster: TestCluster;
@@ -35,20 +35,20 @@ describe('volumes of services', { skip }, () => {
   const withService = (name: string, words: readonly string[], use: () => Promise<void>) =>
     withServiceOn(cluster, name, ['--detach', ...words], use);
 
-  /** Content of a file of a volume, as the node sees it. */
+  /** Returns the content of a file in a volume, as the node sees it. */
   async function read(volume: string, file: string): Promise<string> {
     const folder = (await manage('volume', 'inspect', '--format', '{{.Mountpoint}}', volume)).trim();
     return (await execInHost(cluster.name, HOST, ['cat', `${folder}/${file}`], { timeoutMs: 10_000 })).stdout;
   }
 
-  async function startsOf(volume: string, expected: number): Promise<void> {
+  async function awaitStarts(volume: string, expected: number): Promise<void> {
     await eventually(`${expected} starts are noted in ${volume}`, async () => {
       const starts = (await read(volume, 'starts')).split('\n').filter(Boolean).length;
       return starts === expected ? '' : `${starts} are`;
     });
   }
 
-  /** Removes a volume as soon as the last task has let go of it. */
+  /** Removes a volume after the last task has released it. */
   async function removeOnceFree(volume: string): Promise<void> {
     await eventually(`${volume} is free`, async () => {
       const { exitCode, stderr } = await skep(cluster, HOST, 'volume', 'rm', volume);
@@ -56,7 +56,7 @@ describe('volumes of services', { skip }, () => {
     });
   }
 
-  it('keep their data over a restart of the task, and over an update', async () => {
+  it('keep their data when a task is restarted or updated', async () => {
     const flags = [
       '--mount',
       'source=site,target=/www',
@@ -67,24 +67,24 @@ describe('volumes of services', { skip }, () => {
       '--update-monitor',
       '0s',
     ];
-    await withService('web', [...flags, IMAGE, 'sh', '-c', NOTE_START], async () => {
+    await withService('web', [...flags, IMAGE, 'sh', '-c', RECORD_START], async () => {
       await awaitUp(cluster, 'web', 1);
-      await startsOf('site', 1);
+      await awaitStarts('site', 1);
       assert.equal(await read('site', 'healthz'), 'ok\n');
       const [container] = await containersOn(cluster, HOST);
       process.kill(container?.pid ?? Number.NaN, 'SIGKILL');
-      await startsOf('site', 2);
+      await awaitStarts('site', 2);
       await awaitUp(cluster, 'web', 1);
       await manage('service', 'update', '--quiet', '--env-add', 'A=b', 'web');
-      await startsOf('site', 3);
+      await awaitStarts('site', 3);
       const pretty = await manage('service', 'inspect', '--pretty', 'web');
       assert.match(pretty, /Mounts:\s+volume site → \/www/);
     });
-    await startsOf('site', 3);
+    await awaitStarts('site', 3);
     await removeOnceFree('site');
   });
 
-  it('are shared by the tasks of a node, and removed only when the last is gone', async () => {
+  it('are shared by the tasks of a node, and cannot be removed while one of them exists', async () => {
     const flags = [
       '--mount',
       'type=volume,src=shared,dst=/www',
@@ -93,9 +93,9 @@ describe('volumes of services', { skip }, () => {
       '--stop-grace-period',
       '0s',
     ];
-    await withService('pair', [...flags, IMAGE, 'sh', '-c', NOTE_START], async () => {
+    await withService('pair', [...flags, IMAGE, 'sh', '-c', RECORD_START], async () => {
       const tasks = await awaitUp(cluster, 'pair', 2);
-      await startsOf('shared', 2);
+      await awaitStarts('shared', 2);
       const { exitCode, stderr } = await skep(cluster, HOST, 'volume', 'rm', '--force', 'shared');
       assert.equal(exitCode, 1);
       const names = tasks.map(({ slot, id }) => `pair.${slot}.${id}`).sort();
@@ -106,11 +106,11 @@ describe('volumes of services', { skip }, () => {
     await removeOnceFree('shared');
   });
 
-  it('are known as used after a restart of the daemon, which leaves the task alone', async () => {
+  it('remain in use after a restart of the daemon, which does not stop the task', async () => {
     const flags = ['--mount', 'source=site,target=/www,volume-nocopy', '--stop-grace-period', '0s'];
-    await withService('web', [...flags, IMAGE, 'sh', '-c', NOTE_START], async () => {
+    await withService('web', [...flags, IMAGE, 'sh', '-c', RECORD_START], async () => {
       await awaitUp(cluster, 'web', 1);
-      await startsOf('site', 1);
+      await awaitStarts('site', 1);
       const [before] = await containersOn(cluster, HOST);
       await killDaemon(cluster.name, HOST, { hold: true });
       await releaseDaemon(cluster.name, HOST);
@@ -119,13 +119,13 @@ describe('volumes of services', { skip }, () => {
       assert.deepEqual(now, before);
       const { stderr } = await skep(cluster, HOST, 'volume', 'rm', 'site');
       assert.match(stderr, /volume is in use - \[web\.1\./);
-      await startsOf('site', 1);
+      await awaitStarts('site', 1);
       assert.equal(await read('site', 'healthz'), '');
     });
     await removeOnceFree('site');
   });
 
-  it('without a name belong to one task and go with it; read-only ones cannot be written', async () => {
+  it('are removed with their task if they have no name, and refuse writes if they are read-only', async () => {
     const flags = ['--mount', 'target=/www', '--mount', 'source=fixed,target=/www/cgi-bin,readonly'];
     const script =
       'echo start >> /www/starts && ! echo x > /www/cgi-bin/x && test -f /www/cgi-bin/index.cgi && exec sleep 100000';
@@ -134,7 +134,7 @@ describe('volumes of services', { skip }, () => {
       const [task] = await awaitUp(cluster, 'own', 1);
       const listed = await manage('volume', 'ls', '--format', '{{.Driver}} {{.Name}}');
       assert.equal(listed, `${[`local ${task?.id}-0`, 'local fixed'].sort().join('\n')}\n`);
-      await startsOf(`${task?.id}-0`, 1);
+      await awaitStarts(`${task?.id}-0`, 1);
     });
     await eventually('only the volume with a name is left', async () => {
       const listed = await manage('volume', 'ls', '--quiet');
@@ -145,7 +145,7 @@ describe('volumes of services', { skip }, () => {
     assert.deepEqual(await readdir(folder), ['.temporary']);
   });
 
-  it('cannot be placed outside their folder by a template: the task is rejected with the reason', async () => {
+  it('cannot refer to another folder with a template, which rejects the task', async () => {
     const flags = ['--mount', 'source=../../x{{.Task.Slot}},target=/www', '--restart-condition', 'none'];
     await withService('bad', [...flags, IMAGE], async () => {
       await eventually('the task is rejected', async () => {
@@ -155,7 +155,7 @@ describe('volumes of services', { skip }, () => {
             status.state === 'REJECTED' &&
             /volume name "\.\.\/\.\.\/x1" is not allowed/.test(status.error ?? ''),
         );
-        return rejected && !tasks.some(isUp) ? '' : tasks.map(sayTask).join('; ');
+        return rejected && !tasks.some(isUp) ? '' : tasks.map(formatTask).join('; ');
       });
     });
   });

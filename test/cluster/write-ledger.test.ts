@@ -6,24 +6,24 @@ import { createWriteLedger } from './write-ledger.ts';
 
 const web = (replicas: number) => sampleService({ name: 'web', replicas: String(replicas) });
 
-describe('the ledger of writes', () => {
-  it('misses a service whose creation was acknowledged', () => {
+describe('the write ledger', () => {
+  it('reports a missing service after its creation was acknowledged', () => {
     const ledger = createWriteLedger();
     ledger.asked('web', web(1).spec);
     ledger.acknowledged('web', web(1).spec);
     assert.deepEqual(ledger.compare([web(1)]), []);
-    assert.match(ledger.compare([]).join(), /web is not there/);
+    assert.match(ledger.compare([]).join(), /web is missing/);
   });
 
-  it('notices that an acknowledged change is undone', () => {
+  it('reports a lost change that was acknowledged', () => {
     const ledger = createWriteLedger();
     ledger.acknowledged('web', web(1).spec);
     ledger.asked('web', web(2).spec);
     ledger.acknowledged('web', web(2).spec);
-    assert.match(ledger.compare([web(1)]).join(), /web is 1 replicas.*asked for was 2 replicas/);
+    assert.match(ledger.compare([web(1)]).join(), /web is 1 replicas.*expected 2 replicas/);
   });
 
-  it('takes either outcome of a change that was not acknowledged, and holds on to it', () => {
+  it('accepts both results of an unacknowledged change, and then expects the observed one', () => {
     for (const outcome of [1, 2]) {
       const ledger = createWriteLedger();
       ledger.acknowledged('web', web(1).spec);
@@ -33,12 +33,12 @@ describe('the ledger of writes', () => {
     }
   });
 
-  it('notices a service that comes back after its removal', () => {
+  it('reports a service that exists after its removal was acknowledged', () => {
     const ledger = createWriteLedger();
     ledger.acknowledged('web', web(1).spec);
     ledger.asked('web', null);
     ledger.acknowledged('web', null);
     assert.deepEqual(ledger.compare([]), []);
-    assert.match(ledger.compare([web(1)]).join(), /asked for was not there/);
+    assert.match(ledger.compare([web(1)]).join(), /expected missing/);
   });
 });

@@ -1,39 +1,39 @@
 import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
 
-/** What writers asked of one service, and what of it was acknowledged. */
+/** The requested and acknowledged writes of one service. */
 interface Entry {
-  /** The last acknowledged specification; undefined while none is, null once the removal is. */
+  /** The last acknowledged specification. Undefined before that, and null after an acknowledged removal. */
   acknowledged: ServiceSpec | null | undefined;
-  /** Asked after that, without an answer: each may have been done, or not. */
+  /** Later requests without a response, which may or may not have had an effect. */
   open: (ServiceSpec | null)[];
 }
 
-/** Remembers every write of the test, to compare with what the managers hold after a crash. */
+/** Records all writes of a test, to compare them with the managers' state after a fault. */
 export interface WriteLedger {
-  /** Before a write is sent. `null` stands for a removal. */
+  /** Records a write before it is sent. `null` means a removal. */
   asked(name: string, spec: ServiceSpec | null): void;
   acknowledged(name: string, spec: ServiceSpec | null): void;
-  /** Sentences about what is missing or wrong; settles what became of writes without an answer. */
+  /** Returns the differences to the expected state, and accepts the result of unacknowledged writes. */
   compare(services: readonly Service[]): readonly string[];
-  /** Names of the services that are there for all that is known, and what each is wanted to be. */
+  /** Returns the existing services and their specifications, as far as known. */
   present(): ReadonlyMap<string, ServiceSpec>;
-  /** True while it is not known what became of a write to that service. */
+  /** Returns whether the result of a write to this service is unknown. */
   isOpen(name: string): boolean;
   acknowledgedCount(): number;
 }
 
-/** The parts of a specification that the test changes. */
-function saySpec(spec: ServiceSpec | null | undefined): string {
-  if (spec === undefined) return 'not there';
+/** Formats the parts of a specification that the test changes. */
+function formatSpec(spec: ServiceSpec | null | undefined): string {
+  if (spec === undefined) return 'missing';
   if (spec === null) return 'removed';
   const replicas = spec.mode.kind === 'replicated' ? spec.mode.replicas : 0;
   return `${replicas} replicas, labels ${JSON.stringify(spec.labels)}, env ${spec.task.container.env.join()}`;
 }
 
 function compareEntry(name: string, entry: Entry, found: ServiceSpec | undefined): string | undefined {
-  const possible = [entry.acknowledged, ...entry.open].map((spec) => saySpec(spec ?? undefined));
-  const seen = saySpec(found);
-  if (!possible.includes(seen)) return `${name} is ${seen}; asked for was ${possible.join(', or then ')}`;
+  const possible = [entry.acknowledged, ...entry.open].map((spec) => formatSpec(spec ?? undefined));
+  const seen = formatSpec(found);
+  if (!possible.includes(seen)) return `${name} is ${seen}; expected ${possible.join(' or ')}`;
   entry.acknowledged = found ?? (entry.acknowledged === undefined ? undefined : null);
   entry.open = [];
   return undefined;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
 import { lockDataRoot } from '../../daemon/skepd.ts';
 
-describe('the lock of a data root', () => {
+describe('the lock of a data folder', () => {
   let folder = '';
   const path = () => join(folder, 'skepd.lock');
   beforeEach(() => {
@@ -14,7 +14,7 @@ describe('the lock of a data root', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('keeps a second daemon out and names the first', async () => {
+  it('refuses a second daemon, and names the first', async () => {
     const unlock = await lockDataRoot(folder);
     await assert.rejects(
       lockDataRoot(folder),
@@ -25,7 +25,7 @@ describe('the lock of a data root', () => {
     await (await lockDataRoot(folder))();
   });
 
-  it('is taken over from a process that is gone', async () => {
+  it('is replaced if its process has ended', async () => {
     const child = spawn('true');
     await new Promise((resolve) => child.on('exit', resolve));
     writeFileSync(path(), JSON.stringify({ pid: child.pid, startTime: '1' }));
@@ -34,20 +34,20 @@ describe('the lock of a data root', () => {
     await unlock();
   });
 
-  it('is taken over from another process that has got the same number', async () => {
+  it('is replaced if another process has the same PID', async () => {
     writeFileSync(path(), JSON.stringify({ pid: process.pid, startTime: '1' }));
     await (await lockDataRoot(folder))();
   });
 
-  it('is taken over when a crash left half of it, and leaves no other file behind', async () => {
+  it('is replaced if it is incomplete after a crash, without temporary files', async () => {
     writeFileSync(path(), '{"pid":');
     const unlock = await lockDataRoot(folder);
     assert.deepEqual(readdirSync(folder), ['skepd.lock']);
     await unlock();
   });
 
-  it('goes to one of several daemons that start at once', async () => {
-    // Both are this process, so the file that each prepares is the same; the second still finds the name taken.
+  it('is acquired by only one of several daemons that start at the same time', async () => {
+    // Both calls use the same temporary file, but the second one finds the lock in use.
     const results = await Promise.allSettled([lockDataRoot(folder), lockDataRoot(folder)]);
     assert.equal(results.filter(({ status }) => status === 'fulfilled').length, 1);
   });

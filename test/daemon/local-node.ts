@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import {
-  additionalParentFolders,
-  cgroupParentFolders,
+  additionalCgroupFolders,
+  cgroupFolders,
   readCgroupLayout,
 } from '../../agent/executor/core/cgroup-plan.ts';
 import { createExecutor } from '../../agent/executor/executor-factory.ts';
@@ -24,39 +24,39 @@ import { closeInAnyCase } from '../harness/ended-early.ts';
 const READY_TIMEOUT_MS = 20_000;
 const PATIENCE_MS = 60_000;
 const POLL_MS = 20;
-/** The address of the node for the machine beside it, and that one's. */
+/** The addresses of the node and of the machine next to it. */
 export const NODE_ADDRESS = '10.99.0.1';
 export const OUTSIDE_ADDRESS = '10.99.0.2';
 
-/** A real daemon in a network namespace, folders and control groups of its own, with the image `box`. */
+/** A real daemon with a separate network namespace, folders and cgroups, and the image `box`. */
 export interface LocalNode {
   readonly folder: string;
   readonly dataRoot: string;
-  /** Where Docker's clients find it. */
+  /** The socket for Docker clients. */
   readonly dockerSocket: string;
   containers(): Connection<typeof containerMethods>['call'];
   local(): Connection<typeof localMethods>['call'];
   control(): Connection<typeof controlMethods>['call'];
   networks(): Connection<typeof nodeNetworksMethods>['call'];
-  /** Ends the daemon as a crash does; containers go on. */
+  /** Kills the daemon, while containers keep running. */
   crash(): Promise<void>;
-  /** Ends the keeper and with it every container, as a machine that goes down does. */
+  /** Ends the keeper and all containers, like a shutdown of the machine. */
   loseKeeper(): Promise<void>;
   restart(): Promise<void>;
-  /** The arguments of nsenter that lead to the node's network namespace. */
+  /** The arguments of nsenter for the node's network namespace. */
   readonly enter: readonly string[];
-  /** Runs a program in the node's network namespace. */
+  /** Runs a command in the node's network namespace. */
   inNetwork(command: string): string;
-  /** On the machine beside it. */
+  /** Runs a command on the machine next to the node. */
   outside(command: string): string;
   close(): Promise<void>;
 }
 
-/** Looks until it is so. */
+/** Polls until the condition holds. */
 export async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
   const deadlineMs = Date.now() + PATIENCE_MS;
   while (!(await holds())) {
-    if (Date.now() > deadlineMs) throw new Error(`${what} did not come true`);
+    if (Date.now() > deadlineMs) throw new Error(`${what} did not happen in time`);
     await pause(POLL_MS);
   }
 }
@@ -68,9 +68,9 @@ function ended(child: ChildProcess): Promise<void> {
   });
 }
 
-/** A network namespace with a process that keeps it. */
+/** A network namespace with a process that keeps it open. */
 interface Namespace {
-  /** Runs a shell command in it. */
+  /** Runs a shell command in the namespace. */
   run(command: string): string;
   readonly pid: number;
   readonly enter: readonly string[];
@@ -108,12 +108,12 @@ function joinNamespaces(node: Namespace, outside: Namespace): void {
 
 let lastNode = 0;
 
-/** Starts a node of its own for one test file; `options` are further ones of its daemon. */
+/** Starts a node for one test file, with additional options for the daemon. */
 export async function startLocalNode(options: readonly string[] = []): Promise<LocalNode> {
   const folder = mkdtempSync(join(tmpdir(), 'skep-local-'));
   const [dataRoot, runRoot] = [join(folder, 'data'), join(folder, 'run')];
   const cgroupParent = `/skep-local-${process.pid}-${++lastNode}`;
-  // They outlive the daemons in them.
+  // The namespaces must survive restarts of the daemon.
   const [network, outside] = [await makeNamespace(), await makeNamespace()];
   joinNamespaces(network, outside);
   let daemon: ChildProcess | null = null;
@@ -163,7 +163,7 @@ export async function startLocalNode(options: readonly string[] = []): Promise<L
         () => true,
         () => false,
       );
-    // On a busy machine a start takes as long as it takes: only a daemon that ended is waited for in vain.
+    // A start can take long on a busy machine, so wait until the daemon responds or has ended.
     while (!(await answers())) {
       if (started.exitCode !== null || started.signalCode !== null) {
         throw new Error(`the daemon ended with ${started.exitCode ?? started.signalCode}`);
@@ -212,8 +212,8 @@ export async function startLocalNode(options: readonly string[] = []): Promise<L
       await Promise.all([network.close(), outside.close()]);
       const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
       const parents = [
-        ...cgroupParentFolders(layout, cgroupParent),
-        ...additionalParentFolders(layout, cgroupParent),
+        ...cgroupFolders(layout, cgroupParent),
+        ...additionalCgroupFolders(layout, cgroupParent),
       ];
       await removeGroups(parents);
       rmSync(folder, { recursive: true, force: true });
@@ -229,7 +229,7 @@ export async function startLocalNode(options: readonly string[] = []): Promise<L
   }
 }
 
-/** Busybox with its commands, as image `box`. */
+/** Imports the image `box`, which contains BusyBox and its commands. */
 async function importBox({ folder, local }: LocalNode): Promise<void> {
   const layer = join(folder, 'layer');
   mkdirSync(layer);
@@ -245,7 +245,7 @@ async function importBox({ folder, local }: LocalNode): Promise<void> {
   await local().importImage(upload());
 }
 
-/** A container of `box` that runs a shell command. */
+/** Returns a container of `box` that runs a shell command. */
 export function boxOf(
   command: string,
   changes: Partial<Omit<LocalContainerSpec, 'container'>> = {},
@@ -265,7 +265,7 @@ export function boxOf(
   };
 }
 
-/** What one sends on a stream: a header, then nothing but the end. */
+/** Yields only the first message of a stream. */
 export async function* header(first: Pick<StreamInput, 'attach' | 'exec'>): AsyncGenerator<StreamInput> {
   yield { ...first, data: new Uint8Array(0), end: false };
 }

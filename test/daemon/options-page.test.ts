@@ -6,19 +6,19 @@ import { describe, it } from 'node:test';
 
 import { projectRoot } from '../../cli/project.ts';
 
-/** Each flag once, in the order of the alphabet. */
+/** Returns the unique flags in alphabetical order. */
 function flagsOf(text: string, pattern: RegExp): readonly string[] {
   return [...new Set(text.match(pattern) ?? [])].sort();
 }
 
 describe('docs/skepd.md', () => {
-  it('tells of every flag that skepd has, and of no other', () => {
+  it('lists exactly the flags of skepd', () => {
     const help = execFileSync(join(projectRoot(), 'bin', 'skepd'), ['--help'], { encoding: 'utf8' });
     const page = readFileSync(join(projectRoot(), 'docs', 'skepd.md'), 'utf8');
     const rows = page.split('\n').filter((line) => line.startsWith('| `--'));
-    const told = flagsOf(rows.map((row) => row.split(' | ')[0]).join('\n'), /--[a-z-]+/g);
+    const documented = flagsOf(rows.map((row) => row.split(' | ')[0]).join('\n'), /--[a-z-]+/g);
     const known = flagsOf(help, /(?<=^ {2})--[a-z-]+/gm);
     assert.ok(known.length > 10, help);
-    assert.deepEqual(told, known);
+    assert.deepEqual(documented, known);
   });
 });

@@ -6,7 +6,7 @@ import { parseNodeResources } from '../../lib/services/generic-resource.ts';
 const RESOURCES = parseNodeResources(['GPU=UUID1', 'GPU=UUID2', 'SSD=2']);
 
 describe('the devices of a generic resource', () => {
-  it('belong to one that the node has by name', () => {
+  it('must belong to a named resource of the node', () => {
     assert.deepEqual(
       parseGenericDevices(['GPU=UUID1:/dev/nvidia0,/dev/nvidiactl', 'GPU=UUID2:/dev/dri'], RESOURCES),
       [
@@ -23,10 +23,10 @@ describe('the devices of a generic resource', () => {
     ['GPU=UUID1:dev', /expected absolute paths/],
     ['GPU=UUID1:/dev/x,', /expected absolute paths/],
   ] as const) {
-    it(`are not "${text}"`, () => assert.throws(() => parseGenericDevices([text], RESOURCES), message));
+    it(`cannot be "${text}"`, () => assert.throws(() => parseGenericDevices([text], RESOURCES), message));
   }
 
-  it('come with the daemon’s command line', () => {
+  it('are set with options of the daemon', () => {
     const words = ['--node-generic-resource', 'GPU=UUID1', '--node-generic-resource', 'SSD=2'];
     const options = parseDaemonOptions([
       'node',

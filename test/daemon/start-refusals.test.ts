@@ -5,23 +5,23 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 import { projectRoot } from '../../cli/project.ts';
-import { requireAbleMachine } from '../../lib/host-check/start-refusal.ts';
+import { requireSupportedMachine } from '../../lib/host-check/start-refusal.ts';
 
 const PATIENCE_MS = 300_000;
 const BIN = join(projectRoot(), 'bin');
 const LISTEN = (port: number) =>
-  `${process.execPath} -e "require('net').createServer().listen(${port}, () => console.log('taken'))"`;
+  `${process.execPath} -e "require('net').createServer().listen(${port}, () => console.log('ready'))"`;
 const BIND = (port: number) =>
-  `${process.execPath} -e "require('dgram').createSocket('udp4').bind(${port}, () => console.log('taken'))"`;
+  `${process.execPath} -e "require('dgram').createSocket('udp4').bind(${port}, () => console.log('ready'))"`;
 
-describe('a daemon that cannot work says why in one sentence', {
+describe('a daemon that cannot start reports the reason in one line', {
   skip: process.getuid?.() === 0 ? false : 'needs root',
 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-refusals-'));
   const group = `/skep-refusals-${process.pid}`;
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  /** Runs a script on a machine of its own: disks, network and processes, all of which end with it. */
+  /** Runs a script with separate disks, network and processes, which all end with it. */
   const onMachine = (script: string): Promise<string> => {
     const preparation = `
       cd ${folder}; mkdir -p data run
@@ -30,7 +30,7 @@ describe('a daemon that cannot work says why in one sentence', {
       ip addr add 10.9.9.1/24 dev eth0; ip link set eth0 up; ip link set eth1 up
       skepd() { ${BIN}/skepd --data-root $PWD/data --run-root $PWD/run --cgroup-parent ${group} --log-level error "$@" 2>&1; }
       wait_for() { until [ -S run/skep.sock ]; do sleep 0.05; done; }
-      taken() { "$@" > taken & until grep -q taken taken; do sleep 0.05; done; }`;
+      occupy() { "$@" > ready & until grep -q ready ready; do sleep 0.05; done; }`;
     const namespaces = ['--fork', '--pid', '--mount-proc', '--kill-child', '--net', '--mount'];
     return new Promise((resolve) => {
       const words = [...namespaces, 'sh', '-c', `${preparation}\n${script}`];
@@ -38,49 +38,49 @@ describe('a daemon that cannot work says why in one sentence', {
     });
   };
 
-  const REFUSALS: Readonly<Record<string, readonly [script: string, said: RegExp]>> = {
+  const REFUSALS: Readonly<Record<string, readonly [script: string, message: RegExp]>> = {
     'the disk is full': [
       'dd if=/dev/zero of=data/all bs=1M 2>/dev/null; skepd',
       /the disk of \S+data is full \(/,
     ],
     'the disk is read-only': ['mount -o remount,ro data; skepd', /the disk of \S+data is read-only \(/],
     'its run folder is read-only': ['mount -o remount,ro run; skepd', /the disk of \S+run is read-only \(/],
-    'there is no nft': [
+    'nft is not installed': [
       'PATH=$(dirname $(command -v node)):/bin; mount --bind /dev/null /usr/sbin/nft; skepd',
       /nft is not installed.*apt-get install nftables/,
     ],
     'it is not root': [`setpriv --reuid 65534 --clear-groups ${BIN}/skepd 2>&1`, /must be started as root/],
   };
-  for (const [what, [script, said]] of Object.entries(REFUSALS)) {
-    it(`when ${what}`, async () => {
+  for (const [what, [script, message]] of Object.entries(REFUSALS)) {
+    it(`if ${what}`, async () => {
       const output = await onMachine(script);
-      assert.match(output, said);
+      assert.match(output, message);
       assert.match(output, /^skepd: [^\n]*$/);
     });
   }
 
-  it('when the kernel is too old, or nft is', () => {
+  it('if the kernel or nft is too old', () => {
     assert.throws(
-      () => requireAbleMachine({ kernelRelease: '5.10.0-30-amd64', nftVersion: '1.0.6' }),
+      () => requireSupportedMachine({ kernelRelease: '5.10.0-30-amd64', nftVersion: '1.0.6' }),
       /the kernel 5\.10\S+ is older than 5\.12/,
     );
     assert.throws(
-      () => requireAbleMachine({ kernelRelease: '6.8.0-40-generic', nftVersion: '0.9.8' }),
+      () => requireSupportedMachine({ kernelRelease: '6.8.0-40-generic', nftVersion: '0.9.8' }),
       /nft 0\.9\.8 is older than 1\.0\.2/,
     );
-    requireAbleMachine({ kernelRelease: '6.1.0-28-amd64', nftVersion: '1.0.6' });
+    requireSupportedMachine({ kernelRelease: '6.1.0-28-amd64', nftVersion: '1.0.6' });
   });
 
-  it('when another program has a port of its swarm, or the data are those of a newer version', async () => {
+  it('if another program uses a port of the swarm, or a newer version wrote the data', async () => {
     const output = await onMachine(`
       skepd & wait_for
       ${BIN}/skep -H unix://$PWD/run/skep.sock swarm init > /dev/null
       until [ -s data/manager/format ]; do sleep 0.05; done
       kill $(cat data/skepd.lock | sed 's/.*"pid":\\([0-9]*\\).*/\\1/'); wait
       ip link del skep0
-      taken ${LISTEN(2377)}; skepd; kill $!
-      taken ${LISTEN(2378)}; skepd; kill $!
-      taken ${BIND(4789)}; skepd; kill $!
+      occupy ${LISTEN(2377)}; skepd; kill $!
+      occupy ${LISTEN(2378)}; skepd; kill $!
+      occupy ${BIND(4789)}; skepd; kill $!
       echo 99 > data/manager/format; skepd`);
     const [api, raft, overlay, newer, ...more] = output
       .split('\n')

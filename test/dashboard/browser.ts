@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type BrowserContext, chromium, type Page } from 'playwright-core';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 
-/** Chromium keeps its sandbox, and so refuses to be run by root. */
+/** The user ID of Chromium, which does not run as root with its sandbox. */
 const NOBODY = 65_534;
 const FLAGS = [
   ...['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking'],
@@ -13,9 +13,9 @@ const FLAGS = [
 
 export interface Browser {
   readonly page: Page;
-  /** What the page complained about: errors of scripts, and whatever its policy forbids. */
+  /** Errors of scripts, and violations of the content security policy. */
   readonly complaints: readonly string[];
-  /** Hosts that it sent requests to. */
+  /** All hosts that received requests of the page. */
   readonly hosts: ReadonlySet<string>;
   close(): Promise<void>;
 }
@@ -31,7 +31,7 @@ function watch(context: BrowserContext, page: Page): Pick<Browser, 'complaints' 
   return { complaints, hosts };
 }
 
-/** Starts Debian's Chromium with a profile of its own, inside a network namespace if `enter` leads into one. */
+/** Starts Debian's Chromium with a new profile. `enter` is a command that enters a network namespace. */
 export async function openBrowser(enter: readonly string[] = []): Promise<Browser> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-browser-'));
   const program = join(folder, 'browser');

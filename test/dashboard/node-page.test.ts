@@ -9,7 +9,7 @@ import { type PageDouble, type Reply, servePage } from './page-double.ts';
 
 const NODE = nodeRow('h1');
 const GIB = 1024 ** 3;
-const LEDGER: HeldContainer = {
+const CONTAINER: HeldContainer = {
   ...{ id: 'c', name: '<b id=run>ledger</b>', image: 'ledger:1', state: 'running', createdAtMs: 1 },
   ...{ startedAtMs: 2, exitCode: 0, health: '', error: '', ports: [] },
 };
@@ -23,15 +23,15 @@ describe('the page of a node', () => {
   let browser: Browser;
   let isAnswering = true;
 
-  const answer = (method: string): Reply | undefined => {
+  const reply = (method: string): Reply | undefined => {
     if (method === 'nodeDisk') return { value: DISK };
     if (method !== 'nodeContainers' || !isAnswering) return undefined;
-    return { value: { containers: [LEDGER], total: 1_200 } };
+    return { value: { containers: [CONTAINER], total: 1_200 } };
   };
 
   before(async () => {
     const tables = { nodes: [NODE], services: [], tasks: [], networks: [], files: [] };
-    double = await servePage(tables, ({ method }) => answer(method));
+    double = await servePage(tables, ({ method }) => reply(method));
     browser = await openBrowser();
     await browser.page.clock.install();
   });
@@ -45,41 +45,41 @@ describe('the page of a node', () => {
     await browser.page.goto('about:blank');
     await browser.page.goto(`${double.address}#/nodes/h1${part}`);
   };
-  const questions = () => double.calls.filter(({ method }) => method === 'nodeContainers').length;
+  const countRequests = () => double.calls.filter(({ method }) => method === 'nodeContainers').length;
 
-  it('shows names as text, and says that a list goes on', async () => {
+  it('escapes HTML in names, and shows that a list is incomplete', async () => {
     await open();
-    await browser.page.getByText(LEDGER.name).waitFor();
+    await browser.page.getByText(CONTAINER.name).waitFor();
     assert.equal(await browser.page.locator('#run').count(), 0);
     await browser.page.getByText('The first 1 of 1200.').waitFor();
   });
 
-  it('asks again after each answer, while somebody looks, and never twice at once', async () => {
+  it('repeats a request after its response, but only while the page is visible', async () => {
     await open();
-    await browser.page.getByText(LEDGER.name).waitFor();
-    const turn = (state: string) =>
+    await browser.page.getByText(CONTAINER.name).waitFor();
+    const setVisibility = (state: string) =>
       browser.page.evaluate(
         `Object.defineProperty(document, 'visibilityState', { configurable: true, value: '${state}' })`,
       );
-    await turn('hidden');
-    // One may have been on its way.
+    await setVisibility('hidden');
+    // A request may have been in progress.
     await browser.page.clock.runFor(60_000);
-    const first = questions();
+    const first = countRequests();
     await browser.page.clock.runFor(60_000);
-    assert.equal(questions(), first);
+    assert.equal(countRequests(), first);
     isAnswering = false;
     try {
-      await turn('visible');
+      await setVisibility('visible');
       await browser.page.clock.runFor(60_000);
-      await eventually('another question', async () => questions() > first || undefined);
+      await eventually('another request', async () => countRequests() > first || undefined);
       await browser.page.clock.runFor(60_000);
-      assert.equal(questions(), first + 1);
+      assert.equal(countRequests(), first + 1);
     } finally {
       isAnswering = true;
     }
   });
 
-  it('tells what fills the disk, and what was not measured', async () => {
+  it('shows the use of the disk, and parts that were not measured', async () => {
     await open('/disk');
     await browser.page.getByText('90 % full').waitFor();
     const row = (name: string) => browser.page.getByRole('row').filter({ hasText: name });

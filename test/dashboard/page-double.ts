@@ -21,22 +21,22 @@ const TYPES: Readonly<Record<string, string>> = {
 };
 type Call = Extract<ClientMessage, { kind: 'call' }>;
 
-/** One value, or the items of a stream that stays open. */
+/** A single value, or the first items of a stream that stays open. */
 export type Reply = { readonly value: unknown } | { readonly items: readonly unknown[] };
 
-/** A manager that says what a test wants: to show the page what no small cluster has. */
+/** A fake manager that sends data of a test to the page. */
 export interface PageDouble {
   readonly address: string;
-  /** What pages called, oldest first. */
+  /** All calls of pages, the oldest first. */
   readonly calls: readonly Call[];
-  /** To all pages. */
-  tell(message: ServerMessage): void;
-  /** Cuts the pages off. They may come back. */
-  cut(): void;
+  /** Sends a message to all pages. */
+  broadcast(message: ServerMessage): void;
+  /** Closes all connections. Pages can reconnect. */
+  disconnect(): void;
   close(): Promise<void>;
 }
 
-/** Serves the built page with those tables. What `answer` has no reply to stays open. */
+/** Serves the built page with these tables. Calls stay open if `answer` returns no reply. */
 export async function servePage(
   tables: Tables,
   answer: (call: Call) => Reply | undefined = () => undefined,
@@ -56,12 +56,12 @@ export async function servePage(
     );
   });
   const sockets = new WebSocketServer({ server, path: LIVE_PATH });
-  const say = (socket: WebSocket, message: ServerMessage) => socket.send(JSON.stringify(message));
+  const send = (socket: WebSocket, message: ServerMessage) => socket.send(JSON.stringify(message));
   sockets.on('connection', (socket) => {
     const nodeId = tables.nodes[0]?.id ?? '';
     const cluster = { cluster: 'default', nodeId, version: '0.1.0', nowMs: Date.now() };
-    say(socket, { kind: 'hello', role, user: 'ann', ...cluster });
-    say(socket, { kind: 'all', tables });
+    send(socket, { kind: 'hello', role, user: 'ann', ...cluster });
+    send(socket, { kind: 'all', tables });
     socket.on('message', (data) => {
       const message: ClientMessage = JSON.parse(String(data));
       if (message.kind !== 'call') return;
@@ -69,18 +69,18 @@ export async function servePage(
       const { call } = message;
       const reply = answer(message);
       if (reply === undefined) return;
-      if ('value' in reply) say(socket, { kind: 'answer', call, value: reply.value });
-      else for (const value of reply.items) say(socket, { kind: 'item', call, value });
+      if ('value' in reply) send(socket, { kind: 'answer', call, value: reply.value });
+      else for (const value of reply.items) send(socket, { kind: 'item', call, value });
     });
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return {
     address: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
     calls,
-    tell: (message) => {
-      for (const socket of sockets.clients) say(socket, message);
+    broadcast: (message) => {
+      for (const socket of sockets.clients) send(socket, message);
     },
-    cut: () => {
+    disconnect: () => {
       for (const socket of sockets.clients) socket.terminate();
     },
     close: async () => {

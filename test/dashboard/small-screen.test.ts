@@ -27,7 +27,7 @@ const TABLES: Tables = {
 };
 const VIEWS = ['services', 'nodes', 'networks', 'files', 'stacks/shop', `nodes/${TABLES.nodes[0]?.name}`];
 
-describe('tables of the page on a phone', () => {
+describe('tables on a phone', () => {
   let double: PageDouble;
   let browser: Browser;
 
@@ -48,7 +48,7 @@ describe('tables of the page on a phone', () => {
     await browser.page.locator('tbody tr').first().waitFor();
   };
 
-  it('are folded, so that nothing lies beside the screen', async () => {
+  it('fit into the width of the screen', async () => {
     for (const view of VIEWS) {
       await show(view);
       const hidden = await browser.page.evaluate<number>(
@@ -59,12 +59,12 @@ describe('tables of the page on a phone', () => {
     }
   });
 
-  it('say before each cell what it is, and are tables for whoever hears them', async () => {
+  it('show a label in each cell, and stay tables for screen readers', async () => {
     await show('services');
-    const words = await browser.page.evaluate<string>(
+    const label = await browser.page.evaluate<string>(
       `getComputedStyle(document.querySelector('tbody td:nth-child(4)'), '::before').content`,
     );
-    assert.match(words, /^"Image "/);
+    assert.match(label, /^"Image "/);
     const session = await browser.page.context().newCDPSession(browser.page);
     const { nodes } = await session.send('Accessibility.getFullAXTree');
     const namesOf = (wanted: string) =>

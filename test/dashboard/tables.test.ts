@@ -7,7 +7,7 @@ import { type PageDouble, servePage } from './page-double.ts';
 
 const NETWORK = { id: 'n', name: 'backend', driver: 'overlay', stack: '', problem: '', subnets: [] };
 
-describe('tables of the page', () => {
+describe('tables of the dashboard', () => {
   let double: PageDouble;
   let browser: Browser;
 
@@ -35,23 +35,23 @@ describe('tables of the page', () => {
   };
   const names = () => browser.page.locator('tbody th').allTextContents();
 
-  it('are sorted by the head that is clicked, or pressed on the keyboard', async () => {
+  it('are sorted by a column after a click or key press on its header', async () => {
     await show('services');
     const { page } = browser;
-    const head = page.getByRole('columnheader', { name: 'Tasks' });
-    assert.deepEqual([await names(), await head.getAttribute('aria-sort')], [['api', 'web'], null]);
-    await head.getByRole('button').click();
-    assert.deepEqual([await names(), await head.getAttribute('aria-sort')], [['api', 'web'], 'ascending']);
+    const header = page.getByRole('columnheader', { name: 'Tasks' });
+    assert.deepEqual([await names(), await header.getAttribute('aria-sort')], [['api', 'web'], null]);
+    await header.getByRole('button').click();
+    assert.deepEqual([await names(), await header.getAttribute('aria-sort')], [['api', 'web'], 'ascending']);
     await page.keyboard.press('Enter');
-    assert.deepEqual([await names(), await head.getAttribute('aria-sort')], [['web', 'api'], 'descending']);
+    assert.deepEqual([await names(), await header.getAttribute('aria-sort')], [['web', 'api'], 'descending']);
   });
 
-  it('tell which services use a network', async () => {
+  it('show which services use a network', async () => {
     await show('networks');
     await browser.page.getByRole('row', { name: 'backend' }).getByRole('link', { name: 'api' }).waitFor();
   });
 
-  it('show former tasks only when asked to', async () => {
+  it('only show previous tasks on request', async () => {
     await show('services/web');
     assert.deepEqual(await names(), ['web.1']);
     await browser.page.getByLabel('Show 1 former task').check();

@@ -11,7 +11,7 @@ import { ask, openRaw, textByStream } from './docker-client.ts';
 
 const skip = process.getuid?.() === 0 ? false : 'needs root';
 
-describe("Requests of Docker's API about containers", { skip }, () => {
+describe("container requests to Docker's API", { skip }, () => {
   const node = duringSuite(startLocalNode);
 
   const post = (path: string, body?: unknown) => ask(node.dockerSocket, 'POST', path, body);
@@ -37,7 +37,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     return Object.values(textByStream(text)).join('');
   }
 
-  it('the body of an attach is not typed into the container', async () => {
+  it('attach ignores the body of the request', async () => {
     for (const upgrade of ['Connection: Upgrade\r\nUpgrade: tcp\r\n', '']) {
       const id = await run('cat', { OpenStdin: true });
       const body = '{"stream":true,"stdin":true}';
@@ -54,7 +54,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     }
   });
 
-  it('a container that was killed can be removed at once', async () => {
+  it('a killed container can be removed immediately', async () => {
     for (let round = 0; round < 5; round++) {
       const id = await run('sleep 100', { HostConfig: { RestartPolicy: { Name: 'always' } } });
       assert.equal((await post(`/containers/${id}/kill`)).status, 204);
@@ -62,7 +62,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     }
   });
 
-  it('what could never work is a fault of the request', async () => {
+  it('impossible requests get a 4xx status', async () => {
     const missing = await post('/containers/create', { Image: 'box', Cmd: ['nosuch'] });
     const { Id } = JSON.parse(missing.text);
     const alone = await create('sleep 100', { HostConfig: { NetworkMode: 'none' } });
@@ -88,7 +88,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     for (const id of [Id, alone, 'lost', ended]) await remove(id);
   });
 
-  it('an exec tells whom it runs as, also where its container says so', async () => {
+  it('exec inspect returns the user, even if it comes from the container', async () => {
     const id = await run('sleep 100', { User: '1000' });
     for (const [User, shown] of [
       ['', '1000'],
@@ -101,7 +101,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('a signal wakes a paused container, unless that has a stop signal of its own', async () => {
+  it('SIGCONT resumes a paused container, unless that has a stop signal', async () => {
     for (const [StopSignal, after] of [
       ['', 'running'],
       ['SIGTERM', 'paused'],
@@ -115,7 +115,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     }
   });
 
-  it('a kill ends one that waits for its restart', async () => {
+  it('kill ends a container that waits for its restart', async () => {
     const id = await run('exit 1', { HostConfig: { RestartPolicy: { Name: 'always' } } });
     const status = async () =>
       JSON.parse((await ask(node.dockerSocket, 'GET', `/containers/${id}/json`)).text).State.Status;
@@ -125,7 +125,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('a commit does not mind that the program ends meanwhile', async () => {
+  it('commit works if the container ends at the same time', async () => {
     for (let round = 0; round < 5; round++) {
       const id = await run('touch /made');
       const { status, text } = await post(`/commit?container=${id}&pause=1&repo=made`);
@@ -138,7 +138,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('a wait returns at the end of a run that is followed by another', async () => {
+  it('wait returns after the first run of a restarting container', async () => {
     for (const condition of ['', 'not-running', 'next-exit']) {
       const id = await run('sleep 0.2; exit 3', { HostConfig: { RestartPolicy: { Name: 'always' } } });
       const { text } = await post(`/containers/${id}/wait?condition=${condition}`);
@@ -147,7 +147,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     }
   });
 
-  it('the output of an exec is framed as its start asks, whatever the program has', async () => {
+  it('exec output has the format requested at the start, regardless of its terminal', async () => {
     const id = await run('sleep 100');
     for (const [created, started, output] of [
       [true, false, '\x01\0\0\0\0\0\0\x04hi\r\n'],
@@ -161,7 +161,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('files are copied into volumes and bound folders before the first start, and read there', async () => {
+  it('files can be copied into volumes and bind mounts before the first start', async () => {
     const folder = join(node.folder, 'made', 'here');
     const Binds = ['wax:/deep/er/wax', `${folder}:/bound`];
     const id = await create('cat /own/file /deep/er/wax/file /bound/file', {
@@ -183,7 +183,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('what docker cp -a brings belongs to the user of the container', async () => {
+  it('files copied with docker cp -a belong to the user of the container', async () => {
     const archive = tarOf([{ name: 'made/file', data: 'x', uid: 7, gid: 8 }]).toString('latin1');
     for (const [User, more, owner] of [
       ['bee', '&copyUIDGID=true', '1000:1001'],
@@ -206,7 +206,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     }
   });
 
-  it('a folder is made for a bind of the short form alone', async () => {
+  it('a missing source folder is created only for the short form of a bind mount', async () => {
     const [short, long] = ['short', 'long'].map((name) => join(node.folder, name));
     const id = await run('true', { HostConfig: { Binds: [`${short}:/x`] } });
     assert.ok(existsSync(short ?? ''));
@@ -219,7 +219,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(other);
   });
 
-  it('events tell how one ended that was removed while it ran', async () => {
+  it('events include the exit code of a container that was removed while it was running', async () => {
     const since = Date.now() / 1_000;
     const id = await run('sleep 100');
     await remove(id);
@@ -241,7 +241,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     );
   });
 
-  it('a list narrowed by exit codes shows what ended only when it shows all', async () => {
+  it('a list filtered by exit code needs all=1 to include stopped containers', async () => {
     const id = await run('exit 3');
     await post(`/containers/${id}/wait`);
     const listed = async (words: string) => {
@@ -253,7 +253,7 @@ describe("Requests of Docker's API about containers", { skip }, () => {
     await remove(id);
   });
 
-  it('one that ended has the files about names that its runs have', async () => {
+  it('a stopped container still has its files hostname, hosts and resolv.conf', async () => {
     const id = await run('true', { Hostname: 'hive' });
     await post(`/containers/${id}/wait`);
     for (const [name, content] of [

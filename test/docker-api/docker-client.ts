@@ -7,7 +7,7 @@ export interface Answered {
   readonly text: string;
 }
 
-/** One request to Docker's API on a socket, and the whole answer. */
+/** Sends a request to Docker's API, and returns the complete response. */
 export function ask(socketPath: string, method: string, path: string, body?: unknown): Promise<Answered> {
   const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body);
   return new Promise((resolve, reject) => {
@@ -32,7 +32,7 @@ export function ask(socketPath: string, method: string, path: string, body?: unk
   });
 }
 
-/** A connection on which a client writes its own lines; `received` is everything that came. */
+/** Opens a connection, and writes these raw lines. `received` returns all data so far. */
 export function openRaw(
   socketPath: string,
   lines: string,
@@ -48,7 +48,7 @@ export function openRaw(
   return { socket, received: () => received, closed };
 }
 
-/** What came on each stream of an attached container, by Docker's number for it; one frame may hold several writes. */
+/** Returns the output of an attached container by Docker's stream number. */
 export function textByStream(framed: string): Readonly<Record<number, string>> {
   const bytes = Buffer.from(framed, 'latin1');
   const texts: Record<number, string> = {};

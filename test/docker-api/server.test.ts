@@ -29,7 +29,7 @@ describe("Docker's API on a node", { skip }, () => {
     return (JSON.parse(created.text) as { Id: string }).Id;
   }
 
-  it('says what it is before anybody asks for a version', async () => {
+  it('ping returns the version, which clients need first', async () => {
     for (const method of ['GET', 'HEAD']) {
       const { status, headers, text } = await ask(node.dockerSocket, method, '/_ping');
       assert.deepEqual([status, text], [200, method === 'GET' ? 'OK' : '']);
@@ -47,7 +47,7 @@ describe("Docker's API on a node", { skip }, () => {
     }
   });
 
-  it('refuses with a status and a sentence', async () => {
+  it('errors have a status and a message', async () => {
     const refused = async (method: string, path: string, body?: unknown) => {
       const { status, headers, text } = await ask(node.dockerSocket, method, path, body);
       assert.equal(headers['content-type'], 'application/json');
@@ -68,12 +68,12 @@ describe("Docker's API on a node", { skip }, () => {
     assert.deepEqual((await refused('POST', '/containers/create', large))[0], 400);
   });
 
-  it('whoever is refused in the middle of a body learns why', async () => {
+  it('a client that is refused during its request body receives the reason', async () => {
     const body = 'x'.repeat(20_000_000);
     for (const path of ['/session', '/images/create?fromSrc=-&repo=x&changes=RUN+x', '/images/load']) {
       for (let round = 0; round < 3; round++) {
         const { status, text } = await ask(node.dockerSocket, 'POST', path, body);
-        // As with Docker, a load says in its stream what was wrong.
+        // As in Docker, the response stream of a load contains the error.
         assert.equal(status >= 400, path !== '/images/load', text);
         const { message, error } = JSON.parse(text) as { message?: unknown; error?: unknown };
         assert.equal(typeof (message ?? error), 'string');
@@ -81,7 +81,7 @@ describe("Docker's API on a node", { skip }, () => {
     }
   });
 
-  it('a client attaches, starts the container, and misses nothing, with and without an upgrade', async () => {
+  it('attach returns all output from the start on, with and without an upgrade', async () => {
     for (const [upgrade, head] of [
       ['Connection: Upgrade\r\nUpgrade: tcp\r\n', 'HTTP/1.1 101 UPGRADED'],
       ['', 'HTTP/1.1 200 OK'],
@@ -101,7 +101,7 @@ describe("Docker's API on a node", { skip }, () => {
     }
   });
 
-  it('a client attaches by a WebSocket, where outputs come as they are', async () => {
+  it('attach supports WebSockets with raw output', async () => {
     const id = await create('echo out; echo err >&2; read line; echo "got $line"', { OpenStdin: true });
     const words = 'stream=1&stdin=1&stdout=1&stderr=1';
     const client = new WebSocket(`ws+unix://${node.dockerSocket}:/v1.47/containers/${id}/attach/ws?${words}`);
@@ -118,7 +118,7 @@ describe("Docker's API on a node", { skip }, () => {
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}?force=1`);
   });
 
-  it('a wait answers its head at once, and the code in the end', async () => {
+  it('wait sends the head of the response immediately, and the exit code at the end', async () => {
     const id = await create('exit 7');
     const waiting = openRaw(
       node.dockerSocket,
@@ -132,7 +132,7 @@ describe("Docker's API on a node", { skip }, () => {
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}`);
   });
 
-  it('an exec keeps its code for whoever asks, and runs once', async () => {
+  it('an exec keeps its exit code, and can be started only once', async () => {
     const id = await create('sleep 100');
     await ask(node.dockerSocket, 'POST', `/containers/${id}/start`);
     const made = await ask(node.dockerSocket, 'POST', `/containers/${id}/exec`, {
@@ -156,7 +156,7 @@ describe("Docker's API on a node", { skip }, () => {
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}?force=1`);
   });
 
-  it('a client that leaves without a word is missed, and one that only has no more to say is not', async () => {
+  it('an exec ends when its client disconnects, but not when the client only closes its side', async () => {
     const id = await create('sleep 100');
     await ask(node.dockerSocket, 'POST', `/containers/${id}/start`);
     const open = async () => {
@@ -168,31 +168,31 @@ describe("Docker's API on a node", { skip }, () => {
       await eventually('the head', () => client.received().includes('\r\n\r\n') || undefined);
       return { exec, client };
     };
-    const silent = await open();
-    silent.client.socket.end();
-    const gone = await open();
-    gone.client.socket.destroy();
+    const halfClosed = await open();
+    halfClosed.client.socket.end();
+    const closed = await open();
+    closed.client.socket.destroy();
     const running = async () =>
       (
         JSON.parse((await ask(node.dockerSocket, 'GET', `/containers/${id}/json`)).text) as {
           ExecIDs: string[];
         }
       ).ExecIDs;
-    await eventually('the client is missed', async () => !(await running()).includes(gone.exec) || undefined);
-    assert.deepEqual(await running(), [silent.exec]);
-    silent.client.socket.destroy();
+    await eventually('the client is gone', async () => !(await running()).includes(closed.exec) || undefined);
+    assert.deepEqual(await running(), [halfClosed.exec]);
+    halfClosed.client.socket.destroy();
     await ask(node.dockerSocket, 'POST', `/containers/${id}/exec`, { Cmd: ['true'] });
     await ask(node.dockerSocket, 'POST', `/containers/${id}/kill`);
     assert.equal(await running(), null, 'nothing can be started in a container that has ended');
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}?force=1`);
   });
 
-  it('BuildKit reads on its own connection why it is refused', async () => {
+  it('BuildKit gets an error message through its own connection', async () => {
     const upgraded = await new Promise<Duplex>((resolve, reject) => {
       const headers = { Connection: 'Upgrade', Upgrade: 'h2c' };
       const asked = request({ socketPath: node.dockerSocket, method: 'POST', path: '/v1.47/grpc', headers });
       asked.on('error', reject).on('upgrade', (_answer, taken, head) => {
-        // What the server said first may have come with the answer.
+        // The response can already contain the first data of the server.
         taken.unshift(head);
         resolve(taken);
       });
@@ -206,7 +206,7 @@ describe("Docker's API on a node", { skip }, () => {
     assert.match(decodeURIComponent(head['grpc-message'] ?? ''), /DOCKER_BUILDKIT=0/);
   });
 
-  it('an export has the files of a container, and not what its node put there', async () => {
+  it('an export contains the files of a container, except for those that the node added', async () => {
     const id = await create('true');
     const { status, text } = await ask(node.dockerSocket, 'GET', `/containers/${id}/export`);
     assert.equal(status, 200);
@@ -215,7 +215,7 @@ describe("Docker's API on a node", { skip }, () => {
     await ask(node.dockerSocket, 'DELETE', `/containers/${id}`);
   });
 
-  it('bodies that make no sense, and connections cut in the middle, change nothing', async () => {
+  it('invalid bodies and interrupted connections change nothing', async () => {
     const stored = async () =>
       Promise.all(
         ['/containers/json?all=1', '/images/json', '/volumes', '/networks'].map(
@@ -227,12 +227,12 @@ describe("Docker's API on a node", { skip }, () => {
       fc.string(),
       fc.constantFrom('{"HostConfig":7}', '[]', '{"Name":{}}', '{"Image":[1]}', '{'),
     );
-    // Each has to have a body or to name something, so that no word of it can be in order.
+    // Selects routes that need a body or a name, so that every random request is invalid.
     const routes = ROUTES.filter(
       ({ method, path }) =>
         method !== 'HEAD' &&
         (path.includes('{') || path.endsWith('/create')) &&
-        // It would ask a registry.
+        // This route would send a request to a registry.
         !path.startsWith('/distribution'),
     );
     const asked = fc.tuple(

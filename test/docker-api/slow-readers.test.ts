@@ -10,24 +10,24 @@ import { ask } from './docker-client.ts';
 
 const READERS = 10;
 const OUTPUT_MIB = 24;
-/** Were each reader's share kept for it, it would be twenty times the output. */
-const MOST_GROWTH_MIB = 150;
+/** The daemon would need twenty times the output if it kept the data for each reader. */
+const MAX_GROWTH_MIB = 150;
 const SETTLE_MS = 3_000;
 const skip = process.getuid?.() === 0 ? false : 'needs root';
 
-describe("readers of Docker's API that read nothing", { skip }, () => {
-  const stuck: Socket[] = [];
+describe("clients of Docker's API that do not read the response", { skip }, () => {
+  const unread: Socket[] = [];
   after(() => {
-    for (const socket of stuck) socket.destroy();
+    for (const socket of unread) socket.destroy();
   });
   const node = duringSuite(startLocalNode);
 
-  /** Asks for a stream, and never reads what comes. */
-  const askAndHang = (line: string) => {
+  /** Requests a stream, and never reads the response. */
+  const openUnread = (line: string) => {
     const socket = connect({ path: node.dockerSocket });
     socket.on('error', () => undefined);
     socket.write(`${line} HTTP/1.1\r\nHost: docker\r\n\r\n`);
-    stuck.push(socket);
+    unread.push(socket);
   };
 
   async function start(name: string, command: string): Promise<void> {
@@ -41,7 +41,7 @@ describe("readers of Docker's API that read nothing", { skip }, () => {
     assert.equal(started.status, 204, started.text);
   }
 
-  it('hold up nobody else, and cost the daemon little memory', async (test) => {
+  it('do not block other clients, and use little memory of the daemon', async (test) => {
     const { pid } = await node.local().info({});
     const memoryMib = () =>
       Number(/^VmRSS:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) / 1024;
@@ -51,24 +51,24 @@ describe("readers of Docker's API that read nothing", { skip }, () => {
     await start('attached', `sleep 2; ${write}`);
     const before = memoryMib();
     for (let reader = 0; reader < READERS; reader++) {
-      askAndHang('GET /containers/written/logs?stdout=1&follow=1');
-      askAndHang('GET /events?since=1');
-      askAndHang('POST /containers/attached/attach?stream=1&stdout=1');
+      openUnread('GET /containers/written/logs?stdout=1&follow=1');
+      openUnread('GET /events?since=1');
+      openUnread('POST /containers/attached/attach?stream=1&stdout=1');
     }
     await pause(SETTLE_MS);
     const growth = memoryMib() - before;
     test.diagnostic(`${3 * READERS} readers, ${OUTPUT_MIB} MiB for each: ${growth.toFixed(0)} MiB more`);
-    assert.ok(growth < MOST_GROWTH_MIB, `${growth} MiB`);
+    assert.ok(growth < MAX_GROWTH_MIB, `${growth} MiB`);
 
     await start('other', 'echo wax');
     await eventually('the output of another container', async () =>
       (await ask(node.dockerSocket, 'GET', '/containers/other/logs?stdout=1')).text.includes('wax'),
     );
-    // The last of them was cut off in the middle.
+    // The last line can be incomplete.
     const whole = await ask(node.dockerSocket, 'GET', '/containers/written/logs?stdout=1&tail=1000');
     assert.equal(whole.text.match(/hone/g)?.length, 1_000);
-    // Whoever is attached slows the program down, as in Docker, and gives it back by leaving.
-    for (const socket of stuck.splice(0)) socket.destroy();
+    // Attached clients slow down the program, as in Docker, until they disconnect.
+    for (const socket of unread.splice(0)) socket.destroy();
     assert.match((await ask(node.dockerSocket, 'POST', '/containers/attached/wait')).text, /"StatusCode":0/);
   });
 });

@@ -12,11 +12,11 @@ import { ask } from './docker-client.ts';
 const SEED = 17;
 const RUNS = 1_000;
 const MIN_ANSWERS = 40;
-/** No request among these is one that has to wait. */
-const PATIENCE_MS = 20_000;
+/** All of these requests return immediately. */
+const TIMEOUT_MS = 20_000;
 const skip = process.getuid?.() === 0 ? false : 'needs root';
 
-/** A request as it goes over the wire. */
+/** Returns a request in its raw form. */
 function request(head: string, body: unknown = undefined, more = ''): Uint8Array {
   const text = body === undefined ? '' : JSON.stringify(body);
   const length =
@@ -27,7 +27,7 @@ function request(head: string, body: unknown = undefined, more = ''): Uint8Array
 const UPGRADE = 'Connection: Upgrade\r\nUpgrade: tcp\r\n';
 const FILTERS = encodeURIComponent('{"label":["a=b"],"status":{"exited":true}}');
 
-/** None of them changes anything or asks anybody else, and hardly any change of them would. */
+/** These requests change nothing and need no other server. The same is true for nearly all variations. */
 const SEEDS: readonly Uint8Array[] = [
   request(`GET /v1.47/containers/json?all=1&limit=2&filters=${FILTERS}`),
   request('GET /v1.24/images/json?filters={"dangling":["true"]}'),
@@ -106,35 +106,35 @@ const WORDS = [
   ],
 ];
 
-/** Sends the bytes, with nothing after them, and reads to the end of the connection. */
+/** Sends the bytes, closes that side, and returns the complete response. */
 function exchange(socketPath: string, input: Uint8Array): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect({ path: socketPath, allowHalfOpen: true });
     const pieces: Buffer[] = [];
-    socket.setTimeout(PATIENCE_MS, () => socket.destroy(new Error('no end of the connection')));
+    socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error('no end of the connection')));
     socket.on('data', (piece) => pieces.push(piece));
-    // The daemon may close while there is more to read for it.
+    // The daemon can close the connection before it has read everything.
     socket.on('error', (error) => ('code' in error ? undefined : reject(error)));
     socket.on('close', () => resolve(Buffer.concat(pieces).toString('latin1')));
     socket.end(input);
   });
 }
 
-/** What came of a request in a few words. Throws unless that is an answer in order, or a refusal with a sentence. */
-function judge(text: string): string {
+/** Summarizes the response. Throws unless it is a success or an error with a message. */
+function summarize(text: string): string {
   if (text === '') return 'closed';
   const [head = '', body = ''] = text.split('\r\n\r\n');
   const status = Number(/^HTTP\/1\.1 (\d{3}) /.exec(head)?.[1]);
   if (status < 300) return String(status);
   assert.ok((status >= 400 && status < 500) || status === 501 || status === 503, text);
-  // Of a HEAD.
+  // The response to HEAD has no body.
   if (body === '') return String(status);
   const { message } = JSON.parse(body) as { readonly message: unknown };
   assert.ok(typeof message === 'string' && message.length > 0, text);
   return `${status} ${message.replaceAll(/"[^"]*"|'[^']*'|\d+/g, '').slice(0, 60)}`;
 }
 
-describe("whatever comes to Docker's API", { skip }, () => {
+describe("random requests to Docker's API", { skip }, () => {
   const node = duringSuite(startLocalNode);
 
   const stored = () =>
@@ -144,7 +144,7 @@ describe("whatever comes to Docker's API", { skip }, () => {
       ),
     );
 
-  it('is answered or refused with a sentence; nothing is stored, and no connection stays', async () => {
+  it('get a valid response, store nothing, and leave no connections', async () => {
     const { pid } = await node.local().info({});
     const descriptors = () => readdirSync(`/proc/${pid}/fd`).length;
     const [before, opened] = [await stored(), descriptors()];
@@ -152,7 +152,7 @@ describe("whatever comes to Docker's API", { skip }, () => {
       name: 'docker-request',
       seeds: SEEDS,
       words: WORDS,
-      run: async (input) => judge(await exchange(node.dockerSocket, input)),
+      run: async (input) => summarize(await exchange(node.dockerSocket, input)),
     };
     const { finding, answers } = await fuzz(target, { seed: SEED, runs: RUNS, isOver: () => false });
     assert.equal(

@@ -24,7 +24,7 @@ CMD ["cat", "/word"]
 
 type Line = readonly [line: string, output: RegExp, code?: number];
 
-/** One after another: a line finds what those above it made. */
+/** Each line can use the results of earlier lines. */
 const BUILDS: readonly Line[] = [
   [
     'docker build -t made:1 --build-arg WORD=honey --label a=b comb',
@@ -34,14 +34,14 @@ const BUILDS: readonly Line[] = [
     "docker run --rm made:1 && docker image inspect -f '{{.Config.Labels}}' made:1",
     /^made of honey\nmap\[a:b\]$/,
   ],
-  // Neither what .dockerignore names nor the Dockerfile that it names too.
+  // Excludes the files in .dockerignore, which also lists the Dockerfile.
   ['docker run --rm made:1 ls -A /files', /^kept$/],
   [
     'docker build -t made:1 --build-arg WORD=honey --label a=b comb',
     /^Step \d\/7 : CMD .*\n ---> Using cache\n ---> \w{12}$/m,
   ],
   ['docker build -q --iidfile id comb && cat id', /^(sha256:\w{64})\n?\1$/m],
-  // This client sends the Dockerfile at the end of the context, and leaves out the end of the archive.
+  // This client adds the Dockerfile at the end of the context, and omits the end of the archive.
   ['printf "FROM hello-web:1\\nCOPY kept /\\n" | docker build -f - comb', /^Successfully built/m],
   ['tar -C comb -cz . | docker build --no-cache --target MAKER -', /^made of wax$/m],
   [
@@ -61,7 +61,7 @@ const BUILDS: readonly Line[] = [
   ["docker system df --format '{{.Type}} {{.TotalCount}}'", /^Build Cache 0/m],
 ];
 
-/** `$REGISTRY` wants a login. */
+/** `$REGISTRY` requires a login. */
 const TRANSFERS: readonly Line[] = [
   ['docker tag made:1 $REGISTRY/made:1 && docker push $REGISTRY/made:1', /docker login/, 1],
   ['echo wrong | docker login -u $LOGIN --password-stdin $REGISTRY', /cannot log in to .* as bob/, 1],
@@ -76,7 +76,7 @@ const TRANSFERS: readonly Line[] = [
     'docker pull $REGISTRY/made:1',
     /^1: Pulling from made\n[\s\S]*^Status: Downloaded newer image for .*\/made:1$/m,
   ],
-  // The login of the client is used for the images of FROM.
+  // The login of the client is used for images in FROM.
   [
     'docker rmi $REGISTRY/made:1 && echo "FROM $REGISTRY/made:1" | docker build -t made:1 -',
     /^Successfully tagged made:1$/m,
@@ -95,7 +95,7 @@ const TRANSFERS: readonly Line[] = [
   ['docker rm cell && docker logout $REGISTRY', /^Removing login credentials/m],
 ];
 
-describe("docker's command line and what it builds", { skip: whyNoDocker() }, () => {
+describe("builds and transfers with docker's command line", { skip: whyNoDocker() }, () => {
   let cluster: TestCluster;
   let registry: TestRegistry | undefined;
   let environment = '';
@@ -113,7 +113,7 @@ describe("docker's command line and what it builds", { skip: whyNoDocker() }, ()
     for (const name of ['left', 'kept']) await writeFile(join(comb, name), name);
     if (noRegistry() === false)
       registry = await startRegistry('password', gatewayAddress(cluster.state.subnet));
-    // The classic builder, and a place for logins that goes with the test.
+    // Selects the classic builder, and a separate folder for logins.
     environment =
       `export DOCKER_BUILDKIT=0 DOCKER_CONFIG=${join(cluster.folder, 'config')} ` +
       `REGISTRY=${registry?.host} LOGIN=${USERNAME} PASSWORD='${PASSWORD}'; `;
@@ -131,7 +131,7 @@ describe("docker's command line and what it builds", { skip: whyNoDocker() }, ()
 
   for (const line of BUILDS) it(line[0], () => check(line));
 
-  describe('with a registry that wants a login', { skip: noRegistry() }, () => {
+  describe('with a registry that requires a login', { skip: noRegistry() }, () => {
     for (const line of TRANSFERS) it(line[0], () => check(line));
   });
 });

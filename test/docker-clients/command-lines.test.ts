@@ -8,7 +8,7 @@ import { bringUp, skip, type TestCluster } from '../cluster/test-cluster.ts';
 import { reasonToSkip as noRegistry, startRegistry, type TestRegistry } from '../registry/programs.ts';
 import { fill, makeImage } from '../registry/sample-image.ts';
 import type { Line, Restart } from './command-lines/line.ts';
-import { SUB_COMMANDS, triedBy } from './command-lines/sub-commands.ts';
+import { SUB_COMMANDS, testedBy } from './command-lines/sub-commands.ts';
 import { SUBJECTS } from './command-lines/subjects.ts';
 import { type DockerClient, dockerClients, runLine } from './docker-cli.ts';
 
@@ -30,19 +30,19 @@ secrets: { key: { file: ./motto } }
 
 const STEPS = Object.values(SUBJECTS).flat();
 
-describe("the lines that docker's command line is tried with", () => {
+describe('the list of docker commands to test', () => {
   for (const [kind, names] of Object.entries(SUB_COMMANDS)) {
-    it(`have every sub-command of docker ${kind}`, () => {
-      assert.deepEqual(triedBy(STEPS, kind), names.split(' '));
+    it(`includes every subcommand of docker ${kind}`, () => {
+      assert.deepEqual(testedBy(STEPS, kind), names.split(' '));
     });
   }
 });
 
 const clients = dockerClients();
-/** Each takes more than a minute, and they mostly say the same. */
-const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tries it';
+/** A further client takes more than a minute, and rarely finds more. */
+const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tests it';
 
-describe("docker's command line and a cluster", {
+describe("docker's command line with a cluster", {
   skip: skip || noRegistry() || clients.length === 0,
 }, () => {
   let cluster: TestCluster;
@@ -70,15 +70,15 @@ describe("docker's command line and a cluster", {
 
   function step(client: DockerClient, tried: Line | Restart): void {
     if ('restart' in tried) {
-      it(`the daemon of ${tried.restart} is started again`, async () => {
+      it(`restarts the daemon of ${tried.restart}`, async () => {
         await killDaemon(cluster.name, tried.restart, { hold: true });
         await releaseDaemon(cluster.name, tried.restart);
       });
       return;
     }
-    const [host, line, output, { code = 0, lackedBy } = {}] = tried;
-    const lacking = lackedBy === client.name ? `${client.name} cannot say that` : false;
-    it(`${host}: ${line}`, { skip: lacking }, async () => {
+    const [host, line, output, { code = 0, unsupportedBy } = {}] = tried;
+    const isUnsupported = unsupportedBy === client.name ? `${client.name} does not support it` : false;
+    it(`${host}: ${line}`, { skip: isUnsupported }, async () => {
       const ended = await run(client, host, line);
       assert.equal(ended.code, code, ended.output);
       assert.match(ended.output, output);
@@ -87,11 +87,11 @@ describe("docker's command line and a cluster", {
 
   for (const [place, client] of clients.entries()) {
     describe(client.name, { skip: place > 0 && later }, () => {
-      it('has no sub-command that is not tried', async () => {
+      it('has no subcommand without a test', async () => {
         for (const kind of Object.keys(SUB_COMMANDS)) {
           const help = (await run(client, 'h1', `docker ${kind} --help`)).output;
           const known = [...help.matchAll(/^ {2}([a-z][a-z-]*)\*? {2,}[A-Z]/gm)].map(([, name]) => name);
-          assert.deepEqual(known, triedBy(STEPS, kind, client.name), kind);
+          assert.deepEqual(known, testedBy(STEPS, kind, client.name), kind);
         }
       });
       for (const [subject, steps] of Object.entries(SUBJECTS)) {
@@ -100,8 +100,8 @@ describe("docker's command line and a cluster", {
         });
       }
 
-      // An older client tells the size only when the program runs.
-      it('a terminal has its size, and Ctrl-C reaches the program', async () => {
+      // An older client sends the terminal size only after the start of the program.
+      it('sends the terminal size and Ctrl-C to the program', async () => {
         const command = `docker run --rm -it hello-web:1 sh -c "trap 'echo caught; exit 9' INT; sleep 1; stty size; while :; do sleep 0.1; done"`;
         const typing = '(sleep 3; printf "\\003"; sleep 3)';
         const { output } = await run(
@@ -112,7 +112,7 @@ describe("docker's command line and a cluster", {
         assert.match(output, /33 99\s+[\s\S]*caught/);
       });
 
-      it('docker service create pins the digest that a registry tells', async () => {
+      it('pins the digest from the registry with docker service create', async () => {
         const image = `${registry.host}/wax:1`;
         const digest = await fill(image, [makeImage([10])]);
         const made = await run(client, 'h1', `docker service create --name pinned --replicas 0 ${image}`);

@@ -8,7 +8,7 @@ import { type ExampleImages, prepareExamples } from '../cluster/example-images.t
 import { bringUp, skip as needsRoot, type TestCluster } from '../cluster/test-cluster.ts';
 import { runLine } from './docker-cli.ts';
 
-const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tries it';
+const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tests it';
 const hasPackages =
   spawnSync('apt-cache', ['show', 'nginx-light', 'redis-server', 'postgresql-15']).status === 0;
 const hasCompose = spawnSync('docker-compose', ['version']).status === 0;
@@ -21,7 +21,7 @@ const IMAGES = {
   'node-web': 'node-web:1',
 };
 
-/** What each example does once docker-compose has started it. `exec` runs in a container of the example. */
+/** Commands for each example after its start, with their output. */
 const EXAMPLES: Readonly<Record<string, readonly (readonly [line: string, output: RegExp])[]>> = {
   'reverse-proxy': [
     ['docker-compose ps', /reverse-proxy_proxy_1 .* 0\.0\.0\.0:8088->80\/tcp/],

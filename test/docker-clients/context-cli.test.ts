@@ -11,7 +11,7 @@ const PORT = 2376;
 
 type Line = readonly [host: string, line: string, output: RegExp, code?: number];
 
-describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() }, () => {
+describe("docker's command line with a remote swarm", { skip: whyNoDocker() }, () => {
   let cluster: TestCluster;
   const addressOf = (host: string) => cluster.state.hosts.find((one) => one.host === host)?.address ?? '';
 
@@ -24,7 +24,7 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
   });
   after(() => cluster?.close());
 
-  /** `{h1}` stands for an address. Docker keeps its contexts in the folder of the test. */
+  /** Replaces `{h1}` with an address. Docker stores its contexts in the folder of the test. */
   const run = (host: string, line: string) => {
     const filled = line.replaceAll(/\{(h\d)\}/g, (_, name: string) => addressOf(name));
     return runLine(cluster, host, `export DOCKER_CONFIG=$PWD/docker; ${filled}`);
@@ -42,7 +42,7 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
     [CLIENT_HOST, 'docker --context hive service create -qd --name web hello-web:1', /^\w{25}$/m],
     [CLIENT_HOST, "docker --context hive service ls --format '{{.Name}}'", /^web$/],
     [CLIENT_HOST, 'echo honey | docker --context hive run --rm -i hello-web:1 cat', /^honey$/],
-    // Every manager knows who is let in, also under a name of its own.
+    // Contexts work on every manager, and can have different names.
     ['h2', 'skep context export second --address {h2} - > second.tar', /^$/],
     [CLIENT_HOST, 'docker context import second second.tar', /Successfully/],
     [CLIENT_HOST, "docker --context second info --format '{{.Name}}'", /^h2$/],
@@ -52,8 +52,8 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
       /^hive tcp:\/\/[\d.]+:2376 in 12 months\nsecond tcp/,
     ],
   ];
-  const WITHOUT: readonly Line[] = [
-    // Who is no client, or is one no more.
+  const REVOKED: readonly Line[] = [
+    // Clients without a certificate, or with a revoked one.
     [
       CLIENT_HOST,
       'curl -sk https://{h1}:2376/_ping',
@@ -66,7 +66,7 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
     [CLIENT_HOST, 'curl -sk https://{h3}:2376/_ping', /^$/, 35],
   ];
 
-  // As programs such as Traefik and Portainer have it.
+  // Mounts the socket as programs such as Traefik and Portainer do.
   const BINDS = ['/run/skep/docker.sock:/var/run/docker.sock', '$(command -v docker):/bin/docker:ro'];
   const MOUNTS = BINDS.map((bind) => bind.split(':')).map(
     ([source, target]) => `--mount type=bind,src=${source},dst=${target}`,
@@ -86,7 +86,7 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
     ],
     ['h1', 'docker service logs --raw -f proxy | grep -m 1 proxy', /proxy +replicated/],
     ['h1', 'docker service rm proxy', /^proxy$/],
-    // A new daemon makes a new socket: whoever has the folder sees that one too.
+    // A restarted daemon creates a new socket, which is visible in a mounted folder.
     [
       'h1',
       `docker run -d --name watcher -v /run/skep:/run/skep -v ${BINDS[1]} -e DOCKER_HOST hello-web:1 sleep 1000`,
@@ -106,7 +106,7 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
       ...['swarm update --task-history-limit 1', 'swarm join-token worker', 'swarm ca --rotate'],
     ].map((words): Line => ['h3', `docker ${words}`, /not a swarm manager/, 1]),
     ['h1', 'docker service ls -q | wc -l; docker secret ls -q; docker config ls -q', /^1$/],
-    // The certificate of a node is none of a client.
+    // The certificate of a node does not allow access.
     [
       'h3',
       `awk '/BEGIN CERT/{n++} n>1' /var/lib/skep/certificates/node.pem > node.pem; ` +
@@ -125,13 +125,13 @@ describe("docker's command line and a swarm elsewhere", { skip: whyNoDocker() },
     }
   };
   tryAll(WITH_CONTEXTS);
-  it('a client that is let in no more hears of nothing more either', async () => {
+  it('revoking a context also ends its open connections', async () => {
     const following = run(CLIENT_HOST, 'docker --context second events --since 1h > seen');
     const seen = join(cluster.folder, 'seen');
     await eventually('an event', () => statSync(seen, { throwIfNoEntry: false })?.size || undefined);
     assert.equal((await run('h1', 'skep context rm second')).output, 'second');
     assert.match((await following).output, /EOF|reset/);
   });
-  tryAll(WITHOUT);
+  tryAll(REVOKED);
   tryAll(SOCKETS);
 });

@@ -5,18 +5,18 @@ import { execInHost } from '../../cli/playground/playground.ts';
 import { projectRoot } from '../../cli/project.ts';
 import { skip as needsRoot, type TestCluster } from '../cluster/test-cluster.ts';
 
-/** Where `scripts/setup.sh test` puts the client that Debian has. */
+/** The folder in which `scripts/setup.sh test` installs Debian's client. */
 const DEBIAN_FOLDER = join(projectRoot(), 'build', 'docker-clients', 'debian');
 
-/** A command line of Docker. */
+/** A version of docker's command line. */
 export interface DockerClient {
-  /** `docker 28.2` */
+  /** Such as `docker 28.2`. */
   readonly name: string;
-  /** The folder that its program `docker` is in; empty for the one in the PATH. */
+  /** The folder of the program `docker`, or an empty string for the one in the PATH. */
   readonly folder: string;
 }
 
-/** Those that are on this machine, each version once. */
+/** Returns the installed clients, with each version once. */
 export function dockerClients(): readonly DockerClient[] {
   const found = ['', DEBIAN_FOLDER].flatMap((folder) => {
     const { stdout } = spawnSync(join(folder, 'docker'), ['--version'], { encoding: 'utf8' });
@@ -26,7 +26,7 @@ export function dockerClients(): readonly DockerClient[] {
   return found.filter(({ name }, place) => found.findIndex((other) => other.name === name) === place);
 }
 
-/** Why docker's command line cannot be tried on this machine; false when it can. */
+/** Returns the reason to skip tests of docker's command line, or false. */
 export function whyNoDocker(): string | false {
   if (needsRoot !== false) return needsRoot;
   return dockerClients().some(({ folder }) => folder === '')
@@ -44,7 +44,7 @@ export interface RunLineOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** Runs a line in a shell of the host, in the cluster's folder; nothing says there where the daemon is. */
+/** Runs a shell command on the host in the cluster's folder. */
 export async function runLine(
   { name, folder }: TestCluster,
   host: string,

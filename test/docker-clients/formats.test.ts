@@ -13,7 +13,7 @@ services:
   web: { image: 'hello-web:1', command: sleep 1000, stop_grace_period: 0s }
 `;
 
-/** What the templates look at. */
+/** The objects for the templates. */
 const OBJECTS = [
   'docker node update --label-add zone=hill h1',
   'docker network create -d overlay --attachable --label a=b --subnet 10.77.0.0/24 comb',
@@ -25,7 +25,7 @@ const OBJECTS = [
   'docker stack deploy -c stack.yml hive',
 ];
 
-/** Templates for both command lines, by what they are given to. */
+/** Templates for both command lines, by command. */
 const TEMPLATES: Readonly<Record<string, readonly string[]>> = {
   'service ls': [
     '{{.ID}} {{.Name}} {{.Mode}} {{.Replicas}} {{.Image}} {{.Ports}}',
@@ -42,7 +42,7 @@ const TEMPLATES: Readonly<Record<string, readonly string[]>> = {
     'json',
     'raw',
   ],
-  // The networks of tasks are known to managers.
+  // Managers know the networks of tasks.
   'ps --filter name=api': [
     '{{.ID}} {{.Names}} {{.Image}} {{.Command}} {{.State}} {{.Networks}}',
     '{{.Label "a"}}|{{.Label "none"}}|{{.LocalVolumes}}',
@@ -118,9 +118,9 @@ const TEMPLATES: Readonly<Record<string, readonly string[]>> = {
   version: ['{{.Server.Version}} {{.Server.Os}}/{{.Server.Arch}}'],
 };
 
-/** Docker lists labels in another order each time. */
+/** Docker lists labels in random order. */
 const LABELS = /[^\s",=]+=[^\s",]*(?:,[^\s",=]+=[^\s",]*)+/g;
-/** One is asked after the other. */
+/** The two commands run at different times. */
 const AGES = /Less than a second|About a minute|\d+ (?:seconds?|minutes?)/g;
 
 function comparable(line: string): string {
@@ -128,7 +128,7 @@ function comparable(line: string): string {
   return sorted.replace(AGES, 'a while').trimEnd();
 }
 
-describe("templates that docker's and skep's command lines fill in", { skip: whyNoDocker() }, () => {
+describe('templates in docker and skep', { skip: whyNoDocker() }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -141,7 +141,7 @@ describe("templates that docker's and skep's command lines fill in", { skip: why
   });
   after(() => cluster?.close());
 
-  it("are as the manual has them, in skep's", async () => {
+  it('work as shown in the manual', async () => {
     const page = await readFile(join(projectRoot(), 'docs', 'formats.md'), 'utf8');
     const examples = page.split('\n').filter((line) => line.startsWith('    skep '));
     assert.ok(examples.length >= 5);
@@ -153,7 +153,7 @@ describe("templates that docker's and skep's command lines fill in", { skip: why
   });
 
   for (const [command, templates] of Object.entries(TEMPLATES)) {
-    it(`give the same text with ${command}`, async () => {
+    it(`have the same output for ${command}`, async () => {
       const quoted = templates.map((template) => `'${template.replaceAll("'", "'\\''")}'`);
       const loop = (program: string) =>
         `for format in ${quoted.join(' ')}; do ${program} ${command} --format "$format"; echo "= $?"; done`;

@@ -25,13 +25,13 @@ const SECOND_NS = 1_000_000_000;
 const WEB_PORT = 8090;
 const PROMETHEUS_PORT = 9090;
 
-/** The value of an answer, or the first of a stream of them. */
+/** Parses the response, or the first line of a stream. */
 function readFirst(answer: string): unknown {
   const [line = ''] = answer.split('\n', 1);
   return line === '' || !/^[[{]/.test(line) ? undefined : JSON.parse(line);
 }
 
-describe("programs that speak Docker's API", { skip }, () => {
+describe("clients of Docker's API", { skip }, () => {
   let cluster: TestCluster;
   let docker: Docker;
 
@@ -51,7 +51,7 @@ describe("programs that speak Docker's API", { skip }, () => {
   }
 
   describe('dockerode', () => {
-    it('changes a service by its version, and sees its tasks', async () => {
+    it('updates a service by its version, and lists its tasks', async () => {
       const service = await docker.createService({
         Name: 'comb',
         TaskTemplate: {
@@ -59,7 +59,7 @@ describe("programs that speak Docker's API", { skip }, () => {
         },
         Mode: { Replicated: { Replicas: 1 } },
       });
-      // Until then the managers still complete the service themselves, which makes versions of it.
+      // Before that, the managers change the service themselves, which creates new versions.
       await awaitUp(cluster, 'comb', 1);
       const { Spec, Version } = await service.inspect();
       await service.update({ ...Spec, version: Version.Index, Mode: { Replicated: { Replicas: 2 } } });
@@ -75,7 +75,7 @@ describe("programs that speak Docker's API", { skip }, () => {
       await assert.rejects(service.inspect(), { statusCode: 404 });
     });
 
-    it('talks with a program in a container over one connection', async () => {
+    it('sends and receives data of an exec over one connection', async () => {
       const container = await docker.createContainer({ Image: IMAGE, Cmd: ['sleep', '1000'] });
       await container.start();
       const exec = await container.exec({
@@ -98,7 +98,7 @@ describe("programs that speak Docker's API", { skip }, () => {
     });
   });
 
-  it('containers reach published ports at the gateway of the network bridge', async () => {
+  it('containers can use published ports through the gateway of the bridge network', async () => {
     const web = await docker.createContainer({
       Image: IMAGE,
       HostConfig: { PortBindings: { '8080/tcp': [{ HostPort: '8091' }] } },
@@ -107,17 +107,16 @@ describe("programs that speak Docker's API", { skip }, () => {
     const { IPAM } = await docker.getNetwork('bridge').inspect();
     const line = `until wget -qO- http://${IPAM?.Config?.[0]?.Gateway}:8091/healthz; do sleep 0.1; done; wget -qO- http://node:8091/healthz`;
     const printed = new PassThrough();
-    const said = text(printed);
-    const [{ StatusCode }, asker] = await docker.run(IMAGE, ['sh', '-c', line], printed, {
+    const result = text(printed);
+    const [{ StatusCode }, client] = await docker.run(IMAGE, ['sh', '-c', line], printed, {
       Tty: true,
       HostConfig: { ExtraHosts: ['node:host-gateway'] },
     });
-    printed.end();
-    assert.deepEqual([StatusCode, (await said).match(/^ok$/gm)], [0, ['ok', 'ok']]);
-    await Promise.all([asker.remove(), web.remove({ force: true })]);
+    assert.deepEqual([StatusCode, (await result).match(/^ok$/gm)], [0, ['ok', 'ok']]);
+    await Promise.all([client.remove(), web.remove({ force: true })]);
   });
 
-  describe('tools that cannot run here are answered as they ask:', () => {
+  describe('requests of tools that this test cannot run:', () => {
     const ids: Record<string, string> = {};
 
     before(async () => {
@@ -140,7 +139,7 @@ describe("programs that speak Docker's API", { skip }, () => {
       await container.start();
       const [task] = await awaitUp(cluster, 'tool', 1);
       assert.ok(task !== undefined);
-      // As cAdvisor knows Docker's groups.
+      // cAdvisor identifies containers by such cgroups.
       const group = (await containersOn(cluster, 'h1')).find(({ id }) => /[a-z0-9]{64}/.test(id));
       Object.assign(ids, {
         service: service.id,
@@ -155,15 +154,15 @@ describe("programs that speak Docker's API", { skip }, () => {
       await docker.getService('tool').remove();
     });
 
-    const fill = (text: string) =>
+    const fillIn = (text: string) =>
       text.replace(/(?:\{|%7B)(\w+)(?:\}|%7D)/g, (whole, name: string) =>
-        name === 'now' ? String(Math.floor(Date.now() / 1_000)) : (ids[name] ?? whole),
+        name === 'now' ? String(Math.ceil(Date.now() / 1_000)) : (ids[name] ?? whole),
       );
 
     for (const [tool, requests] of Object.entries(TOOL_REQUESTS)) {
       it(tool, async () => {
         for (const { request, reads, body } of requests) {
-          const [method = '', path = ''] = fill(request).split(' ');
+          const [method = '', path = ''] = fillIn(request).split(' ');
           const answer = await ask(socketPath(), method, path, body);
           assert.ok(answer.status < 300, `${request}: ${answer.status} ${answer.text}`);
           const missing = reads.filter((field) => at(readFirst(answer.text), field) === undefined);
@@ -173,15 +172,15 @@ describe("programs that speak Docker's API", { skip }, () => {
     }
   });
 
-  it('testcontainers has a container for a test, and none after it', async () => {
-    const said = await output([
+  it('testcontainers starts containers for a test, and removes them', async () => {
+    const result = await output([
       process.execPath,
       join(import.meta.dirname, `testcontainers-program${import.meta.filename.slice(-3)}`),
     ]);
-    assert.deepEqual(JSON.parse(said), {
+    assert.deepEqual(JSON.parse(result), {
       answer: 'wax',
       exec: { output: 'busy', exitCode: 4 },
-      neighbour: ['wax', 'ready'],
+      client: ['wax', 'ready'],
     });
     assert.deepEqual(
       await docker.listContainers({ all: true, filters: { label: ['org.testcontainers'] } }),
@@ -194,10 +193,10 @@ describe("programs that speak Docker's API", { skip }, () => {
     );
   });
 
-  it("Docker's client for Go lists, creates and follows events", { skip: whyNot('go-program') }, async () => {
-    const said = await output([clientProgram('go-program'), IMAGE]);
-    const events = said.split('\n').filter((line) => line.startsWith('event '));
-    const [version = '', ...rest] = said.split('\n').filter((line) => !line.startsWith('event '));
+  it("Docker's Go client lists, creates and follows events", { skip: whyNot('go-program') }, async () => {
+    const result = await output([clientProgram('go-program'), IMAGE]);
+    const events = result.split('\n').filter((line) => line.startsWith('event '));
+    const [version = '', ...rest] = result.split('\n').filter((line) => !line.startsWith('event '));
     assert.match(version, /^version 1\.\d+, client speaks 1\.\d+$/);
     assert.match(rest[3] ?? '', /update out of sequence/);
     assert.deepEqual(rest.toSpliced(3, 1), [
@@ -217,7 +216,7 @@ describe("programs that speak Docker's API", { skip }, () => {
     );
   });
 
-  it('Prometheus finds tasks, services and nodes, and scrapes them', {
+  it('Prometheus finds tasks, services and nodes, and reads their metrics', {
     skip: whyNot('prometheus'),
   }, async () => {
     const [{ id: config }, { id: meadow }] = await Promise.all([
@@ -266,7 +265,7 @@ describe("programs that speak Docker's API", { skip }, () => {
     const hosts = new Map(
       (await docker.listNodes()).map(({ ID, Description }) => [ID, Description.Hostname]),
     );
-    const wanted = [
+    const expected = [
       ...['h1', 'h2'].map((host) => ({
         job: 'nodes',
         host,
@@ -291,7 +290,7 @@ describe("programs that speak Docker's API", { skip }, () => {
       try {
         const sorted = (list: readonly object[]) =>
           list.map((one) => Object.fromEntries(Object.entries(one).sort())).sort(byText);
-        assert.deepEqual(sorted(found), sorted(wanted));
+        assert.deepEqual(sorted(found), sorted(expected));
         return '';
       } catch {
         return JSON.stringify(found);

@@ -7,7 +7,7 @@ import { clientProgram } from './programs.ts';
 
 export const PROMETHEUS_IMAGE = 'prometheus:1';
 
-const FOUND_BY = { host: 'unix:///var/run/docker.sock', refresh_interval: '1s' };
+const DISCOVERY = { host: 'unix:///var/run/docker.sock', refresh_interval: '1s' };
 
 interface Job {
   readonly job_name: string;
@@ -15,7 +15,7 @@ interface Job {
   readonly relabel_configs: readonly unknown[];
 }
 
-/** Finds targets by one role of Prometheus' discovery of swarms, with those of its labels that are named. */
+/** Creates a job that finds targets by role, keeps those with the given labels, and renames their labels. */
 function job(
   role: 'tasks' | 'services' | 'nodes',
   port: number,
@@ -25,9 +25,9 @@ function job(
   const full = (name: string) => `__meta_dockerswarm_${name}`;
   return {
     job_name: role,
-    dockerswarm_sd_configs: [{ ...FOUND_BY, role, port }],
+    dockerswarm_sd_configs: [{ ...DISCOVERY, role, port }],
     relabel_configs: [
-      // Prometheus joins the addresses of tasks with published ports, whichever engine it asks.
+      // Prometheus combines the addresses of tasks with published ports.
       {
         source_labels: ['__address__'],
         regex: '(.+):\\d+',
@@ -47,7 +47,7 @@ function job(
   };
 }
 
-/** Scrapes the service `web` in the network `meadow` by its tasks, by its address, and by the port of each node. */
+/** Reads metrics of the service `web` from its tasks, its virtual address, and the published port of each node. */
 export function prometheusConfiguration(publishedPort: number): string {
   const ofWeb = { service_name: 'web', network_name: 'meadow' };
   return JSON.stringify({
@@ -65,7 +65,7 @@ export function prometheusConfiguration(publishedPort: number): string {
   });
 }
 
-/** Makes an image of Debian's Prometheus with the libraries that it is linked with. */
+/** Creates an image of Debian's Prometheus with its libraries. */
 export async function importPrometheus(cluster: TestCluster): Promise<void> {
   const root = join(cluster.folder, 'prometheus');
   const program = clientProgram('prometheus');
@@ -82,7 +82,7 @@ export async function importPrometheus(cluster: TestCluster): Promise<void> {
   await Promise.all([rm(root, { recursive: true }), rm(archive)]);
 }
 
-/** The labels of all series that a query finds, without those that a scrape adds. */
+/** Returns the labels of all series of a query, without those added by Prometheus. */
 export async function seriesOf(address: string, query: string): Promise<readonly Record<string, string>[]> {
   const answer = await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(query)}`);
   const { data } = (await answer.json()) as { data: { result: { metric: Record<string, string> }[] } };

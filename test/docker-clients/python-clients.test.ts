@@ -8,21 +8,21 @@ import { projectRoot } from '../../cli/project.ts';
 import { bringUp, skip as needsRoot, requireSkep, type TestCluster } from '../cluster/test-cluster.ts';
 import { runLine } from './docker-cli.ts';
 
-/** Debian's, whose packages are Debian's too. */
+/** Debian's Python, which finds the packages of Debian. */
 const PYTHON = '/usr/bin/python3';
 const PROGRAM = 'python-docker.py';
 
 const hasClients = spawnSync(PYTHON, ['-c', 'import docker, compose']).status === 0;
 const skip = needsRoot || (hasClients ? false : 'needs docker-compose and python3-docker');
 
-/** Where this says something else, a container is made anew, out of what the old one and its image tell. */
+/** docker-compose recreates the container for this file, with the data of the old container and its image. */
 const AGAIN = `
 services:
   web: { image: 'hello-web:1', ports: ['8080:8080'], volumes: ['/wax'] }
 `;
 
 const COMPOSE_LINES: readonly (readonly [line: string, output: RegExp])[] = [
-  // All copies would have one port of the node.
+  // Several replicas would conflict over the published port.
   [
     'docker-compose up -d --scale web=1',
     /Creating hello_web_1 +\.\.\. done[\s\S]*Creating hello_caller_1 +\.\.\. done/,
@@ -40,7 +40,7 @@ const COMPOSE_LINES: readonly (readonly [line: string, output: RegExp])[] = [
   ['docker ps -aq; docker network ls -q --filter type=custom --filter driver=bridge', /^$/],
 ];
 
-describe("Debian's Python clients and a cluster", { skip }, () => {
+describe("Debian's Python clients with a cluster", { skip }, () => {
   let cluster: TestCluster;
 
   before(async () => {
@@ -48,7 +48,7 @@ describe("Debian's Python clients and a cluster", { skip }, () => {
     await cp(join(projectRoot(), 'cluster-examples', 'hello-web'), join(cluster.folder, 'hello-web'), {
       recursive: true,
     });
-    // As its README says: the stack waits for the service to be healthy.
+    // The README uses these settings, because the stack waits until the service is healthy.
     const changes = [
       'CMD ["/bin/hello-web"]',
       'HEALTHCHECK --interval=2s --start-interval=200ms --start-period=5s CMD wget -q -O /dev/null http://127.0.0.1:8080/healthz',
@@ -71,8 +71,8 @@ describe("Debian's Python clients and a cluster", { skip }, () => {
     }
   });
 
-  describe('python3-docker has what it expects of', () => {
-    for (const subject of ['containers', 'made_anew', 'exec_and_files', 'logs', 'services', 'cluster']) {
+  describe('python3-docker supports', () => {
+    for (const subject of ['containers', 'recreation', 'exec_and_files', 'logs', 'services', 'cluster']) {
       it(subject.replaceAll('_', ' '), async () => {
         const ended = await runLine(cluster, 'h1', `${PYTHON} ${PROGRAM} ${subject}`);
         assert.equal(ended.code, 0, ended.output);

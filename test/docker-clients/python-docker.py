@@ -1,4 +1,4 @@
-"""What Debian's python3-docker does with a node: `python3 python-docker.py SUBJECT`. Ends with 0 when all was as it says."""
+"""Tests a node with Debian's python3-docker: `python3 python-docker.py SUBJECT`. Exits with 0 on success."""
 
 import io
 import sys
@@ -10,31 +10,31 @@ import docker
 IMAGE = 'hello-web:1'
 
 
-def wait_until(what, is_so):
-    """Looks for a bounded while until it is so, and answers with what was found."""
+def wait_until(what, condition):
+    """Polls until the condition returns a true value, and returns this value."""
     for _ in range(300):
-        found = is_so()
+        found = condition()
         if found:
             return found
         time.sleep(0.1)
-    raise AssertionError(f'{what} did not come true')
+    raise AssertionError(f'timeout: {what}')
 
 
 def refused(status, call):
-    """The sentence that a call is refused with."""
+    """Checks that a call fails with this status, and returns the error message."""
     try:
         call()
     except docker.errors.APIError as error:
         assert error.status_code == status, error
         return error.explanation
-    raise AssertionError('it was not refused')
+    raise AssertionError('the call did not fail')
 
 
 def containers(client):
     assert client.containers.run(IMAGE, ['echo', 'honey'], remove=True) == b'honey\n'
     try:
         client.containers.run(IMAGE, ['sh', '-c', 'echo sting >&2; exit 3'], remove=True)
-        raise AssertionError('a failure was not told')
+        raise AssertionError('the failure was not reported')
     except docker.errors.ContainerError as error:
         assert error.exit_status == 3 and b'sting' in error.stderr, error
     bee = client.containers.run(
@@ -50,7 +50,7 @@ def containers(client):
         assert 'sleep 1000' in str(bee.top()['Processes'])
         memory = bee.stats(stream=False)['memory_stats']
         assert 0 < memory['usage'] <= memory['limit'] == 64 << 20, memory
-        # Clients take it off the usage, by the name that it has in the node's version of control groups.
+        # Clients subtract this value from the usage. Its name depends on the version of control groups.
         assert 'total_inactive_file' in memory['stats'] or 'inactive_file' in memory['stats'], memory
         bee.pause()
         bee.unpause()
@@ -65,21 +65,21 @@ def containers(client):
     assert 'No such container' in refused(404, lambda: client.containers.get('wasp'))
 
 
-def made_anew(client):
-    """As tools do that take a newer image: a container is made out of what is told of the old one."""
+def recreation(client):
+    """Creates a container from the description of an old one, like tools that update images."""
     old = client.containers.run(
         IMAGE, ['sleep', '1000'], name='bee', detach=True, ports={'80/tcp': 8085}, tmpfs={'/wax': ''},
         volumes={'comb': {'bind': '/comb', 'mode': 'rw'}}, restart_policy={'Name': 'unless-stopped'},
     )
-    told = old.attrs if old.attrs.get('State', {}).get('Running') else client.api.inspect_container(old.id)
+    described = old.attrs if old.attrs.get('State', {}).get('Running') else client.api.inspect_container(old.id)
     old.remove(force=True)
-    body = {**told['Config'], 'HostConfig': told['HostConfig']}
+    body = {**described['Config'], 'HostConfig': described['HostConfig']}
     new = client.containers.get(client.api.create_container_from_config(body, 'bee')['Id'])
     try:
         new.start()
-        again = client.api.inspect_container(new.id)
-        assert again['HostConfig'] == told['HostConfig'], (again['HostConfig'], told['HostConfig'])
-        assert again['NetworkSettings']['Ports'] == told['NetworkSettings']['Ports']
+        current = client.api.inspect_container(new.id)
+        assert current['HostConfig'] == described['HostConfig'], (current['HostConfig'], described['HostConfig'])
+        assert current['NetworkSettings']['Ports'] == described['NetworkSettings']['Ports']
     finally:
         new.remove(force=True)
         client.volumes.get('comb').remove()
@@ -143,7 +143,7 @@ def services(client):
                 [task for task in web.tasks({'desired-state': 'running'}) if task['Status']['State'] == 'running']
             ) == count
             wait_until('two tasks run', running(2))
-            wait_until('they say what they were given', lambda: b''.join(web.logs(stdout=True)) == b'wax\nhoney\n' * 2)
+            wait_until('both tasks print the secret and the config', lambda: b''.join(web.logs(stdout=True)) == b'wax\nhoney\n' * 2)
             assert web.attrs['Endpoint']['Spec']['Ports'][0]['PublishedPort'] == 8084, web.attrs
             assert 'in use' in refused(400, secret.remove)
             web.reload()
@@ -157,7 +157,7 @@ def services(client):
         finally:
             web.remove()
     finally:
-        wait_until('the secret is free', lambda: secret.remove() is not False)
+        wait_until('the secret is removed', lambda: secret.remove() is not False)
         config.remove()
     assert client.secrets.list() == [] and client.configs.list() == []
 

@@ -13,7 +13,7 @@ import { eventually } from '../harness/eventually.ts';
 import { whyNoDocker } from './docker-cli.ts';
 import { type RealEngine, startRealEngine, whyNoEngine } from './real-engine.ts';
 
-const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tries it';
+const later = process.env.SKEP_ALL_CLIENTS === '1' ? false : 'npm run test:clients tests it';
 
 const OBJECTS = [
   'docker volume create --label a=b wax',
@@ -22,7 +22,7 @@ const OBJECTS = [
     '--memory 64m --restart unless-stopped hello-web:1 sleep 1000',
 ];
 
-/** Lines that print the same with both, but for what {@link comparable} masks. */
+/** Commands with equal output, except for what {@link comparable} replaces. */
 const LINES = [
   'docker ps',
   'docker ps --no-trunc --format "{{.Command}} {{.Image}} {{.Networks}} {{.Names}} {{.LocalVolumes}}"',
@@ -39,19 +39,19 @@ const LINES = [
   'docker stop -t 0 api && docker ps -a',
 ];
 
-/** Paths in answers that only Docker's engine has, and why. */
-const LACKED: Readonly<Record<string, RegExp>> = {
-  'a container and its processes have no layer folders of their own': /GraphDriver\.Data/,
-  'what Docker hides of /proc by default is hidden, but not listed: tools would ask for it again':
+/** Paths in responses that only Docker Engine has, by reason. */
+const MISSING: Readonly<Record<string, RegExp>> = {
+  'containers have no separate layer folders': /GraphDriver\.Data/,
+  'the default masked paths are not listed, because tools would request them again':
     /(?:Masked|Readonly)Paths/,
-  'kernels count no such memory any more': /KernelMemory/,
-  'aliases are those that were asked for': /Aliases/,
-  'there is no bridge device, and no option of one': /\.Options\.com\.docker/,
-  'figures of its own process, and of what it has not':
+  'current kernels do not measure this memory': /KernelMemory/,
+  'only requested aliases are listed': /Aliases/,
+  'there is no bridge device with options': /\.Options\.com\.docker/,
+  'statistics of its process, and features that Skep does not have':
     /^\/info \.(?:DriverStatus|Bridge|NFd|OomKill|NGo|NEvents|Registry|Runtimes)/,
 };
 
-const ANSWERS = [
+const PATHS = [
   '/containers/api/json?size=1',
   '/containers/json?size=1',
   '/images/hello-web:1/json',
@@ -66,7 +66,7 @@ const ANSWERS = [
   '/system/df',
 ];
 
-/** Lines without ids, sizes, ages, and the address that Docker lists a second time for IPv6; columns as wide as any. */
+/** Replaces IDs, sizes and ages, normalizes spaces, and removes duplicate addresses for IPv6. */
 function comparable(text: string): readonly string[] {
   return text
     .split('\n')
@@ -83,17 +83,17 @@ function comparable(text: string): readonly string[] {
     .sort();
 }
 
-/** Every place in a value of JSON that has a name; ids that are names count as one. */
-function placesIn(value: unknown, place = ''): readonly string[] {
-  if (Array.isArray(value)) return value.flatMap((item) => placesIn(item, `${place}[]`));
+/** Returns the path of every named value in JSON, with equal paths for all IDs. */
+function pathsIn(value: unknown, place = ''): readonly string[] {
+  if (Array.isArray(value)) return value.flatMap((item) => pathsIn(item, `${place}[]`));
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([name, item]) => {
     const inner = `${place}.${/^[0-9a-f]{64}$/.test(name) ? 'ID' : name}`;
-    return [inner, ...placesIn(item, inner)];
+    return [inner, ...pathsIn(item, inner)];
   });
 }
 
-/** What the engine says that a container of its own uses, by our names. */
+/** Returns the resource usage of a container according to the engine, with the names of Skep. */
 async function usageByEngine(socket: string, id: string) {
   const { text } = await ask(socket, 'GET', `/v1.41/containers/${id}/stats?stream=0&one-shot=1`);
   const { cpu_stats: cpu, memory_stats: memory, pids_stats: pids, networks } = JSON.parse(text);
@@ -107,7 +107,7 @@ async function usageByEngine(socket: string, id: string) {
   };
 }
 
-describe("Docker's own engine and a node", { skip: whyNoDocker() || whyNoEngine() || later }, () => {
+describe('Docker Engine and a node of Skep', { skip: whyNoDocker() || whyNoEngine() || later }, () => {
   let cluster: TestCluster;
   let engine: RealEngine;
   let sockets: readonly [real: string, own: string];
@@ -132,25 +132,25 @@ describe("Docker's own engine and a node", { skip: whyNoDocker() || whyNoEngine(
     await cluster?.close();
   });
 
-  for (const path of ANSWERS) {
-    it(`have the same names in GET ${path}`, async () => {
+  for (const path of PATHS) {
+    it(`return the same fields for GET ${path}`, async () => {
       const [real, own] = await Promise.all(
         sockets.map(async (socket) => {
           const { status, text } = await ask(socket, 'GET', `/v1.41${path}`);
           assert.equal(status, 200, text);
-          return placesIn(JSON.parse(text));
+          return pathsIn(JSON.parse(text));
         }),
       );
       const known = new Set(own);
       const missing = [...new Set(real)].filter(
         (place) =>
-          !known.has(place) && !Object.values(LACKED).some((pattern) => pattern.test(`${path} ${place}`)),
+          !known.has(place) && !Object.values(MISSING).some((pattern) => pattern.test(`${path} ${place}`)),
       );
       assert.deepEqual(missing, []);
     });
   }
 
-  it('read the same of what a container uses', async (test) => {
+  it('measure the same resource usage of a container', async (test) => {
     const reader = createUsageReader(systemClock);
     test.after(() => reader.close());
     const { text } = await ask(engine.socketPath, 'GET', '/containers/api/json');
@@ -163,18 +163,18 @@ describe("Docker's own engine and a node", { skip: whyNoDocker() || whyNoEngine(
       const { cpuTimeMs, memoryBytes, memoryLimitBytes, processes, receivedBytes, sentBytes } = usage;
       return { cpuTimeMs, memoryBytes, memoryLimitBytes, processes, receivedBytes, sentBytes };
     };
-    // A packet may come between two looks.
-    const [own, real] = await eventually('a moment in which nothing changes', async () => {
+    // A packet can arrive between two measurements.
+    const [own, real] = await eventually('two equal measurements', async () => {
       const before = await byNode();
-      const said = await usageByEngine(engine.socketPath, id);
-      return isDeepStrictEqual(before, await byNode()) ? ([before, said] as const) : undefined;
+      const usage = await usageByEngine(engine.socketPath, id);
+      return isDeepStrictEqual(before, await byNode()) ? ([before, usage] as const) : undefined;
     });
     assert.deepEqual(own, real);
     assert.ok(own.cpuTimeMs > 0 && own.memoryBytes > 0 && own.receivedBytes > 0);
   });
 
   for (const line of LINES) {
-    it(`print the same: ${line}`, async () => {
+    it(`print the same for ${line}`, async () => {
       const [real, own] = await Promise.all(sockets.map((socket) => run(socket, line)));
       assert.equal(own?.exitCode, real?.exitCode);
       assert.deepEqual(

@@ -14,12 +14,12 @@ import { projectRoot } from '../../cli/project.ts';
 import { ask } from '../docker-api/docker-client.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 
-/** Where `scripts/setup.sh test` puts Debian's packages of the engine. */
+/** The folder in which `scripts/setup.sh test` installs Debian's packages of the engine. */
 const PROGRAMS = join(projectRoot(), 'build', 'docker-clients', 'engine', 'usr');
 const START_TIMEOUT_MS = 120_000;
 const GROUPS = '/sys/fs/cgroup';
 
-/** Why there is no engine to compare with; false when there is. */
+/** Returns the reason to skip comparisons with the engine, or false. */
 export function whyNoEngine(): string | false {
   return existsSync(join(PROGRAMS, 'sbin', 'dockerd'))
     ? false
@@ -36,14 +36,14 @@ async function removeContainers(socketPath: string): Promise<void> {
   for (const { Id } of JSON.parse(text)) await ask(socketPath, 'DELETE', `/containers/${Id}?force=1`);
 }
 
-/** The engine leaves its groups empty in each hierarchy; those of another one that runs cannot be removed. */
+/** Removes the empty cgroups of the engine. Those of another running engine cannot be removed. */
 async function removeGroups(names: readonly string[]): Promise<void> {
   for (const hierarchy of await readdir(GROUPS)) {
     for (const name of names) await rmdir(join(GROUPS, hierarchy, name)).catch(() => undefined);
   }
 }
 
-/** Starts Docker's own engine in a network namespace of its own, where its rules and links harm nobody. */
+/** Starts Docker Engine in a separate network namespace, where its firewall rules affect nothing else. */
 export async function startRealEngine(): Promise<RealEngine> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-engine-'));
   const group = basename(folder);

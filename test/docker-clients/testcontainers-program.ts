@@ -1,12 +1,12 @@
-// What a project's own tests do with testcontainers, on the host whose engine DOCKER_HOST names: a container that
-// answers, with a neighbour in a network of their own. Prints what it saw as JSON.
+// Uses testcontainers as a project's tests would: starts a web server and a client in a separate network, and prints
+// the results as JSON. DOCKER_HOST selects the engine.
 import { GenericContainer, Network, Wait } from 'testcontainers';
 
 const IMAGE = 'hello-web:1';
-/** Where its program listens. */
+/** The port of the web server. */
 const PORT = 8080;
 
-// Streams of logs do not hold a process, as a runner of tests does.
+// Keeps the process alive while it reads logs, as a test runner would.
 setInterval(() => undefined, 1_000);
 
 const network = await new Network().start();
@@ -19,25 +19,25 @@ const web = await new GenericContainer(IMAGE)
   .withWaitStrategy(Wait.forHttp('/healthz', PORT))
   .start();
 const answer = await fetch(`http://${web.getHost()}:${web.getMappedPort(PORT)}/wax`);
-const asked = await web.exec(['sh', '-c', 'echo "$BEE"; exit 4']);
-const neighbour = await new GenericContainer(IMAGE)
+const result = await web.exec(['sh', '-c', 'echo "$BEE"; exit 4']);
+const client = await new GenericContainer(IMAGE)
   .withNetwork(network)
   .withCommand(['sh', '-c', `wget -qO- http://web:${PORT}/wax; echo; echo ready; sleep 1000`])
   .withWaitStrategy(Wait.forLogMessage('ready'))
   .start();
-const said: string[] = [];
-for await (const line of await neighbour.logs()) {
-  said.push(String(line));
-  if (said.join('').includes('ready')) break;
+const lines: string[] = [];
+for await (const line of await client.logs()) {
+  lines.push(String(line));
+  if (lines.join('').includes('ready')) break;
 }
-await neighbour.stop();
+await client.stop();
 await web.stop();
 await network.stop();
 console.log(
   JSON.stringify({
     answer: await answer.text(),
-    exec: { output: asked.output.trim(), exitCode: asked.exitCode },
-    neighbour: said.join('').trim().split(/\s+/),
+    exec: { output: result.output.trim(), exitCode: result.exitCode },
+    client: lines.join('').trim().split(/\s+/),
   }),
 );
 process.exit(0);

@@ -1,4 +1,4 @@
-/** What stands at `Spec.Labels` of an object, or at `[].ID` of each item of a list; undefined where one lacks it. */
+/** Returns the value at `Spec.Labels`, or of each list item at `[].ID`. Undefined if one is missing. */
 export function at(value: unknown, path: string): unknown {
   return path.split('.').reduce<unknown>((found, name) => {
     if (name === '[]') return Array.isArray(found) && found.length > 0 ? found : undefined;
@@ -13,16 +13,16 @@ export function at(value: unknown, path: string): unknown {
 const filters = (value: Readonly<Record<string, unknown>>) =>
   `filters=${encodeURIComponent(JSON.stringify(value))}`;
 
-/** What a tool asks, and the fields that it reads of the answer. `{task}` and the like stand for ids of the test's own. */
+/** A request of a tool, and the fields that it reads. `{task}` and similar names are replaced with IDs of the test. */
 export interface ToolRequest {
   readonly request: string;
   readonly reads: readonly string[];
   readonly body?: unknown;
 }
 
-/** As the sources of the tools have it; those that run here themselves are in programs.test.ts. */
+/** Requests from the source code of these tools. programs.test.ts runs other tools directly. */
 export const TOOL_REQUESTS: Readonly<Record<string, readonly ToolRequest[]>> = {
-  'Traefik finds services, their networks and their tasks': [
+  'Traefik finds services with their networks and tasks': [
     { request: 'GET /v1.24/version', reads: ['ApiVersion', 'Version'] },
     {
       request: 'GET /v1.24/services',
@@ -46,7 +46,7 @@ export const TOOL_REQUESTS: Readonly<Record<string, readonly ToolRequest[]>> = {
     },
     { request: 'GET /v1.24/nodes/{node}', reads: ['Status.Addr'] },
   ],
-  "Portainer's snapshot counts what there is": [
+  "Portainer's snapshot counts all objects": [
     { request: 'GET /_ping', reads: [] },
     {
       request: 'GET /v1.41/info',
@@ -96,7 +96,7 @@ export const TOOL_REQUESTS: Readonly<Record<string, readonly ToolRequest[]>> = {
     { request: 'GET /services', reads: ['[].ID', '[].Spec.Name'] },
     { request: 'GET /containers/{taskContainer}/json', reads: ['Id', 'Config.Image'] },
   ],
-  'swarm-cronjob runs a service again at its time': [
+  'swarm-cronjob restarts a service on schedule': [
     {
       request: `GET /v1.41/services?${filters({ label: { kind: true, 'kind=test': true } })}`,
       reads: ['[].ID', '[].Spec.Name', '[].Spec.Mode.Replicated.Replicas', '[].UpdatedAt'],
@@ -116,7 +116,7 @@ export const TOOL_REQUESTS: Readonly<Record<string, readonly ToolRequest[]>> = {
       reads: ['Type', 'Action', 'Actor.Attributes.name'],
     },
   ],
-  'Swarmpit shows all that a swarm has': [
+  'Swarmpit shows all objects of a swarm': [
     {
       request: 'GET /v1.44/services',
       reads: ['[].Version.Index', '[].CreatedAt', '[].Spec.Mode', '[].Spec.TaskTemplate.Networks.[].Target'],
@@ -175,8 +175,8 @@ export const TOOL_REQUESTS: Readonly<Record<string, readonly ToolRequest[]>> = {
     },
     { request: 'GET /v1.25/info', reads: ['ID', 'Driver', 'Images', 'Name'] },
   ],
-  // What it wants next is a file of Docker's own image store: https://github.com/google/cadvisor/issues/3643
-  'cAdvisor asks about a container whose control group it found': [
+  // cAdvisor then reads a file of Docker's image store: https://github.com/google/cadvisor/issues/3643
+  'cAdvisor finds a container by its cgroup': [
     { request: 'GET /v1.41/info', reads: ['Driver', 'DockerRootDir', 'KernelVersion', 'OperatingSystem'] },
     { request: 'GET /v1.41/version', reads: ['Version', 'ApiVersion'] },
     {

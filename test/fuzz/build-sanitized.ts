@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { projectRoot } from '../../cli/project.ts';
 
-/** Builds skep-unpack with the compiler's watchers of memory and undefined behaviour, when its sources have changed. */
+/** Builds skep-unpack with the address and undefined behaviour sanitizers, if its sources have changed. */
 export async function buildSanitized(): Promise<void> {
   await promisify(execFile)('make', ['-s', '-C', join(projectRoot(), 'agent/image/unpack'), 'sanitized']);
 }

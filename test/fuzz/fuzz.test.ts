@@ -7,27 +7,27 @@ import type { FuzzTarget } from './target.ts';
 import { FUZZ_TARGETS } from './targets.ts';
 
 const SEED = 7;
-/** A few seconds together; a run of the tar target is several processes. */
+/** Takes a few seconds for all targets. The tar target has fewer runs, because each starts several processes. */
 const RUNS = 3_000;
 const TAR_RUNS = 60;
-const MIN_ANSWERS = 5;
+const MIN_RESULTS = 5;
 
-describe('what reads the words of strangers takes or refuses whatever comes', () => {
+describe('a parser of untrusted input', () => {
   before(buildSanitized);
 
   for (const target of FUZZ_TARGETS) {
     const isTar = target.name === 'tar';
     const skip = isTar && process.getuid?.() !== 0 ? 'unpacking layers needs root' : false;
-    it(`${target.name}: its corpus and random changes of it`, { skip }, async () => {
+    it(`accepts or refuses the corpus and random changes of it: ${target.name}`, { skip }, async () => {
       const report = await fuzz(target, { seed: SEED, runs: isTar ? TAR_RUNS : RUNS, isOver: () => false });
       assert.equal(report.finding?.error, undefined, report.finding?.error.message);
-      assert.ok(report.answers >= MIN_ANSWERS, `${report.answers} different answers`);
+      assert.ok(report.answers >= MIN_RESULTS, `${report.answers} different results`);
     });
   }
 });
 
 describe('the fuzzer', () => {
-  it('finds a fault that only a change can reach, and gives the input that shows it', async () => {
+  it('finds an error that only a changed input causes, and returns this input', async () => {
     const target: FuzzTarget = {
       name: 'none',
       seeds: [Buffer.from('harmless')],
@@ -41,11 +41,11 @@ describe('the fuzzer', () => {
     assert.ok(Buffer.from(finding?.input ?? '').includes('evil'));
   });
 
-  it('does the same under the same seed', () => {
+  it('makes the same changes with the same seed', () => {
     const input = Buffer.from('some input '.repeat(100));
-    const once = (seed: number): string =>
+    const mutated = (seed: number): string =>
       Buffer.from(mutate(drawFrom(seed), input, ['w'], input)).toString('hex');
-    assert.equal(once(1), once(1));
-    assert.notEqual(once(1), once(2));
+    assert.equal(mutated(1), mutated(1));
+    assert.notEqual(mutated(1), mutated(2));
   });
 });

@@ -5,10 +5,10 @@ import { sha256 } from '../agent/image/tar-writer.ts';
 import { drawFrom, mutate } from './mutate.ts';
 import type { FuzzTarget } from './target.ts';
 
-/** Inputs that are gone on from. */
+/** The maximum number of inputs that are changed further. */
 const MAX_POPULATION = 2_000;
-/** The others keep wrong checksums. */
-const REPAIRED_OF_TEN = 9;
+/** The share of inputs whose checksums are corrected. */
+const REPAIRED_TENTHS = 9;
 
 export interface Finding {
   readonly input: Uint8Array;
@@ -17,7 +17,7 @@ export interface Finding {
 
 export interface FuzzReport {
   readonly runs: number;
-  /** How many different things came of the inputs. */
+  /** The number of different answers. */
   readonly answers: number;
   readonly finding: Finding | null;
 }
@@ -25,7 +25,7 @@ export interface FuzzReport {
 export interface FuzzBudget {
   readonly seed: number;
   readonly runs: number;
-  /** Asked before each run. */
+  /** Called before each run. */
   readonly isOver: () => boolean;
 }
 
@@ -39,8 +39,8 @@ export async function readCorpus(target: FuzzTarget): Promise<readonly Uint8Arra
   return Promise.all([...names].sort().map((name) => readFile(join(folder, name))));
 }
 
-/** Keeps an input in the corpus, where every later run begins with it. Returns its path. */
-export async function keepInCorpus(target: FuzzTarget, input: Uint8Array): Promise<string> {
+/** Stores an input in the corpus, which each run starts with. Returns its path. */
+export async function addToCorpus(target: FuzzTarget, input: Uint8Array): Promise<string> {
   const folder = corpusFolder(target);
   await mkdir(folder, { recursive: true });
   const path = join(folder, sha256(input).slice('sha256:'.length, 'sha256:'.length + 16));
@@ -56,7 +56,7 @@ async function tryInput(target: FuzzTarget, input: Uint8Array): Promise<string |
   }
 }
 
-/** Runs the corpus, then mutations of all that gave a new answer, until something must not happen or the budget ends. */
+/** Runs the corpus, then changes of all inputs with a new result, until one causes an error or the budget is used. */
 export async function fuzz(target: FuzzTarget, budget: FuzzBudget): Promise<FuzzReport> {
   const draw = drawFrom(budget.seed);
   const population = [...target.seeds, ...(await readCorpus(target))];
@@ -72,7 +72,7 @@ export async function fuzz(target: FuzzTarget, budget: FuzzBudget): Promise<Fuzz
     const base = population[draw(population.length)] ?? new Uint8Array();
     const other = population[draw(population.length)] ?? new Uint8Array();
     const mutated = mutate(draw, base, target.words, other);
-    const isRepaired = target.repair !== undefined && draw(10) < REPAIRED_OF_TEN;
+    const isRepaired = target.repair !== undefined && draw(10) < REPAIRED_TENTHS;
     const input = isRepaired ? (target.repair?.(mutated) ?? mutated) : mutated;
     const outcome = await tryInput(target, input);
     if (typeof outcome !== 'string') return { runs: runs + 1, answers: answers.size, finding: outcome };

@@ -1,4 +1,4 @@
-/** A random number from 0 to `limit` - 1. */
+/** Returns a random number from 0 to `limit` - 1. */
 export type Draw = (limit: number) => number;
 
 const MAX_INPUT_BYTES = 65_536;
@@ -20,7 +20,7 @@ const EDGES = [
   '../',
 ];
 
-/** Numbers that a seed alone decides (xorshift128 of Marsaglia, mixed once). */
+/** Returns a random number generator for a seed (Marsaglia's xorshift128). */
 export function drawFrom(seed: number): Draw {
   let [a, b, c, d] = [seed | 0 || 1, 0x9e3779b9 | 0, 0x85ebca6b | 0, 0xc2b2ae35 | 0];
   const next = (): number => {
@@ -41,8 +41,8 @@ function spliced(input: Uint8Array, at: number, removed: number, added: Uint8Arr
   return Buffer.concat([input.subarray(0, at), added, input.subarray(at + removed)]);
 }
 
-/** Where blocks matter, they are moved as wholes. */
-function cut(draw: Draw, input: Uint8Array): { readonly at: number; readonly length: number } {
+/** Selects a random range, half of the time in complete blocks. */
+function selectRange(draw: Draw, input: Uint8Array): { readonly at: number; readonly length: number } {
   if (draw(2) === 0 && input.length >= BLOCK_BYTES) {
     const at = BLOCK_BYTES * draw(Math.floor(input.length / BLOCK_BYTES));
     return { at, length: BLOCK_BYTES * (1 + draw(4)) };
@@ -51,7 +51,7 @@ function cut(draw: Draw, input: Uint8Array): { readonly at: number; readonly len
 }
 
 function step(draw: Draw, input: Uint8Array, words: readonly string[], other: Uint8Array): Uint8Array {
-  const { at, length } = cut(draw, input);
+  const { at, length } = selectRange(draw, input);
   switch (draw(8)) {
     case 0: {
       const copy = Buffer.from(input);
@@ -75,7 +75,7 @@ function step(draw: Draw, input: Uint8Array, words: readonly string[], other: Ui
       return spliced(input, at, word.length, word);
     }
     case 6: {
-      const from = cut(draw, other);
+      const from = selectRange(draw, other);
       return spliced(input, at, draw(2) * from.length, other.subarray(from.at, from.at + from.length));
     }
     default:
@@ -83,7 +83,7 @@ function step(draw: Draw, input: Uint8Array, words: readonly string[], other: Ui
   }
 }
 
-/** One input made of another by some random changes; `other` lends parts. */
+/** Changes an input at random, also by inserting parts of `other`. */
 export function mutate(
   draw: Draw,
   input: Uint8Array,

@@ -1,16 +1,16 @@
-/** Something that reads what strangers wrote. */
+/** A parser of untrusted input. */
 export interface FuzzTarget {
-  /** The name on the command line, and of its folder in the corpus. */
+  /** The name for the command line and for the folder in the corpus. */
   readonly name: string;
-  /** Good inputs to begin with, beside those of the corpus. */
+  /** Valid inputs, in addition to the corpus. */
   readonly seeds: readonly Uint8Array[];
-  /** Words of the grammar, which random bytes would not find. */
+  /** Words of the syntax, which random changes would hardly produce. */
   readonly words: readonly string[];
-  /** The input's own checksums put right again after a mutation. */
+  /** Corrects checksums in an input after a change. */
   readonly repair?: (input: Uint8Array) => Uint8Array;
   /**
-   * Reads the input. Answers in a few words what came of it, without the input's own names: an answer that was not
-   * given before makes the input one to go on from. Throws when something happened that must not.
+   * Parses the input, and returns a short description of the result, without names from the input. An input with a new result
+   * is changed further. Throws if the result is forbidden.
    */
   run(input: Uint8Array): string | Promise<string>;
 }

@@ -7,7 +7,7 @@ import { referenceTarget } from './targets/reference.ts';
 import { stackTarget } from './targets/stack.ts';
 import { tarTarget } from './targets/tar.ts';
 
-/** All that can be fuzzed. A new grammar is a file in targets/ and a line here. */
+/** All targets. To add one, create a file in targets/ and add it here. */
 export const FUZZ_TARGETS: readonly FuzzTarget[] = [
   tarTarget,
   manifestTarget,

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 
 import { join } from 'node:path';
 import { eventually } from './eventually.ts';
 
-/** Version 1 has no file to kill a group; and what is frozen there does not die. */
+/** Kills the processes of a group. Version 1 has no file for this, and its frozen processes cannot end. */
 function endMembers(group: string): void {
   const freezer = join(group, 'freezer.state');
   if (existsSync(freezer)) writeFileSync(freezer, 'THAWED');
@@ -20,10 +20,10 @@ function removeGroup(group: string): void {
   rmdirSync(group);
 }
 
-/** Removes control groups of a test, with the groups and processes in them that a failure left behind. */
+/** Removes control groups of a test, including processes and groups that remained in them after a failure. */
 export async function removeGroups(groups: readonly string[]): Promise<void> {
   for (const group of groups) {
-    // The kernel lets go of a group a moment after its last process.
+    // The kernel releases a group shortly after its last process has ended.
     await eventually(`the end of ${group}`, () => {
       try {
         removeGroup(group);

@@ -5,8 +5,8 @@ export interface Closable {
 }
 
 /**
- * What `start` gives, there from before the tests of this suite until after them. `prepare` does what every test counts
- * on. Called in the body of `describe`, read in tests and hooks.
+ * Starts a resource before the tests of this suite, and closes it after them. `prepare` runs after its start. Call this
+ * in the body of `describe`, and use the result in tests and hooks.
  */
 export function duringSuite<Resource extends Closable>(
   start: () => Promise<Resource>,
@@ -18,7 +18,7 @@ export function duringSuite<Resource extends Closable>(
     try {
       await prepare(resource);
     } catch (error) {
-      // A failing `before` skips `after`: nothing must stay behind.
+      // If `before` fails, `after` is skipped, so that the resource has to be closed here.
       await resource.close();
       throw error;
     }
@@ -27,7 +27,7 @@ export function duringSuite<Resource extends Closable>(
   after(() => started?.close());
   return new Proxy({} as Resource, {
     get: (_target, name) => {
-      if (started === undefined) throw new Error('it is there in tests and hooks only');
+      if (started === undefined) throw new Error('the resource is only available in tests and hooks');
       return Reflect.get(started, name);
     },
   });

@@ -1,5 +1,5 @@
 const SIGNALS = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
-/** Of a process that a signal ended, as shells count. */
+/** The exit code of shells for a process that a signal ended. */
 const ENDED_BY_SIGNAL = 143;
 
 const waiting = new Set<() => Promise<unknown>>();
@@ -19,14 +19,14 @@ function stopWatching(): void {
 }
 
 /**
- * For what would stay on the machine: `close` is also called when this process is told to end in the middle of its
- * tests, as the runner does with a file that takes too long, and when the runner itself is gone, which shows when nobody
- * reads the output. Answers with what to close it by.
+ * Calls `close` also if this process ends in the middle of its tests. This happens when the runner stops a file that
+ * takes too long, or when the runner itself has ended, so that nothing reads the output. Returns a function that calls
+ * `close` at the normal end.
  */
 export function closeInAnyCase(close: () => Promise<void>): () => Promise<void> {
   if (waiting.size === 0) watchForEnd();
   let closed: Promise<void> | undefined;
-  // The signal breaks a test off, which then closes what it started itself.
+  // A signal interrupts the test, whose own cleanup then also calls this function.
   const closeOnce = () => {
     closed ??= close();
     return closed;

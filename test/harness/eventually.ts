@@ -1,21 +1,21 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { PATIENCE } from './patience.ts';
 
-/** More than anything waited for in a test takes on a busy machine. */
-const PATIENCE_MS = 60_000;
-const LOOK_EVERY_MS = 10;
+/** Longer than any wait in a test takes on a busy machine. */
+const TIMEOUT_MS = 60_000;
+const CHECK_EVERY_MS = 10;
 
-/** Looks again and again until there is something, or it is so; fails with `what` after a bound. */
+/** Calls `check` until it returns a value other than undefined or false. Fails with `what` after a timeout. */
 export async function eventually<Found>(
   what: string,
-  look: () => Found | undefined | Promise<Found | undefined>,
-  patienceMs = PATIENCE_MS,
+  check: () => Found | undefined | Promise<Found | undefined>,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<Found> {
-  const deadlineMs = performance.now() + patienceMs * PATIENCE;
+  const deadlineMs = performance.now() + timeoutMs * PATIENCE;
   for (;;) {
-    const found = await look();
+    const found = await check();
     if (found !== undefined && found !== false) return found;
-    if (performance.now() > deadlineMs) throw new Error(`waited in vain for ${what}`);
-    await pause(LOOK_EVERY_MS);
+    if (performance.now() > deadlineMs) throw new Error(`timeout: ${what}`);
+    await pause(CHECK_EVERY_MS);
   }
 }

@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test';
 
 const removed = { recursive: true, force: true, maxRetries: 5 } as const;
 
-/** A new folder that goes with `test`, or else with the test file. */
+/** Returns a new folder, which is removed after `test`, or by default after the test file. */
 export function makeFolder(test?: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'skep-test-'));
   const remove = () => rmSync(folder, removed);
@@ -14,7 +14,7 @@ export function makeFolder(test?: TestContext): string {
   return folder;
 }
 
-/** Gives `work` a new folder, which is gone afterwards whatever happened. */
+/** Runs `work` with a new folder, which is removed afterwards. */
 export async function withFolder<Result>(
   work: (folder: string) => Result | Promise<Result>,
 ): Promise<Result> {

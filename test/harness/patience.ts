@@ -1,2 +1,2 @@
-/** How many times longer than usual tests wait before they give up: on a machine that is slow, or under load on purpose. */
+/** Multiplies all timeouts of tests, for slow machines and tests under load. */
 export const PATIENCE = Number(process.env.SKEP_TEST_PATIENCE ?? 1);

@@ -5,8 +5,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
-import { signCertificate } from '../../manager/ca/sign-certificate.ts';
-import { exportPrivateKey, KEY_ALGORITHM, SERVER_AUTHENTICATION } from '../../manager/ca/x509.ts';
+import { certifyNewKey } from '../../manager/ca/sign-certificate.ts';
+import { SERVER_AUTHENTICATION } from '../../manager/ca/x509.ts';
 import { systemRandom } from '../../platform/system-clock.ts';
 import { closeInAnyCase } from './ended-early.ts';
 import { eventually } from './eventually.ts';
@@ -14,10 +14,10 @@ import { freePort } from './free-port.ts';
 
 const DAY_MS = 86_400_000;
 
-/** Why the tests with a real authority cannot run here; false when they can. */
+/** The reason why tests with a real ACME server are skipped, or false. */
 export const skipWithoutPebble = existsSync('/usr/bin/pebble') ? false : 'pebble is not installed';
 
-/** Files of an authority: its own certificate for `hosts`, and the root that clients need for it. */
+/** Writes the files of an ACME server: its configuration, and a certificate for `hosts` whose root clients need. */
 export async function writePebbleFiles(
   folder: string,
   hosts: readonly string[],
@@ -26,14 +26,13 @@ export async function writePebbleFiles(
   await mkdir(folder, { recursive: true });
   const nowMs = Date.now();
   const authority = await createRootAuthority({ nowMs, random: systemRandom, commonName: 'tests' });
-  const keys = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
-  const { certificatePem } = await signCertificate({
+  const { certificatePem, keyPem } = await certifyNewKey({
     ...{ authority, hosts, nowMs, random: systemRandom, expiryMs: DAY_MS },
-    ...{ subject: [{ CN: ['pebble'] }], publicKey: keys.publicKey, usages: [SERVER_AUTHENTICATION] },
+    ...{ subject: [{ CN: ['pebble'] }], usages: [SERVER_AUTHENTICATION] },
   });
   const [certificate, privateKey] = ['cert.pem', 'key.pem'].map((name) => join(folder, name));
   await writeFile(certificate ?? '', certificatePem);
-  await writeFile(privateKey ?? '', await exportPrivateKey(keys.privateKey));
+  await writeFile(privateKey ?? '', keyPem);
   const configuration = join(folder, 'pebble.json');
   const pebble = { certificate, privateKey, ocspResponderURL: '', ...settings };
   await writeFile(configuration, JSON.stringify({ pebble }));
@@ -43,9 +42,9 @@ export async function writePebbleFiles(
 export interface Pebble {
   /** The URL of the directory. */
   readonly server: string;
-  /** Signed the certificate of the server itself. */
+  /** The root of the certificate of the server itself. */
   readonly rootPem: string;
-  /** Where records of the DNS server that Pebble asks are changed: `set-txt`, `clear-txt`. */
+  /** The API that changes the DNS records that Pebble reads: `set-txt`, `clear-txt`. */
   readonly dnsUrl: string;
   close(): Promise<void>;
 }
@@ -56,7 +55,7 @@ async function end(child: ChildProcess): Promise<void> {
   await once(child, 'exit');
 }
 
-async function answers(url: string, rootPem: string): Promise<boolean> {
+async function isReady(url: string, rootPem: string): Promise<boolean> {
   return new Promise((resolve) => {
     request(url, { ca: rootPem }, (answer) => resolve(answer.resume().statusCode === 200))
       .on('error', () => resolve(false))
@@ -64,7 +63,7 @@ async function answers(url: string, rootPem: string): Promise<boolean> {
   });
 }
 
-/** Starts Let's Encrypt's server for tests on the loopback, where every name is this machine. */
+/** Starts Pebble, the ACME test server of Let's Encrypt, on the loopback interface. Every name resolves to this machine. */
 export async function startPebble(
   folder: string,
   {
@@ -74,7 +73,7 @@ export async function startPebble(
   }: {
     readonly httpPort: number;
     readonly environment?: NodeJS.ProcessEnv;
-    /** Of its configuration file. */
+    /** Additional settings for its configuration file. */
     readonly settings?: Readonly<Record<string, unknown>>;
   },
 ): Promise<Pebble> {
@@ -96,7 +95,7 @@ export async function startPebble(
   const close = closeInAnyCase(async () => void (await Promise.all(children.map(end))));
   const server = `https://127.0.0.1:${port}/dir`;
   try {
-    await eventually('pebble answers', () => answers(server, rootPem));
+    await eventually('pebble responds', () => isReady(server, rootPem));
   } catch (thrown) {
     await close();
     throw thrown;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ErrorCode, SkepError, UsageError } from '../../lib/errors.ts';
 
-/** For `assert.throws` and `assert.rejects`: an error of ours, of this code, that says this. */
+/** Checks an error for `assert.throws` and `assert.rejects`: a SkepError with this code and message. */
 export function refusal(code: ErrorCode, message: RegExp = /./): (thrown: unknown) => true {
   return (thrown) => {
     assert.ok(thrown instanceof SkepError, String(thrown));
@@ -11,7 +11,7 @@ export function refusal(code: ErrorCode, message: RegExp = /./): (thrown: unknow
   };
 }
 
-/** The same for a command line that makes no sense. */
+/** Checks an error for `assert.throws`: a UsageError with this message. */
 export function usageError(message: RegExp): (thrown: unknown) => true {
   return (thrown) => {
     assert.ok(thrown instanceof UsageError, String(thrown));
@@ -20,7 +20,7 @@ export function usageError(message: RegExp): (thrown: unknown) => true {
   };
 }
 
-/** What `work` refuses with; undefined when it goes well. Anything but an error of ours fails. */
+/** Returns the SkepError that `work` throws, or undefined. Other errors fail the test. */
 export function refusalOf(work: () => unknown): SkepError | undefined {
   try {
     work();

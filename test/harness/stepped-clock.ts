@@ -5,7 +5,7 @@ interface Timer {
   readonly callback: () => void;
 }
 
-/** A clock that stands still until it is told to go on, and then calls at once whoever is due. */
+/** Returns a clock that only the test advances, which then runs the timers that are due. */
 export function steppedClock(startMs = 0) {
   let nowMs = startMs;
   const timers = new Set<Timer>();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { dataDifferences } from '../../lib/same-data.ts';
 
-it('differences are told by the deepest field that both have; lists count as a whole', () => {
+it('dataDifferences returns the deepest common fields that differ, and compares lists as a whole', () => {
   const before = { task: { image: 'web:1', env: ['A=1'], user: 'me' }, labels: {}, kept: { deep: [1] } };
   const after = { task: { image: 'web:2', env: ['A=2'] }, labels: { team: 'a' }, kept: { deep: [1] } };
   assert.deepEqual(dataDifferences(before, after), [

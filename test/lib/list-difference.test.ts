@@ -5,15 +5,15 @@ import { listDifference } from '../../lib/lists.ts';
 
 const ITEMS = Array.from({ length: 8 }, (_, number) => ({ number }));
 
-describe('the difference of two lists', () => {
-  it('leads from one to the other', () => {
+describe('listDifference', () => {
+  it('returns the changes from one list to another', () => {
     const list = fc.shuffledSubarray(ITEMS);
     fc.assert(
       fc.property(list, list, (before, after) => {
-        const { gone, come } = listDifference(before, after);
+        const { removed, added } = listDifference(before, after);
         const left = new Set(before);
-        for (const item of gone) assert.equal(left.delete(item), true);
-        for (const item of come) {
+        for (const item of removed) assert.equal(left.delete(item), true);
+        for (const item of added) {
           assert.equal(left.has(item), false);
           left.add(item);
         }
@@ -22,10 +22,10 @@ describe('the difference of two lists', () => {
     );
   });
 
-  it('names what was replaced, removed or added in a few places, and nothing else', () => {
+  it('returns only items that were replaced, removed or added', () => {
     const [a, b, c, d, e, f] = ITEMS as [object, object, object, object, object, object];
-    assert.deepEqual(listDifference([a, b, c, d], [a, e, c, d]), { gone: [b], come: [e] });
-    assert.deepEqual(listDifference([a, b, c, d], [a, c, d, f]), { gone: [b], come: [f] });
-    assert.deepEqual(listDifference([a, b, c], [a, b, c]), { gone: [], come: [] });
+    assert.deepEqual(listDifference([a, b, c, d], [a, e, c, d]), { removed: [b], added: [e] });
+    assert.deepEqual(listDifference([a, b, c, d], [a, c, d, f]), { removed: [b], added: [f] });
+    assert.deepEqual(listDifference([a, b, c], [a, b, c]), { removed: [], added: [] });
   });
 });

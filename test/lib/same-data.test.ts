@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { isSameData } from '../../lib/same-data.ts';
 
-describe('two values of plain data', () => {
-  it('are the same when one is a copy of the other, whatever the order of its keys', () => {
+describe('isSameData', () => {
+  it('accepts copies, regardless of the order of keys', () => {
     fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const copy: unknown = JSON.parse(JSON.stringify(value), (_key, field: unknown) =>
@@ -18,12 +18,12 @@ describe('two values of plain data', () => {
     assert.ok(isSameData({ a: 1, b: [{ c: 2 }] }, { b: [{ c: 2 }], a: 1 }));
   });
 
-  it('are the same when what one lacks is undefined in the other', () => {
+  it('treats missing fields as undefined', () => {
     assert.ok(isSameData({ a: 1, b: undefined }, { a: 1 }));
     assert.ok(isSameData({ a: 1 }, { a: 1, b: undefined }));
   });
 
-  it('are not when anything differs', () => {
+  it('finds any difference', () => {
     const pairs: readonly (readonly [unknown, unknown])[] = [
       [{ a: 1 }, { a: 2 }],
       [{ a: 1 }, { b: 1 }],
@@ -46,19 +46,19 @@ describe('two values of plain data', () => {
     }
   });
 
-  it('differ by a label that is named like something every object has', () => {
-    const labelled: unknown = JSON.parse('{"__proto__":{}}');
-    assert.ok(!isSameData(labelled, {}));
-    assert.ok(!isSameData({}, labelled));
+  it('does not confuse labels with inherited properties', () => {
+    const withLabel: unknown = JSON.parse('{"__proto__":{}}');
+    assert.ok(!isSameData(withLabel, {}));
+    assert.ok(!isSameData({}, withLabel));
     assert.ok(isSameData({ constructor: undefined }, {}));
   });
 
-  it('count as different when they are nested without end', () => {
-    const endless = (): unknown => {
+  it('returns false for values with circular references', () => {
+    const circular = (): unknown => {
       const value: { inner?: unknown } = {};
       value.inner = value;
       return value;
     };
-    assert.ok(!isSameData(endless(), endless()));
+    assert.ok(!isSameData(circular(), circular()));
   });
 });

@@ -46,14 +46,14 @@ function changeService(plane: ControlPlane, place: number, change: (service: Ser
   if (found !== undefined) put(plane, change(found));
 }
 
-/** What an agent may say next of one of its tasks. */
+/** Reports a later state of an active task, as its agent does. */
 function report(plane: ControlPlane, place: number, state: TaskState): void {
   const placed = [...plane.view.tasks.values()].filter(
     ({ status }) => hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state),
   );
   const found: Task | undefined = pick(placed, place);
   if (found === undefined || hasReached(found.status.state, state)) return;
-  // Nothing starts that is only to be prepared.
+  // A task that is only prepared does not start yet.
   if (found.desiredState === 'READY' && (state === 'RUNNING' || state === 'COMPLETE')) return;
   const runningSinceMs = state === 'RUNNING' ? { runningSinceMs: plane.nowMs() } : {};
   const status = { state, timestampMs: plane.nowMs(), message: '' };
@@ -101,7 +101,7 @@ const anyStep: fc.Arbitrary<(plane: ControlPlane) => void> = fc.oneof(
         ...(isGlobal || number % 2 === 0 ? {} : { rebalance: 'auto', minAvailable: '50%' }),
       });
       const before = plane.view.services.get(made.id);
-      // The kind of a service never changes.
+      // The mode of a service cannot change.
       if (before !== undefined && before.spec.mode.kind !== made.spec.mode.kind) return;
       put(
         plane,
@@ -142,9 +142,9 @@ const anyStep: fc.Arbitrary<(plane: ControlPlane) => void> = fc.oneof(
             spec: { ...found.spec, availability, labels: { disk } },
           })),
     ),
-  fc.record({ place, isThere: fc.boolean() }).map(({ place: number, isThere }) => (plane: ControlPlane) => {
+  fc.record({ place, exists: fc.boolean() }).map(({ place: number, exists }) => (plane: ControlPlane) => {
     const id = `n${number % 4}`;
-    if (!isThere) plane.apply([{ kind: 'remove', objectKind: 'node', id }]);
+    if (!exists) plane.apply([{ kind: 'remove', objectKind: 'node', id }]);
     else if (!plane.view.nodes.has(id)) put(plane, node(id, { routerAddress: '' }));
   }),
   fc
@@ -166,8 +166,8 @@ const anyStep: fc.Arbitrary<(plane: ControlPlane) => void> = fc.oneof(
     .map((ms) => (plane: ControlPlane) => plane.passTime(ms)),
 );
 
-describe('controllers that look at what concerns them', () => {
-  it('decide in every pass of any history what a look at everything comes to', () => {
+describe('controllers that only check changed objects', () => {
+  it('make the same decisions as controllers that check all objects', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { minLength: 5, maxLength: 40 }), (steps) => {
         const nodes = ['n0', 'n1', 'n2'].map((id) => node(id, { description: { memoryBytes: 4 * GIB } }));
@@ -184,7 +184,7 @@ describe('controllers that look at what concerns them', () => {
 });
 
 describe('the agenda of a controller', () => {
-  it('looks later, not at once, at what is said to have been due', () => {
+  it('postpones a service whose wake-up time has already passed', () => {
     const view = viewOfState(stateFromObjects([], 1));
     const agenda = createAgenda();
     assert.ok(agenda.next(view, NOW_MS) !== undefined);
@@ -195,7 +195,7 @@ describe('the agenda of a controller', () => {
     assert.deepEqual([...(agenda.next(view, dueAtMs)?.services ?? [])], ['web']);
   });
 
-  it('has an audit find what a wrong index hides, however long it is put off', () => {
+  it('schedules an audit that finds what a wrong index hides, even if other work delays it', () => {
     const waiting = task('t1', 'web', 'PENDING');
     const state = stateFromObjects([cluster(), node('n1'), service('web'), waiting], 1);
     const view = viewOfState(state);

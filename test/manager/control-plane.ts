@@ -7,30 +7,30 @@ import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/s
 import type { Focus, StoreView } from '../../manager/store/store.ts';
 import { counter, NOW_MS } from './api/cluster-samples.ts';
 
-/** More rounds than this without rest means that controllers fight. */
+/** After more rounds than this, the controllers probably undo the changes of each other. */
 const MAX_ROUNDS = 200;
 
-/** Who changed a task: a controller by its name, an agent, or the test as a user. */
+/** The author of a change: the name of a controller, an agent, or "user" for the test. */
 export type Writer = string;
 
-/** What the managers' controllers work on in a test: one state in memory, and time as the test says. */
+/** All controllers of a manager, with a state in memory and a clock that the test controls. */
 export interface ControlPlane {
   readonly view: StoreView;
   nowMs(): number;
   passTime(ms: number): void;
   apply(changes: readonly Change[], writer?: Writer): void;
-  /** Lets the controllers run until none has anything to do. */
+  /** Runs the controllers until none of them makes a change. */
   settle(): void;
-  /** When a controller wants to look again although nothing changed; undefined = never. */
+  /** When a controller has to run again without a change of the state; undefined = never. */
   dueAtMs(): number | undefined;
 }
 
-/** Sees every change of a task; before = undefined for one that is made. */
+/** Called for every change of a task. `before` is undefined for a new task. */
 export type TaskWatch = (writer: Writer, before: Task | undefined, after: Task) => void;
 
 /**
- * All controllers over these objects, each with an agenda, as the leader runs them. Each of their decisions is held
- * against a look at everything.
+ * Creates all controllers for these objects, each with an agenda, as on the leader. Each decision is
+ * compared with one that considers all objects.
  */
 export function createControlPlane(
   objects: readonly StoreObject[],
@@ -39,7 +39,7 @@ export function createControlPlane(
   const state = stateFromObjects(objects, 1);
   const view = viewOfState(state);
   const newId = counter('task');
-  const seats = CONTROLLERS.map((controller) => ({ controller, agenda: createAgenda() }));
+  const entries = CONTROLLERS.map((controller) => ({ controller, agenda: createAgenda() }));
   let nowMs = NOW_MS;
 
   const apply = (changes: readonly Change[], writer: Writer = 'user'): void => {
@@ -52,11 +52,11 @@ export function createControlPlane(
   };
   const run = (controller: Controller, agenda: Agenda): number => {
     const focus = agenda.next(view, nowMs);
-    const isAtRest = focus === undefined;
+    const isIdle = focus === undefined;
     assert.deepEqual(
-      isAtRest ? [] : describeChanges(controller, focus, isAtRest),
-      describeChanges(controller, undefined, isAtRest),
-      `${controller.name} decides the same`,
+      isIdle ? [] : describeChanges(controller, focus, isIdle),
+      describeChanges(controller, undefined, isIdle),
+      `${controller.name} makes the same decision for all objects`,
     );
     if (focus === undefined) return 0;
     const decision = controller.decide(view, { nowMs, newId }, focus);
@@ -64,17 +64,17 @@ export function createControlPlane(
     apply(decision.changes, controller.name);
     return decision.changes.length;
   };
-  /** What a look comes to, in no order. */
+  /** Returns the changes of a decision in a fixed order. */
   const describeChanges = (
     { name, decide }: Controller,
     focus: Focus | undefined,
-    isAtRest: boolean,
+    isIdle: boolean,
   ): readonly string[] => {
     const decided = decide(view, { nowMs, newId: () => 'new' }, focus).changes;
-    // What was placed first may change why others wait: that is looked at in the next pass.
-    const isPlacing = name === 'scheduling' && !isAtRest;
+    // A placement can change why other tasks wait. The next pass updates these reasons.
+    const isPlacing = name === 'scheduling' && !isIdle;
     const changes = isPlacing ? decided.filter((change) => !isReasonToWait(view, change)) : decided;
-    // Who is served first may differ, and with it who has which address or port.
+    // The order of allocation may differ, and with it the addresses and ports.
     if (name === 'allocation') return changes.map((change) => JSON.stringify(idOf(change))).sort();
     return changes.map((change) => JSON.stringify(change)).sort();
   };
@@ -88,19 +88,19 @@ export function createControlPlane(
     settle: () => {
       for (let round = 0; round < MAX_ROUNDS; round++) {
         let changes = 0;
-        for (const { controller, agenda } of seats) changes += run(controller, agenda);
-        if (changes === 0 && !seats.some(({ agenda }) => agenda.hasMore())) return;
+        for (const { controller, agenda } of entries) changes += run(controller, agenda);
+        if (changes === 0 && !entries.some(({ agenda }) => agenda.hasMore())) return;
       }
-      throw new Error('the controllers do not come to rest');
+      throw new Error('the controllers do not stop making changes');
     },
     dueAtMs: () => {
-      const due = seats.flatMap(({ agenda }) => agenda.dueAtMs() ?? []);
+      const due = entries.flatMap(({ agenda }) => agenda.dueAtMs() ?? []);
       return due.length === 0 ? undefined : Math.min(...due);
     },
   };
 }
 
-/** True when a change says why a task waits, and no more. */
+/** Returns whether the change only updates the reason why a task waits. */
 function isReasonToWait({ tasks }: StoreView, change: Change): boolean {
   if (change.kind !== 'put' || change.object.kind !== 'task') return false;
   const { id, status, nodeId, awaitsRoom, desiredState } = change.object;

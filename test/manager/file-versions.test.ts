@@ -21,13 +21,13 @@ import { createModelAgents, type Program } from './model-agents.ts';
 const SETTLED_MS = 60_000;
 const READABLE = { logFormat: LOG_FORMAT };
 
-function using(changes: Partial<FileReference> = {}, rest: Partial<ServiceSpec> = {}): ServiceSpec {
+function withKey(changes: Partial<FileReference> = {}, rest: Partial<ServiceSpec> = {}): ServiceSpec {
   const items = [{ name: 'key', target: 'key', uid: '0', gid: '0', mode: 0o444, ...changes }];
   const container = { ...taskSpec().container, secrets: { items } };
   return serviceSpec({ task: taskSpec({ container }), ...rest });
 }
 
-/** A cluster with the secret `key` of the content `one`, and a service that has it. */
+/** Returns a cluster with the secret `key` with the content `one`, and a service that uses it. */
 function openShop(spec: ServiceSpec, program: (version: number) => Program = () => ({})) {
   const objects = PRESENT_CLUSTER.map((object) =>
     object.kind === 'node' && object.description !== undefined
@@ -59,7 +59,7 @@ function openShop(spec: ServiceSpec, program: (version: number) => Program = () 
     change: (request: { readonly rollback: boolean; readonly spec?: ServiceSpec }) =>
       ask(updateServiceRule(plane.view, context(), { reference: service.id, version: 0, ...request })),
     live,
-    /** What the running tasks read. */
+    /** Returns the content that running tasks read. */
     contents: () =>
       live().map((task) => {
         const [id = ''] = filesOfTask(task, 'secret').map((reference) => reference.id ?? '');
@@ -70,9 +70,9 @@ function openShop(spec: ServiceSpec, program: (version: number) => Program = () 
   };
 }
 
-describe('another content of a secret', () => {
-  it('replaces the tasks of a service that follows it, and comes back out of its revision', () => {
-    const shop = openShop(using());
+describe('an update of a secret', () => {
+  it('replaces the tasks of a service that uses it, and is undone by a rollback of the service', () => {
+    const shop = openShop(withKey());
     const before = shop.live().map(({ id }) => id);
     const { followers, file } = shop.update('two');
     assert.deepEqual(
@@ -85,16 +85,16 @@ describe('another content of a secret', () => {
     assert.equal(shop.service().updateStatus?.state, 'completed');
     shop.change({ rollback: true });
     shop.agents.run(SETTLED_MS);
-    assert.deepEqual(shop.contents(), ['one', 'one'], 'a rollback stays');
+    assert.deepEqual(shop.contents(), ['one', 'one'], 'the rollback is permanent');
     shop.update('three');
     shop.agents.run(SETTLED_MS);
     assert.deepEqual(shop.contents(), ['three', 'three']);
   });
 
-  it('is rolled back by the policy of a service that fails with it', () => {
+  it('is rolled back by the update policy of a service that fails with the new content', () => {
     const { update } = serviceSpec();
     const policy = { update: { ...update, failureAction: 'rollback' as const } };
-    const shop = openShop(using({}, policy), (version) =>
+    const shop = openShop(withKey({}, policy), (version) =>
       version === 2 ? { endsAfterMs: 100, exitCode: 1 } : {},
     );
     shop.update('broken');
@@ -103,8 +103,8 @@ describe('another content of a secret', () => {
     assert.deepEqual(shop.contents(), ['one', 'one']);
   });
 
-  it('changes the file of running tasks where the program is told, also on the way back', () => {
-    const shop = openShop(using({ onChange: 'signal', signal: 'HUP' }));
+  it('changes the file of running tasks and sends the signal, if the service specifies one', () => {
+    const shop = openShop(withKey({ onChange: 'signal', signal: 'HUP' }));
     const before = shop.live().map(({ id }) => id);
     assert.deepEqual(shop.update('two').followers, [{ serviceName: 'web', action: 'signal', signal: 'HUP' }]);
     shop.agents.run(SETTLED_MS);
@@ -118,8 +118,8 @@ describe('another content of a secret', () => {
     );
   });
 
-  it('is for tasks that start later where the service wants no more', () => {
-    const shop = openShop(using({ onChange: 'none' }));
+  it('only affects new tasks, if the service specifies this', () => {
+    const shop = openShop(withKey({ onChange: 'none' }));
     shop.update('two');
     shop.agents.run(SETTLED_MS);
     assert.deepEqual(shop.contents(), ['one', 'one']);
@@ -129,12 +129,12 @@ describe('another content of a secret', () => {
     assert.deepEqual(shop.contents().sort(), ['one', 'one', 'two']);
   });
 
-  it('does not concern a service that names a version, and does no job again', () => {
-    const fixed = openShop(using({ version: 1, fixed: true }));
+  it('does not affect a service with a fixed version, and does not repeat jobs', () => {
+    const fixed = openShop(withKey({ version: 1, fixed: true }));
     assert.deepEqual(fixed.update('two').followers, [{ serviceName: 'web', action: 'fixed' }]);
     fixed.agents.run(SETTLED_MS);
     assert.deepEqual(fixed.contents(), ['one', 'one']);
-    const job = openShop(using({}, { mode: { kind: 'replicated-job', replicas: 1 } }), () => ({
+    const job = openShop(withKey({}, { mode: { kind: 'replicated-job', replicas: 1 } }), () => ({
       endsAfterMs: 100,
     }));
     const { specVersion } = job.service();
@@ -145,8 +145,8 @@ describe('another content of a secret', () => {
     assert.equal(job.service().spec.task.container.secrets?.items[0]?.version, 2);
   });
 
-  it('leaves no version behind that no service may go back to', () => {
-    const shop = openShop(using({}, { update: { ...serviceSpec().update, parallelism: 0, monitorMs: 0 } }));
+  it('removes versions to which no service can roll back', () => {
+    const shop = openShop(withKey({}, { update: { ...serviceSpec().update, parallelism: 0, monitorMs: 0 } }));
     for (let count = 2; count <= MAX_REVISIONS + 3; count++) {
       shop.update(`content ${count}`);
       shop.agents.run(5_000);
@@ -165,8 +165,8 @@ describe('another content of a secret', () => {
     assert.deepEqual(shop.kept(), []);
   });
 
-  it('is none when it is the same', () => {
-    const shop = openShop(using());
+  it('does not create a version for equal content', () => {
+    const shop = openShop(withKey());
     const { index } = shop.plane.view;
     assert.equal(shop.update('one').isNewContent, false);
     assert.equal(shop.plane.view.index, index);

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { versionsWanted } from '../../agent/secret/core/held-files.ts';
+import { versionsWanted } from '../../agent/secret/held-files.ts';
 import { beginStop } from '../../agent/worker/core/drain-step.ts';
 import { newRecord, observe, type TaskRecord } from '../../agent/worker/core/task-record.ts';
 import { nextStep, type TaskStep } from '../../agent/worker/core/task-step.ts';
@@ -8,28 +8,28 @@ import { applyReports, type ReportedStatus } from '../../manager/dispatcher/core
 import type { ControlPlane } from './control-plane.ts';
 
 const STOP_SIGNAL = 15;
-/** More steps than this of a task in one moment mean that it goes round in a circle. */
+/** If a task makes more steps than this at one time, its steps repeat in a loop. */
 const MAX_ROUNDS = 100;
 
-/** What becomes of a container with a certain image. One that is not told of runs until it is stopped. */
+/** How containers with an image behave. By default, they run until they are stopped. */
 export interface Program {
   readonly isMissing?: boolean;
-  /** Ends by itself after so long. */
+  /** The time after which the container ends. */
   readonly endsAfterMs?: number;
   readonly exitCode?: number;
 }
 
-/** The agents of all nodes, each task going its way by the agent's own steps, over containers that pretend. */
+/** Agents that run the tasks of all nodes with the logic of real agents, but simulated containers. */
 export interface ModelAgents {
-  /** Each task of every node that is in touch makes a step; false when none had anything to do. */
+  /** Each task of every connected node makes a step. Returns false if there was nothing to do. */
   step(): boolean;
-  /** Lets controllers and agents do all they have to do, while so much time passes. */
+  /** Runs controllers and agents for this time. */
   run(ms: number): void;
-  /** The tasks whose containers run on the node, whatever the managers know. */
+  /** Returns the tasks whose containers run on the node, even if the managers do not know it. */
   runningOn(nodeId: string): readonly string[];
 }
 
-/** Agents that have no task yet. `program` says what an image does, in a task if that matters. */
+/** Creates agents without tasks. `program` returns the behaviour of an image, which can depend on the task. */
 export function createModelAgents(
   plane: ControlPlane,
   program: (image: string, task: Task) => Program = () => ({}),
@@ -76,7 +76,7 @@ export function createModelAgents(
         record.fileVersions = versionsWanted(task);
         return true;
       case 'beginStop':
-        // Nobody is connected.
+        // There are no open connections.
         record.stop = beginStop(false, nowMs);
         return true;
       case 'signal':
@@ -136,7 +136,7 @@ export function createModelAgents(
       for (;;) {
         let rounds = 0;
         do {
-          assert.ok(rounds++ < MAX_ROUNDS, 'managers and agents come to rest at every moment');
+          assert.ok(rounds++ < MAX_ROUNDS, 'managers and agents do not stop making changes');
           plane.settle();
         } while (step());
         const nextMs = Math.min(untilMs, nextEndMs(), plane.dueAtMs() ?? untilMs);

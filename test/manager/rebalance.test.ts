@@ -6,24 +6,24 @@ import { createAgenda } from '../../manager/agenda.ts';
 import { rebalanceServiceRule } from '../../manager/api/control-api.ts';
 import { CONTROLLERS } from '../../manager/controllers.ts';
 import { isRunning } from '../../manager/orchestrator/slots.ts';
-import { createPromptAgents } from '../../manager/plan/forecast.ts';
+import { createInstantAgents } from '../../manager/plan/forecast.ts';
 import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';
 import { cluster, counter, GIB, NOW_MS, node, service, taskSpec } from './api/cluster-samples.ts';
 
-/** More rounds than this without rest means that tasks move for ever. */
+/** After more rounds than this, tasks probably move without an end. */
 const MAX_ROUNDS = 1_000;
 
-/** A cluster whose controllers are the real ones, and whose agents do at once what they are told. */
+/** Creates a cluster with the real controllers, and agents that apply changes immediately. */
 function createPlane(objects: readonly StoreObject[]) {
   const state = stateFromObjects(objects, 1);
   const view = viewOfState(state);
-  const agents = createPromptAgents(objects);
+  const agents = createInstantAgents(objects);
   const newId = counter('task');
-  const seats = CONTROLLERS.map(({ decide }) => ({ decide, agenda: createAgenda() }));
+  const entries = CONTROLLERS.map(({ decide }) => ({ decide, agenda: createAgenda() }));
   let fewestRunning = Number.POSITIVE_INFINITY;
   const apply = (changes: readonly Change[]): number => {
     if (changes.length === 0) return 0;
-    agents.hear(applyTransaction(state, { changes, proposedAtMs: NOW_MS }, state.index + 1));
+    agents.update(applyTransaction(state, { changes, proposedAtMs: NOW_MS }, state.index + 1));
     fewestRunning = Math.min(fewestRunning, tasks().filter(isRunning).length);
     return changes.length;
   };
@@ -32,12 +32,12 @@ function createPlane(objects: readonly StoreObject[]) {
     view,
     tasks,
     put: (object: StoreObject) => apply([{ kind: 'put', object }]),
-    /** The fewest that ran at any moment since the last rest. */
+    /** Returns the minimum number of tasks that ran at the same time. */
     settle(): number {
       fewestRunning = tasks().filter(isRunning).length;
       for (let round = 0; round < MAX_ROUNDS; round++) {
         let changes = 0;
-        for (const { decide, agenda } of seats) {
+        for (const { decide, agenda } of entries) {
           const focus = agenda.next(view, NOW_MS);
           if (focus === undefined) continue;
           const decision = decide(view, { nowMs: NOW_MS, newId }, focus);
@@ -45,11 +45,11 @@ function createPlane(objects: readonly StoreObject[]) {
           changes += apply(decision.changes);
         }
         changes += apply(agents.reports(view, NOW_MS));
-        if (changes === 0 && !seats.some(({ agenda }) => agenda.hasMore())) return fewestRunning;
+        if (changes === 0 && !entries.some(({ agenda }) => agenda.hasMore())) return fewestRunning;
       }
-      throw new Error('the cluster does not come to rest');
+      throw new Error('the cluster does not stop making changes');
     },
-    /** How many run on each of the nodes. */
+    /** Returns the number of running tasks on each node. */
     counts: (ids: readonly string[]) =>
       ids.map((id) => tasks().filter((task) => isRunning(task) && task.nodeId === id).length),
   };
@@ -61,8 +61,8 @@ function web(replicas: number, changes: Partial<Service['spec']> = {}): Service 
 
 const idsOf = (nodes: readonly Node[]): readonly string[] => nodes.map(({ id }) => id);
 
-describe('a service that is rebalanced', () => {
-  it('moves as few tasks as it takes to a node that joins, each once its successor runs', () => {
+describe('the rebalancing of a service', () => {
+  it('moves as few tasks as possible to a new node, each after its replacement runs', () => {
     const plane = createPlane([cluster(), node('n1'), node('n2'), web(6)]);
     plane.settle();
     const before = new Set(plane.tasks().map(({ id }) => id));
@@ -74,7 +74,7 @@ describe('a service that is rebalanced', () => {
     assert.deepEqual([rebalancing?.state, rebalancing?.moved], ['completed', 2]);
   });
 
-  it('moves once where its user asks for it, and then stays', () => {
+  it('happens once if the user requests it', () => {
     const plane = createPlane([cluster(), node('n1'), web(4, { rebalance: 'off' })]);
     plane.settle();
     plane.put(node('n2'));
@@ -92,7 +92,7 @@ describe('a service that is rebalanced', () => {
     assert.deepEqual(plane.counts(['n1', 'n2', 'n3']), [2, 2, 0]);
   });
 
-  it('stays where it is without that wish, or for a gain of less than one task', () => {
+  it('does not happen if it is off, or if the difference is less than one task', () => {
     for (const [replicas, changes] of [
       [6, { rebalance: 'off' }],
       [2, {}],
@@ -106,7 +106,7 @@ describe('a service that is rebalanced', () => {
     }
   });
 
-  it('moves when there is room again on the better node', () => {
+  it('moves tasks when a less busy node has enough memory again', () => {
     const big = taskSpec({ reservations: { memoryBytes: 3 * GIB } });
     const plane = createPlane([
       cluster(),
@@ -131,9 +131,32 @@ describe('a service that is rebalanced', () => {
     assert.deepEqual(plane.counts(['n1', 'n2']), [2, 2]);
   });
 
+  it('moves a task to a rack with fewer tasks when it has enough memory again, even if no node has two', () => {
+    const rack = (name: string) => ({ spec: { labels: { rack: name } } });
+    const reserving = (gib: number, placement = {}) =>
+      taskSpec({
+        reservations: { memoryBytes: gib * GIB },
+        placement: { constraints: [], maxReplicasPerNode: 0, ...placement },
+      });
+    const other = service('other', {
+      mode: { kind: 'replicated', replicas: 1 },
+      task: reserving(7, { constraints: ['node.id==n3'] }),
+    });
+    const task = reserving(3, { preferences: { spread: ['node.labels.rack'] } });
+    const nodes = [node('n1', rack('a')), node('n2', rack('a')), node('n3', rack('b'))];
+    const plane = createPlane([cluster(), ...nodes, other]);
+    plane.settle();
+    plane.put(web(2, { task }));
+    plane.settle();
+    assert.deepEqual(plane.counts(['n1', 'n2', 'n3']), [1, 1, 0]);
+    plane.put({ ...other, spec: { ...other.spec, mode: { kind: 'replicated', replicas: 0 } } });
+    plane.settle();
+    assert.deepEqual(plane.counts(['n3']), [1]);
+  });
+
   const anyNode = fc.record({ zone: fc.constantFrom('a', 'b', 'c'), gib: fc.constantFrom(2, 4, 8) });
 
-  it('comes to rest whatever nodes there are, as even as they allow, and never runs fewer than it has', () => {
+  it('distributes tasks evenly over any nodes and then stops, without a reduction of running tasks', () => {
     fc.assert(
       fc.property(
         fc.array(anyNode, { minLength: 1, maxLength: 3 }),
@@ -164,9 +187,9 @@ describe('a service that is rebalanced', () => {
           const running = plane.tasks().filter(isRunning).length;
           for (const next of made.slice(first.length)) plane.put(next);
           assert.ok(plane.settle() >= running);
-          const rested = plane.tasks().filter(isRunning);
-          assert.equal(plane.settle(), rested.length);
-          assert.deepEqual(plane.tasks().filter(isRunning), rested, 'nothing moves without a cause');
+          const balanced = plane.tasks().filter(isRunning);
+          assert.equal(plane.settle(), balanced.length);
+          assert.deepEqual(plane.tasks().filter(isRunning), balanced, 'no task moves without a reason');
           if (isSpread || memory > 0) return;
           const counts = plane.counts(idsOf(made));
           assert.ok(Math.max(...counts) - Math.min(...counts) <= 1, counts.join());

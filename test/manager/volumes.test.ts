@@ -33,7 +33,7 @@ function host(id: string, volumes: readonly string[] = [], logFormat = LOG_FORMA
   return node(id, { spec: { role: 'manager' }, description: { images, volumes, logFormat } });
 }
 
-/** A service with one task that mounts `data`, unless wished otherwise. */
+/** Returns a service with one task that mounts `data` by default. */
 function mounting(name: string, changes: Partial<ServiceSpec> = {}, source = 'data'): ServiceSpec {
   const { container, ...task } = taskSpec();
   const mounts = [{ kind: 'volume', source, target: '/data', readOnly: false } as const];
@@ -45,7 +45,7 @@ function mounting(name: string, changes: Partial<ServiceSpec> = {}, source = 'da
   });
 }
 
-/** Three managers with agents that do what they are told. */
+/** Returns a cluster with three managers and simulated containers. */
 function createSwarm(
   hosts: readonly Node[] = NAMES.map((id) => host(id)),
   program: (image: string) => Program = () => ({}),
@@ -67,7 +67,7 @@ function createSwarm(
     agents.run(1_000);
     return result.warnings;
   };
-  /** Takes one step of a move, as the leader does once the copy is done. */
+  /** Runs the next step of a move like the leader after a copy. */
   const step = (moveId: string): string => {
     const next = nextMoveStep(plane.view, volumesOfMove(plane.view, moveId), plane.nowMs());
     if (next.kind === 'copy') plane.apply(beginSwitch(plane.view, moveId, plane.nowMs()));
@@ -78,7 +78,7 @@ function createSwarm(
   return {
     ...{ plane, agents, setState, create, step, context },
     volume: (name = 'data'): Volume | undefined => plane.view.volumes.get(name),
-    /** The nodes with running tasks. */
+    /** Returns the nodes with running tasks. */
     places: () => NAMES.flatMap((id) => agents.runningOn(id).map(() => id)),
     update(name: string, spec: ServiceSpec) {
       const { changes, result } = updateServiceRule(plane.view, context(), {
@@ -96,7 +96,7 @@ function createSwarm(
 }
 
 describe('a volume of a service with one task', () => {
-  it('belongs to the node of the first task, which later ones wait for', () => {
+  it('belongs to the node of the first task, and later tasks wait for this node', () => {
     const swarm = createSwarm();
     swarm.create(mounting('db'));
     const [home = ''] = swarm.places();
@@ -119,13 +119,13 @@ describe('a volume of a service with one task', () => {
     assert.deepEqual(swarm.places(), [home, home, home]);
   });
 
-  it('is where a node already has one of that name', () => {
+  it('is on a node that already has a volume with this name', () => {
     const swarm = createSwarm([host('h1'), host('h2'), host('h3', ['data'])]);
     swarm.create(mounting('db'));
     assert.deepEqual(swarm.places(), ['h3']);
   });
 
-  it('is on the node that the constraints ask for, or the service says what it waits for', () => {
+  it('is on a node that satisfies the constraints, or the service gets a warning', () => {
     const { placement, ...task } = mounting('db').task;
     const onFirst = { task: { ...task, placement: { ...placement, constraints: ['node.hostname==h1'] } } };
     const swarm = createSwarm([host('h1'), host('h2'), host('h3', ['data'])]);
@@ -137,22 +137,22 @@ describe('a volume of a service with one task', () => {
     assert.match(warning, /^volume data is on h1, which does not satisfy the constraints/);
   });
 
-  it('exists on each node for a global service, for several tasks, and for services from before', () => {
+  it('exists on several nodes for global services, several replicas, and services of earlier versions', () => {
     for (const mode of [{ kind: 'global' }, { kind: 'replicated', replicas: 3 }] as const) {
       const swarm = createSwarm();
       swarm.create(mounting('web', { mode }));
       assert.equal(swarm.plane.view.volumes.size, 0);
       assert.deepEqual(swarm.places(), NAMES);
-      // The same volumes: a second service must not change where they are.
+      // A second service must not change where these volumes are.
       swarm.create(mounting('more'));
       assert.equal(swarm.plane.view.volumes.size, 0);
     }
     const mixed = createSwarm([host('h1'), host('h2', [], 6)]);
     mixed.create(mounting('db'));
-    assert.equal(mixed.plane.view.volumes.size, 0, 'an earlier manager would not know it');
+    assert.equal(mixed.plane.view.volumes.size, 0, 'an earlier version does not support it');
   });
 
-  it('has no node when its storage has options, and several when its name has a template', () => {
+  it('belongs to no node if it has driver options, or a template in its name', () => {
     const swarm = createSwarm();
     const { container, ...task } = mounting('files').task;
     const [mount] = container.mounts;
@@ -163,7 +163,7 @@ describe('a volume of a service with one task', () => {
     assert.equal(swarm.plane.view.volumes.size, 0);
   });
 
-  it('stops the old task first, in spite of start-first', () => {
+  it('makes updates stop the old task first, even with start-first', () => {
     const swarm = createSwarm();
     const spec = mounting('db', { update: { ...serviceSpec().update, order: 'start-first' } });
     const warnings = swarm.create(spec);
@@ -177,7 +177,7 @@ describe('a volume of a service with one task', () => {
     assert.deepEqual(swarm.places(), before);
   });
 
-  it('is forgotten with its last service and its folder', () => {
+  it('is removed with its last service', () => {
     const swarm = createSwarm();
     swarm.create(mounting('db'));
     swarm.plane.apply([
@@ -188,8 +188,8 @@ describe('a volume of a service with one task', () => {
   });
 });
 
-describe('a volume that moves', () => {
-  it('takes its tasks along, and the old one stops before the new one starts', () => {
+describe('a move of a volume', () => {
+  it('moves the tasks too, and stops the old one before the new one starts', () => {
     const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3')]);
     swarm.create(mounting('db'));
     assert.deepEqual(swarm.places(), ['h1']);
@@ -205,7 +205,7 @@ describe('a volume that moves', () => {
     assert.deepEqual([swarm.volume()?.nodeId, swarm.volume()?.move], ['h3', undefined]);
   });
 
-  it('takes the other volumes of its tasks along', () => {
+  it('includes the other volumes of its tasks', () => {
     const swarm = createSwarm();
     const { container, ...task } = mounting('db').task;
     const mounts = [
@@ -224,7 +224,7 @@ describe('a volume that moves', () => {
     assert.deepEqual(swarm.places(), [target]);
   });
 
-  it('is refused where its tasks cannot run', () => {
+  it('is refused if its tasks cannot run on the target', () => {
     const swarm = createSwarm();
     const { placement, ...task } = mounting('db').task;
     const constraints = ['node.hostname!=h3'];
@@ -236,7 +236,7 @@ describe('a volume that moves', () => {
     assert.throws(() => swarm.move('h3', 'other'), /no such volume/);
   });
 
-  it('stays while it is held for a copy', () => {
+  it('is refused while the volume is held for a copy', () => {
     const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3')]);
     swarm.create(mounting('db'));
     const volume = swarm.volume();
@@ -246,7 +246,7 @@ describe('a volume that moves', () => {
     assert.throws(() => swarm.move('h3'), /in use: volume data is being backed up/);
   });
 
-  it('never leaves a task without its data, whatever fails meanwhile', () => {
+  it('never separates a task from its data, regardless of failures', () => {
     const event = fc.oneof(
       fc.constantFrom('step', 'fail', 'update', 'scale 0', 'scale 1').map((kind) => [kind, ''] as const),
       fc.constantFrom(...NAMES).map((name) => ['move', name] as const),
@@ -286,7 +286,7 @@ describe('a volume that moves', () => {
             try {
               swarm.move(name);
             } catch {
-              // It is there, or on its way.
+              // The volume is already on this node, or is being moved.
             }
           } else if (kind === 'down') {
             swarm.setState(name, view.nodes.get(name)?.status.state === 'down' ? 'ready' : 'down');
@@ -299,19 +299,19 @@ describe('a volume that moves', () => {
         for (const name of NAMES) swarm.setState(name, 'ready');
         const moveId = swarm.volume()?.move?.id;
         if (moveId !== undefined) {
-          swarm.plane.apply(endMove(swarm.plane.view, moveId, swarm.plane.nowMs(), 'the test is over'));
+          swarm.plane.apply(endMove(swarm.plane.view, moveId, swarm.plane.nowMs(), 'the test has ended'));
         }
         swarm.update('db', { ...spec, task: { ...spec.task, forceUpdate: force } });
         swarm.agents.run(300_000);
-        assert.deepEqual(swarm.places(), [home], 'the service runs in the end');
+        assert.deepEqual(swarm.places(), [home], 'the service finally runs');
       }),
       { numRuns: 150, seed: 28 },
     );
   });
 });
 
-describe('a volume of the cluster', () => {
-  it('is created on a node, and listed with it', () => {
+describe('a cluster volume', () => {
+  it('is created on a node, and listed with this node', () => {
     const swarm = createSwarm([host('h1', ['cache']), host('h2'), host('h3', ['cache'])]);
     const { view } = swarm.plane;
     const spec = { name: 'data', labels: {}, scope: 'one-node' } as const;
@@ -326,7 +326,7 @@ describe('a volume of the cluster', () => {
     assert.deepEqual(swarm.places(), ['h2']);
   });
 
-  it('is found again on a machine that joins under a new ID', () => {
+  it('is found on a machine that joins again with a new ID', () => {
     const swarm = createSwarm([host('h1'), host('h2', ['data'])]);
     swarm.create(mounting('db'));
     swarm.setState('h2', 'down');
@@ -338,7 +338,7 @@ describe('a volume of the cluster', () => {
     assert.equal(swarm.agents.runningOn('h3').length, 1);
   });
 
-  it('is not lost with its node by accident', () => {
+  it('prevents the removal of its node without force', () => {
     const swarm = createSwarm([
       host('h1'),
       { ...host('h2', ['data']), spec: { ...host('h2').spec, role: 'worker' } },

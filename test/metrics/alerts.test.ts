@@ -22,14 +22,14 @@ function promtool(words: readonly string[], input = ''): void {
   assert.equal(status, 0, stdout + stderr);
 }
 
-/** Values of a series, one each minute, in promtool's words: `1x30` is thirty-one times the same. */
+/** Values of a series, one per minute, in the format of promtool: `1x30` means 1 and thirty repetitions. */
 type Series = Readonly<Record<string, string>>;
 
 interface Case {
   readonly when: string;
   readonly series: Series;
   readonly alert: string;
-  /** What the alert is about; undefined = it is silent. */
+  /** The labels of the alert; undefined = the alert does not fire. */
   readonly labels: Readonly<Record<string, string>> | undefined;
 }
 
@@ -41,27 +41,27 @@ const CASES: readonly Case[] = [
     alert: 'SkepHasNoLeader',
     labels: {},
   },
-  { when: 'one manager knows the leader', series: LED, alert: 'SkepHasNoLeader', labels: undefined },
+  { when: 'one manager has a leader', series: LED, alert: 'SkepHasNoLeader', labels: undefined },
   {
-    when: 'one of three managers is away',
+    when: 'one of three managers is not reachable',
     series: { skep_managers: '3x60', skep_managers_reachable: '3x10 2x60' },
     alert: 'SkepQuorumAtRisk',
     labels: {},
   },
   {
-    when: 'one of five managers is away',
+    when: 'one of five managers is not reachable',
     series: { skep_managers: '5x60', skep_managers_reachable: '4x60' },
     alert: 'SkepQuorumAtRisk',
     labels: undefined,
   },
   {
-    when: 'a task is missing for long',
+    when: 'a task is missing for a long time',
     series: { [`skep_service_tasks_wanted${WEB}`]: '2x60', [`skep_service_tasks_ready${WEB}`]: '1x60' },
     alert: 'SkepServiceBelowWanted',
     labels: { service: 'web' },
   },
   {
-    when: 'a task is missing, while another manager takes the lead',
+    when: 'a task is missing while the leader changes',
     series: {
       [`skep_service_tasks_wanted${WEB}`]: '2x27 _x33',
       [`skep_service_tasks_ready${WEB}`]: '1x27 _x33',
@@ -81,7 +81,7 @@ const CASES: readonly Case[] = [
     labels: undefined,
   },
   {
-    when: 'tasks end soon after their start again and again',
+    when: 'tasks repeatedly fail soon after their start',
     series: { [`skep_service_quick_failures${WEB}`]: '0+1x60' },
     alert: 'SkepServiceCrashLoops',
     labels: { service: 'web' },
@@ -93,26 +93,26 @@ const CASES: readonly Case[] = [
     labels: { node: 'h1' },
   },
   {
-    when: 'a disk has room, and its data do not grow',
+    when: 'a disk has free space, and its data does not grow',
     series: { [`${DATA}_available_bytes{node="h1"}`]: '25x60', [`${DATA}_size_bytes{node="h1"}`]: '100x60' },
     alert: 'SkepDiskIsFilling',
     labels: undefined,
   },
   {
-    when: 'a certificate ends the next day',
+    when: 'a certificate expires in one day',
     series: { 'skep_node_certificate_expiry_timestamp_seconds{node="h1"}': '86400x120' },
     alert: 'SkepCertificateEnds',
     labels: { node: 'h1' },
   },
   {
-    when: 'a certificate is good for a month',
+    when: 'a certificate expires in a month',
     series: { 'skep_node_certificate_expiry_timestamp_seconds{node="h1"}': '2592000x120' },
     alert: 'SkepCertificateEnds',
     labels: undefined,
   },
 ];
 
-/** A test of promtool: at that time exactly those alerts, whatever they say. */
+/** Creates a test for promtool that expects exactly the given alerts. */
 function ruleTest({ series, alert, labels }: Case) {
   const expression = `count by (service, node) (ALERTS{alertname="${alert}",alertstate="firing"})`;
   const label = Object.entries(labels ?? {}).map(([name, value]) => `${name}="${value}"`);
@@ -126,17 +126,17 @@ function ruleTest({ series, alert, labels }: Case) {
   };
 }
 
-describe('the alerts of the monitoring example', { skip }, () => {
+describe('alerts of the monitoring example', { skip }, () => {
   for (const one of CASES) {
-    const says = one.labels === undefined ? 'is silent' : 'speaks';
-    it(`${one.alert} ${says} when ${one.when}`, async (test) => {
+    const result = one.labels === undefined ? 'does not fire' : 'fires';
+    it(`${one.alert} ${result} if ${one.when}`, async (test) => {
       const file = join(makeFolder(test), 'test.yml');
       await writeFile(file, JSON.stringify({ rule_files: [RULES], tests: [ruleTest(one)] }));
       promtool(['test', 'rules', file]);
     });
   }
 
-  it('ask for families that there are, with their endings', async () => {
+  it('only use existing metrics', async () => {
     const known = new Set(
       DEFINITIONS.flatMap((definition) => {
         const value = definition.type === 'histogram' ? { bounds: [1], counts: [0, 0], sum: 0 } : 0;
@@ -146,10 +146,10 @@ describe('the alerts of the monitoring example', { skip }, () => {
     );
     for (const file of ['alerts.yml', 'skep.html']) {
       const text = await readFile(join(projectRoot(), 'cluster-examples', 'monitoring', file), 'utf8');
-      const asked = text.match(/\bskep_[a-z_]+/g) ?? [];
-      assert.ok(asked.length > 0);
+      const used = text.match(/\bskep_[a-z_]+/g) ?? [];
+      assert.ok(used.length > 0);
       assert.deepEqual(
-        asked.filter((name) => !known.has(name)),
+        used.filter((name) => !known.has(name)),
         [],
         file,
       );
@@ -157,8 +157,8 @@ describe('the alerts of the monitoring example', { skip }, () => {
   });
 });
 
-describe('the text of a scrape', { skip }, () => {
-  it('has nothing that promtool would name otherwise', () => {
+describe('the text format of metrics', { skip }, () => {
+  it('has no warnings of promtool', () => {
     const families = DEFINITIONS.map((definition) => {
       const value = definition.type === 'histogram' ? { bounds: [1], counts: [2, 1], sum: 4 } : 1;
       return { definition, samples: [{ labels: definition.labels, value }] };

@@ -5,15 +5,15 @@ import { describe, it } from 'node:test';
 
 import { projectRoot } from '../../cli/project.ts';
 import { DEFINITIONS } from '../../metrics/definitions.ts';
-import { metricsPage } from '../../metrics/reference/metrics-page.ts';
+import { metricsPage } from '../../metrics/metrics-page.ts';
 
-describe('the families of metrics', () => {
-  it('are those that docs/metrics.md tells of: npm run docs', async () => {
+describe('metrics', () => {
+  it('are listed in docs/metrics.md, which `npm run docs` updates', async () => {
     const page = await readFile(join(projectRoot(), 'docs', 'metrics.md'), 'utf8');
     assert.equal(page, metricsPage(DEFINITIONS));
   });
 
-  it('have names of their own that end with their unit, as OpenMetrics wants it', () => {
+  it('have unique names that end with their unit, as OpenMetrics requires', () => {
     const names = DEFINITIONS.map(({ name }) => name);
     assert.deepEqual(names, [...new Set(names)]);
     for (const { name, type, unit, labels, help } of DEFINITIONS) {
@@ -21,7 +21,7 @@ describe('the families of metrics', () => {
       assert.doesNotMatch(
         name,
         /_(total|info|bucket|count|sum|created)$/,
-        `${type} gets its ending by itself`,
+        `${type} gets its suffix automatically`,
       );
       assert.ok(
         labels.every((label) => /^[a-z_]+$/.test(label) && label !== 'le'),
@@ -31,11 +31,11 @@ describe('the families of metrics', () => {
     }
   });
 
-  it('stand beside the alerts of the monitoring example', async () => {
+  it('are listed together with the alerts of the monitoring example', async () => {
     const rules = await readFile(join(projectRoot(), 'cluster-examples', 'monitoring', 'alerts.yml'), 'utf8');
     const alerts = [...rules.matchAll(/^ +- alert: (\w+)$/gm)].map(([, name]) => name);
-    const told = [...metricsPage(DEFINITIONS).matchAll(/^\| `(Skep\w+)` \|/gm)].map(([, name]) => name);
+    const listed = [...metricsPage(DEFINITIONS).matchAll(/^\| `(Skep\w+)` \|/gm)].map(([, name]) => name);
     assert.ok(alerts.length > 0);
-    assert.deepEqual(told, alerts);
+    assert.deepEqual(listed, alerts);
   });
 });

@@ -6,7 +6,7 @@ import { type Family, type FamilyDefinition, single } from '../../metrics/family
 import { formatFor } from '../../metrics/text-format.ts';
 import { metricsText } from './metrics-text.ts';
 
-const OF_NODE = { labels: [], toldBy: 'node' } as const;
+const OF_NODE = { labels: [], reportedBy: 'node' } as const;
 const WAITING: FamilyDefinition = {
   ...OF_NODE,
   name: 'a_waiting',
@@ -54,8 +54,8 @@ const FAMILIES: readonly Family[] = [
   },
 ];
 
-describe('the text of a scrape', () => {
-  it('is OpenMetrics with units, endings and an end', () => {
+describe('the text format of metrics', () => {
+  it('can be OpenMetrics, with units, suffixes and an end marker', () => {
     assert.equal(
       metricsText(FAMILIES, 'openmetrics'),
       `# TYPE a_waiting gauge
@@ -82,7 +82,7 @@ a_delay_seconds_sum{disk="a"} 40.25
     );
   });
 
-  it('has the same samples for an older Prometheus, which knows neither units nor info', () => {
+  it('has the same samples for older versions of Prometheus, without units and the type info', () => {
     const samplesOf = (text: string) => text.split('\n').filter((line) => !line.startsWith('#'));
     const text = metricsText(FAMILIES, 'prometheus');
     assert.deepEqual(samplesOf(text), samplesOf(metricsText(FAMILIES, 'openmetrics')));
@@ -101,7 +101,7 @@ a_delay_seconds_sum{disk="a"} 40.25
     );
   });
 
-  it('keeps whatever a label says, on one line', () => {
+  it('escapes any text in labels', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ minLength: 1 }), (room, who) => {
         const text = metricsText(
@@ -122,7 +122,7 @@ a_delay_seconds_sum{disk="a"} 40.25
   });
 });
 
-describe('the format of a scrape', () => {
+describe('the selected format of metrics', () => {
   for (const [accept, format] of [
     [undefined, 'prometheus'],
     ['*/*', 'prometheus'],

@@ -6,20 +6,21 @@ import { gzipSync } from 'node:zlib';
 
 import { clientVersion, projectRoot } from '../../cli/project.ts';
 import { createInstallation, type Installation, runService } from './installation.ts';
+import { describePublished } from './published.ts';
 
 const version = clientVersion();
-const LIFE = join(projectRoot(), 'test', 'package', 'life.sh');
-/** Where the libraries of Debian's cross compiler lie, which a Node for arm64 finds there. */
+const SCRIPT = join(projectRoot(), 'test', 'package', 'install-and-remove.sh');
+/** Emulates arm64, with the libraries of Debian's cross compiler. */
 const ARM64 = ['qemu-aarch64-static', '-L', '/usr/aarch64-linux-gnu'];
 
-/** Programs, tables and links of Skep on a host. */
-const WHAT_RUNS = `{ ps -eo comm; nft list tables; ip -o link show; } |
+/** Lists the processes, firewall tables and network devices of Skep on a host. */
+const LIST_STATE = `{ ps -eo comm; nft list tables; ip -o link show; } |
   grep -o 'httpd\\|skep-keeper\\|table .* skep\\|skt\\|skep0' | LC_ALL=C sort -u`;
-/** A test host starts its daemon again unless it is told to hold. */
-const END_DAEMON = `touch /run/playground/hold; pid=$(cat /run/playground/pid); kill "$pid"
+/** Stops the daemon. Without the file `hold`, the test host would restart it. */
+const STOP_DAEMON = `touch /run/playground/hold; pid=$(cat /run/playground/pid); kill "$pid"
   while [ -e "/proc/$pid" ]; do sleep 0.1; done`;
 
-/** What each shell offers for a word that is begun, by the files that the package brings. */
+/** Prints the completion of `skep swarm join-token m` in each shell, with the files of the package. */
 const COMPLETIONS: Readonly<Record<string, string>> = {
   bash: `. /usr/share/bash-completion/bash_completion; . /usr/share/bash-completion/completions/skep
     COMP_WORDS=(skep swarm join-token m) COMP_CWORD=3 COMP_LINE='skep swarm join-token m' COMP_POINT=23
@@ -29,10 +30,10 @@ const COMPLETIONS: Readonly<Record<string, string>> = {
     words=(skep swarm join-token m) CURRENT=4; . /usr/share/zsh/vendor-completions/_skep`,
 };
 
-/** Packages of Debian and archives, made of what npm packs. */
+/** Tests Debian packages and archives, which are made from the npm package. */
 export function describeForDebian(npmPackage: () => string): void {
   describe('npm run package', {
-    skip: process.arch === 'x64' ? false : 'makes packages on x64 alone',
+    skip: process.arch === 'x64' ? false : 'packages can only be built on x64',
   }, () => {
     let installation: Installation;
     const packages = () => join(installation.folder, 'packages');
@@ -50,7 +51,7 @@ export function describeForDebian(npmPackage: () => string): void {
     });
     after(() => installation.remove());
 
-    it('gives the same bytes each time', async () => {
+    it('builds identical packages each time', async () => {
       const again = join(installation.folder, 'again');
       await assemble(again, 'arm64');
       for (const kind of ['deb', 'tar']) {
@@ -59,16 +60,17 @@ export function describeForDebian(npmPackage: () => string): void {
       }
     });
 
-    it('installs without systemd, keeps settings and what was disabled, and leaves data when it goes', async () => {
+    it('builds packages that keep settings and disabled services in upgrades, and data after their removal', async () => {
       const { folder, run } = installation;
       const memory = join(folder, 'memory');
       await mkdir(memory);
       await run('tar', '--extract', '--file', join(packages(), `skep_${version}_amd64.tar`));
       const namespaces = ['unshare', '--mount', '--net', '--pid', '--fork', '--mount-proc'];
       const deb = join(packages(), `skep_${version}_amd64.deb`);
-      const said = await run(...namespaces, 'sh', LIFE, memory, deb, join(folder, `skep_${version}_amd64`));
+      const archive = join(folder, `skep_${version}_amd64`);
+      const output = await run(...namespaces, 'sh', SCRIPT, memory, deb, archive);
       const service = '/etc/systemd/system/multi-user.target.wants/skepd.service';
-      assert.deepEqual(said.trim().split('\n'), [
+      assert.deepEqual(output.trim().split('\n'), [
         `installed: /usr/bin/skep /usr/lib/skep /etc/skep/skepd.conf ${service}`,
         'group: 1',
         `Skep version ${version}`,
@@ -84,23 +86,23 @@ export function describeForDebian(npmPackage: () => string): void {
       ]);
     });
 
-    it('runs a service on a host, on its own Node, and ends it when it is removed', async () => {
+    it('builds a package that runs services with its own Node.js, and stops them when it is removed', async () => {
       const program = await runService(installation, '/usr/lib/skep', undefined, async (onHost) => {
-        assert.match(await onHost(WHAT_RUNS), /^httpd\nskep-keeper\nskep0\nskt\ntable ip skep$/m);
-        await onHost(END_DAEMON);
-        assert.equal(await onHost(`/usr/lib/skep/packaging/end-node.sh >/dev/null; ${WHAT_RUNS}`), '');
+        assert.match(await onHost(LIST_STATE), /^httpd\nskep-keeper\nskep0\nskt\ntable ip skep$/m);
+        await onHost(STOP_DAEMON);
+        assert.equal(await onHost(`/usr/lib/skep/packaging/end-node.sh >/dev/null; ${LIST_STATE}`), '');
       });
       assert.equal(program, '/usr/lib/skep/bin/node');
     });
 
     for (const [shell, script] of Object.entries(COMPLETIONS)) {
-      it(`completes commands in ${shell}`, async () => {
+      it(`builds a package that completes commands in ${shell}`, async () => {
         const { stdout, stderr } = await installation.runAlone([shell, '-c', script]);
         assert.equal(stdout.trim(), 'manager', stderr);
       });
     }
 
-    it('runs on arm64', async () => {
+    it('builds a package that runs on arm64', async () => {
       const { folder, run } = installation;
       const root = join(folder, 'arm64');
       await run('dpkg-deb', '--extract', join(packages(), `skep_${version}_arm64.deb`), root);
@@ -108,7 +110,7 @@ export function describeForDebian(npmPackage: () => string): void {
       const skep = [...ARM64, join(library, 'bin', 'node'), join(library, 'bin', 'skep')];
       assert.equal(await run(...skep, '--version'), `Skep version ${version}\n`);
       assert.match(await run(...skep, '--help'), /^Usage: skep /);
-      // Not by /proc, where the emulator has its own name for the program.
+      // The keeper must not read its own path from /proc, because that is the path of the emulator.
       assert.match(await run(...ARM64, join(library, 'build', 'skep-keeper'), '--build'), /^[0-9a-f]{16}\n$/);
       const layer = join(folder, 'layer.gz');
       const text = 'a small layer\n'.repeat(10_000);
@@ -116,5 +118,7 @@ export function describeForDebian(npmPackage: () => string): void {
       const unpack = [...ARM64, join(library, 'build', 'skep-unpack'), '--decode'];
       assert.equal(await run('sh', '-c', 'exec "$@" <"$0"', layer, ...unpack), text);
     });
+
+    describePublished(packages);
   });
 }

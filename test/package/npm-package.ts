@@ -19,39 +19,39 @@ function lockedPackages(): ReadonlyMap<string, string | undefined> {
   const lock: { packages: Record<string, LockedPackage> } = JSON.parse(
     readFileSync(join(projectRoot(), 'package-lock.json'), 'utf8'),
   );
-  const running = Object.entries(lock.packages).filter(([path, { dev }]) => path !== '' && dev !== true);
-  return new Map(running.map(([path, { version }]) => [path, version]));
+  const required = Object.entries(lock.packages).filter(([path, { dev }]) => path !== '' && dev !== true);
+  return new Map(required.map(([path, { version }]) => [path, version]));
 }
 
-/** What npm packs, installed for a whole machine. */
+/** Tests a global installation of the npm package. */
 export function describeInstalled(npmPackage: () => string): void {
-  describe('npm install --global of what npm packs', () => {
+  describe('a global installation of the npm package', () => {
     let installation: Installation;
     let nodes: Awaited<ReturnType<typeof fetchNodes<'18' | '22'>>>;
-    /** Where npm put the package. */
+    /** The folder of the installed package. */
     let root: string;
     const bin = (command: string) => join(installation.folder, 'bin', command);
 
     before(async () => {
       installation = await createInstallation();
       const { folder, run } = installation;
-      // All that it needs is in it: a server that reaches no registry can have it.
+      // The package contains all dependencies, so that servers without access to a registry can install it.
       await run('npm', 'install', '--global', '--prefix', folder, '--offline', npmPackage());
       root = join(folder, 'lib', 'node_modules', 'skep');
       nodes = await fetchNodes(installation, '18', '22');
     });
     after(() => installation.remove());
 
-    it('holds what runs, and neither sources nor tests', () => {
+    it('contains programs and documentation, but neither sources nor tests', () => {
       const files = readdirSync(root, { recursive: true }).map(String);
       const own = files.filter((file) => !file.startsWith('node_modules'));
-      const some = [
+      const expected = [
         'dist/proto/generated/skep.js',
         'docs/limits.md',
         'dist/dashboard/index.html',
         'dist/dashboard/page.js',
       ];
-      for (const file of some) assert.ok(own.includes(file), file);
+      for (const file of expected) assert.ok(own.includes(file), file);
       assert.deepEqual(
         own.filter((file) =>
           /\.(ts|map|c|h)$|^dist\/(test|bench|proto\/generator)|^(test|bench|scripts)/.test(file),
@@ -60,7 +60,7 @@ export function describeInstalled(npmPackage: () => string): void {
       );
     });
 
-    it('brings the versions of the lock file, and no others', () => {
+    it('contains exactly the dependencies of the lock file', () => {
       const installed = [...lockedPackages().keys()].map((path) => {
         const { version }: LockedPackage = JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8'));
         return [path, version] as const;
@@ -69,20 +69,20 @@ export function describeInstalled(npmPackage: () => string): void {
       assert.throws(() => readdirSync(join(root, 'node_modules', 'typescript')), { code: 'ENOENT' });
     });
 
-    it('needs no library but the C library, which every Debian has', async () => {
+    it('has programs that need no shared libraries except the C library', async () => {
       for (const program of ['skep-keeper', 'skep-unpack']) {
         const path = join(root, 'build', program);
         const { stdout, stderr } = await installation.runAlone(['ldd', path]);
         if (stderr.includes('not a dynamic executable')) continue;
-        const foreign = stdout
+        const otherLibraries = stdout
           .split('\n')
           .filter((line) => line.trim() !== '' && !line.includes(dirname(path)))
           .filter((line) => !/^\s*(linux-vdso\.so|libc\.so|libm\.so|\/lib64\/ld-linux)/.test(line));
-        assert.deepEqual(foreign, [], stdout);
+        assert.deepEqual(otherLibraries, [], stdout);
       }
     });
 
-    it('says in one line what is needed when there is no Node', async () => {
+    it('reports a missing Node.js in one line', async () => {
       const empty = join(installation.folder, 'without-node');
       await mkdir(empty);
       symlinkSync('/usr/bin/readlink', join(empty, 'readlink'));
@@ -96,7 +96,7 @@ export function describeInstalled(npmPackage: () => string): void {
       }
     });
 
-    it('says in one line what is needed when Node is too old', async (t) => {
+    it('reports a version of Node.js that is too old in one line', async (t) => {
       if ('missing' in nodes) return t.skip(nodes.missing);
       for (const command of COMMANDS) {
         const { exitCode, stderr } = await installation.runAlone([bin(command), '--help'], nodes['18']);
@@ -105,13 +105,13 @@ export function describeInstalled(npmPackage: () => string): void {
       }
     });
 
-    it('has the demo', async () => {
+    it('contains the demo', async () => {
       const demo = join(root, 'dist', 'cli', 'demo', 'main.js');
       const { stderr } = await installation.runAlone(['node', demo, '--help']);
       assert.match(stderr, /usage: .* demo/);
     });
 
-    it('runs a service on Node 22, without the sources', async (t) => {
+    it('runs a service with Node.js 22', async (t) => {
       const nodeFolder = 'missing' in nodes ? undefined : nodes['22'];
       const program = await runService(installation, root, nodeFolder);
       if ('missing' in nodes) return t.skip(`ran on ${process.version}: ${nodes.missing}`);

@@ -7,9 +7,9 @@ import { after, before, describe, it } from 'node:test';
 import { runCommand } from '../../cli/playground/command.ts';
 import { projectRoot } from '../../cli/project.ts';
 
-describe('the build on a machine that lacks what it needs', () => {
+describe('the build on a machine without its requirements', () => {
   let folder: string;
-  /** Runs the script where these programs are all there is. */
+  /** Runs the script with only the programs in `folder`. */
   const prepare = () =>
     runCommand(['sh', join(folder, 'scripts', 'prepare.sh')], { environment: { PATH: folder } });
 
@@ -21,13 +21,13 @@ describe('the build on a machine that lacks what it needs', () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  it('builds nothing, and says so, when npm was told to leave out what builds', async () => {
+  it('is skipped with a message if npm has not installed the development dependencies', async () => {
     const { exitCode, stdout } = await prepare();
     assert.equal(exitCode, 0);
     assert.match(stdout, /^skep: nothing was built.*\n$/);
   });
 
-  it('refuses a repository with --global, of which npm would leave nothing', async () => {
+  it('refuses to install a git repository with --global, because npm would delete the files', async () => {
     const clone = join(folder, '_cacache', 'tmp', 'git-clone1', 'scripts');
     mkdirSync(clone, { recursive: true });
     copyFileSync(join(projectRoot(), 'scripts', 'prepare.sh'), join(clone, 'prepare.sh'));
@@ -37,30 +37,30 @@ describe('the build on a machine that lacks what it needs', () => {
     assert.match(stderr, /^skep: npm cannot install a git repository with --global; .*--prefix.*\n$/);
   });
 
-  it('names the missing packages in one line', async () => {
+  it('lists the missing packages in one line', async () => {
     mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
     writeFileSync(join(folder, 'node_modules', '.bin', 'tsc'), '');
-    const bare = await prepare();
-    assert.equal(bare.exitCode, 1);
+    const withoutCompiler = await prepare();
+    assert.equal(withoutCompiler.exitCode, 1);
     const all = 'gcc libc6-dev libbz2-dev libisal-dev liblzma-dev libssl-dev libzstd-dev make';
     assert.equal(
-      bare.stderr,
+      withoutCompiler.stderr,
       `skep: to build it, packages are missing on this machine: apt-get install ${all}\n`,
     );
 
-    // A compiler that knows the C library's headers only.
+    // A compiler that only finds the headers of the C library.
     writeFileSync(join(folder, 'cc'), '#!/bin/sh\ncase $(cat) in *stdio.h*) exit 0 ;; *) exit 1 ;; esac\n');
     chmodSync(join(folder, 'cc'), 0o755);
     symlinkSync('/usr/bin/cat', join(folder, 'cat'));
-    const partly = await prepare();
-    assert.equal(partly.exitCode, 1);
+    const withCompiler = await prepare();
+    assert.equal(withCompiler.exitCode, 1);
     assert.match(
-      partly.stderr,
+      withCompiler.stderr,
       /apt-get install libbz2-dev libisal-dev liblzma-dev libssl-dev libzstd-dev make\n$/,
     );
   });
 
-  it('refuses a C library that is too old, before the compiler stumbles over it', async () => {
+  it('reports a C library that is too old, instead of errors of the compiler', async () => {
     writeFileSync(join(folder, 'cc'), '#!/bin/sh\ncase $(cat) in *sys/pidfd.h*) exit 1 ;; esac\n');
     writeFileSync(join(folder, 'make'), '#!/bin/sh\nexit 1\n');
     chmodSync(join(folder, 'make'), 0o755);

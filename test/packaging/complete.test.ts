@@ -23,11 +23,11 @@ const TABLE = [
   'service ps\tflag\t--quiet\t\tIds',
   'service ps\targument\t...\tservice\t',
 ];
-/** Stands for the command line that knows the names of things. */
+/** A fake `skep` that prints its first two arguments instead of a list of names. */
 const SKEP = '#!/bin/sh\necho "$1-$2"\n';
 
-/** What stands before the cursor, after `skep`, and the words that may stand there; `:` is a file. */
-const CASES: readonly (readonly [words: readonly string[], offered: readonly string[]])[] = [
+/** Words between `skep` and the cursor, with the expected completions; `:` means file names. */
+const CASES: readonly (readonly [words: readonly string[], expected: readonly string[]])[] = [
   [[''], ['run', 'service', 'exec']],
   [['-'], ['--host']],
   [['--host', 'x', 'service', ''], ['ps']],
@@ -39,7 +39,7 @@ const CASES: readonly (readonly [words: readonly string[], offered: readonly str
     ['always', 'if-missing'],
   ],
   [['run', '--input', ''], [':']],
-  // Tasks of the cluster by their place, then the containers of the node.
+  // Tasks of the cluster, then containers of the node.
   [
     ['exec', ''],
     ['service-ps', 'ps---all'],
@@ -49,7 +49,7 @@ const CASES: readonly (readonly [words: readonly string[], offered: readonly str
   [['run', 'web:1', '--'], [':']],
 ];
 
-describe('what a shell is offered for the next word', () => {
+describe('shell completion', () => {
   let folder: string;
 
   before(() => {
@@ -61,14 +61,14 @@ describe('what a shell is offered for the next word', () => {
   });
   after(() => rmSync(folder, { recursive: true, force: true }));
 
-  for (const [words, offered] of CASES)
-    it(`skep ${words.join(' ')}`, () => {
+  for (const [words, expected] of CASES)
+    it(`completes: skep ${words.join(' ')}`, () => {
       const environment = { PATH: [folder, process.env.PATH].join(delimiter) };
-      const said = execFileSync('sh', [join(folder, 'complete'), ...words], { env: environment });
-      const lines = String(said).split('\n').slice(0, -1);
+      const output = execFileSync('sh', [join(folder, 'complete'), ...words], { env: environment });
+      const lines = String(output).split('\n').slice(0, -1);
       assert.deepEqual(
         lines.map((line) => line.split('\t')[0]),
-        offered,
+        expected,
       );
     });
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { Command } from 'commander';
 import { wholeProgram } from '../../cli/program.ts';
-import { describeCommands } from '../../cli/reference/main.ts';
+import { describeCommands } from '../../cli/reference/commands-page.ts';
 import { processTerminal } from '../../cli/terminal.ts';
 import { completionTable, FLAG_WORDS } from '../../packaging/description/completion-table.ts';
 import { commandPages } from '../../packaging/description/man-page.ts';
@@ -24,7 +24,7 @@ describe('man pages', () => {
   const pages = commandPages(describeCommands(program()), '1.2.3');
   const [first] = pages;
 
-  it('are one for each command, and a link for each further name', () => {
+  it('exist for each command, with a link for each alias', () => {
     assert.deepEqual(
       pages.map(({ name }) => name),
       ['skep-secret-rm.1', 'skep-secret-remove.1'],
@@ -32,21 +32,21 @@ describe('man pages', () => {
     assert.equal(pages[1]?.text, '.so man1/skep-secret-rm.1\n');
   });
 
-  it('print what troff would take for its own', () => {
+  it('escape characters with a special meaning in troff', () => {
     assert.match(first?.text ?? '', /^\\fB\\-\\-match <C:\\epath>\\fR$/m);
     assert.match(first?.text ?? '', /^\\&\.hidden ones too$/m);
     assert.match(first?.text ?? '', /^even when used by a service$/m);
   });
 });
 
-describe('the words of flags that completions offer', () => {
-  it('are those that the help of each flag names', async () => {
-    const whole = await wholeProgram(processTerminal());
+describe('completions of flag values', () => {
+  it('are mentioned in the help of each flag', async () => {
+    const skep = await wholeProgram(processTerminal());
     const below = (command: Command): readonly Command[] => [command, ...command.commands.flatMap(below)];
     for (const [path, flags] of Object.entries(FLAG_WORDS)) {
       const owner = path
         .split(' ')
-        .reduce<Command | undefined>((at, name) => at?.commands.find((one) => one.name() === name), whole);
+        .reduce<Command | undefined>((at, name) => at?.commands.find((one) => one.name() === name), skep);
       assert.ok(owner !== undefined, path);
       const options = below(owner).flatMap((command) => command.options);
       for (const [flag, words] of Object.entries(flags)) {
@@ -60,8 +60,8 @@ describe('the words of flags that completions offer', () => {
   });
 });
 
-describe('the table of completions', () => {
-  it('has a row for each word that can stand somewhere', () => {
+describe('the completion table', () => {
+  it('has a row for each command, flag and argument, also for aliases', () => {
     const remove = (name: string) => [
       `secret\tcommand\t${name}\t\tRemove secrets`,
       `secret ${name}\tflag\t--force\t\teven when used by a service`,

@@ -14,8 +14,8 @@ async function* source(taskId: string, batches: readonly (readonly number[])[]) 
   for (const batch of batches) yield batch.map((time) => line(taskId, time));
 }
 
-describe('the logs of several tasks', () => {
-  it('become one in the order of their times, with every line once', async () => {
+describe('merged logs of several tasks', () => {
+  it('contain each line once, sorted by time', async () => {
     const gaps = fc.array(fc.array(fc.nat({ max: 5 }), { maxLength: 4 }), { maxLength: 4 });
     await fc.assert(
       fc.asyncProperty(fc.array(gaps, { maxLength: 4 }), async (tasks) => {
@@ -43,19 +43,19 @@ describe('the logs of several tasks', () => {
     );
   });
 
-  it('do not wait for a task that is quiet, while somebody follows', async () => {
-    let speak: () => void = () => undefined;
-    const spoken = new Promise<void>((resolve) => {
-      speak = resolve;
+  it('do not wait for a task without output while they are followed', async () => {
+    let write: () => void = () => undefined;
+    const written = new Promise<void>((resolve) => {
+      write = resolve;
     });
     async function* quiet() {
-      await spoken;
+      await written;
       yield [line('quiet', 1)];
     }
     const found: string[] = [];
     for await (const lines of mergeByTime([quiet(), source('busy', [[2], [3]])], true, systemClock)) {
       found.push(...lines.map(({ taskId, timestampMs }) => `${taskId} ${timestampMs}`));
-      if (found.length === 2) speak();
+      if (found.length === 2) write();
     }
     assert.deepEqual(found, ['busy 2', 'busy 3', 'quiet 1']);
   });

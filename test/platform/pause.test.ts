@@ -5,7 +5,7 @@ import { pause } from '../../platform/system-clock.ts';
 import { createManualClock } from '../manager/dispatcher/cluster-fixture.ts';
 
 describe('a pause', () => {
-  it('lasts as long as it was asked to', async () => {
+  it('lasts for the requested time', async () => {
     const time = createManualClock();
     const seen: string[] = [];
     const paused = pause(time.clock, 100).then(() => seen.push('over'));
@@ -15,7 +15,7 @@ describe('a pause', () => {
     await paused;
   });
 
-  it('ends as soon as the signal says so, and leaves neither a timer nor a listener', async () => {
+  it('ends when its signal is aborted, and leaves neither a timer nor a listener', async () => {
     const timers = new Set<() => void>();
     const clock = {
       nowMs: () => 0,
@@ -24,14 +24,14 @@ describe('a pause', () => {
         return () => void timers.delete(callback);
       },
     };
-    const stop = new AbortController();
-    const paused = pause(clock, 100, stop.signal);
+    const abort = new AbortController();
+    const paused = pause(clock, 100, abort.signal);
     assert.equal(timers.size, 1);
-    stop.abort();
+    abort.abort();
     await paused;
     assert.equal(timers.size, 0);
-    assert.equal(getEventListeners(stop.signal, 'abort').length, 0);
-    await pause(clock, 100, stop.signal);
+    assert.equal(getEventListeners(abort.signal, 'abort').length, 0);
+    await pause(clock, 100, abort.signal);
     assert.equal(timers.size, 0);
   });
 });

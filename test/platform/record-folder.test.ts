@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { readRecordFolder, readRecords, recordPath } from '../../platform/files.ts';
 
 describe('records', () => {
-  it('are read in their order, any number of them, without what is none', async () => {
+  it('are read in order, without missing ones', async () => {
     const names = Array.from({ length: 200 }, (_, place) => `${place}`);
     const read = await readRecords(names, async (name) => (name.endsWith('7') ? null : name));
     assert.deepEqual(
@@ -15,7 +15,7 @@ describe('records', () => {
     );
   });
 
-  it('of a folder come without those that cannot be read, and what a crash left half written goes', async () => {
+  it('are read from a folder, except damaged ones, and temporary files of a crash are removed', async () => {
     const folder = await mkdtemp(join(tmpdir(), 'skep-records-'));
     try {
       await writeFile(recordPath(folder, 'whole'), '{"a":1}');

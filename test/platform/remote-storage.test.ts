@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { fileSystemOf } from '../../platform/remote-storage.ts';
+import { mountOf } from '../../lib/host-check/machine-texts.ts';
 
 const TABLE = [
   '22 1 254:0 / / rw,relatime shared:1 - ext4 /dev/vda rw',
@@ -21,6 +21,6 @@ describe('the file system of a path', () => {
     '/etc': 'ext4',
   };
   for (const [path, type] of Object.entries(cases)) {
-    it(`of ${path} is ${type}`, () => assert.equal(fileSystemOf(TABLE, path), type));
+    it(`of ${path} is ${type}`, () => assert.equal(mountOf(TABLE, path).fileSystem, type));
   }
 });

@@ -11,27 +11,27 @@ import { createFileCalls } from '../sim/world/file-calls.ts';
 
 const text = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? []).toString();
 
-/** Lets `work` find a simulated disk in the place of the machine's. */
+/** Runs `work` with a simulated disk instead of the real one. */
 async function onDisk(machine: Parameters<typeof createFileCalls>[0], work: () => Promise<void>) {
   const calls = files as unknown as Record<string, unknown>;
   const simulated = createFileCalls(machine);
   const real = Object.fromEntries(Object.keys(simulated).map((name) => [name, calls[name]]));
-  const put = (chosen: Readonly<Record<string, unknown>>): void => {
+  const install = (chosen: Readonly<Record<string, unknown>>): void => {
     Object.assign(calls, chosen);
     syncBuiltinESMExports();
   };
-  put(simulated);
+  install(simulated);
   try {
     await work();
   } finally {
-    put(real);
+    install(real);
   }
 }
 
-describe('replacing a file', () => {
+describe('replaceFile', () => {
   const folder = makeFolder();
 
-  it('puts text, bytes and parts in place, for the owner alone, and leaves nothing beside them', async () => {
+  it('writes text, bytes or parts that only the owner can read, without temporary files', async () => {
     const file = join(folder, 'a');
     for (const content of ['café', Buffer.from('café'), [Buffer.from('ca'), Buffer.from('fé')]]) {
       await replaceFile(file, content);
@@ -43,7 +43,7 @@ describe('replacing a file', () => {
     assert.deepEqual(await readdir(folder), ['a']);
   });
 
-  it('passes on neither the content nor the permissions of what a crash left', async () => {
+  it('replaces a temporary file that a crash left, with its content and permissions', async () => {
     const file = join(folder, 'b');
     await writeFile(`${file}.new`, 'half of a much longer tex');
     await chmod(`${file}.new`, 0o644);
@@ -53,15 +53,15 @@ describe('replacing a file', () => {
     await assert.rejects(stat(`${file}.new`), { code: 'ENOENT' });
   });
 
-  it('clears up when it fails', async () => {
-    // A folder in its place cannot be replaced by a file.
+  it('removes the temporary file after an error', async () => {
+    // A file cannot replace a folder.
     const place = join(folder, 'c');
     await mkdir(place);
     await assert.rejects(replaceFile(place, 'text'), { code: 'EISDIR' });
     await assert.rejects(stat(`${place}.new`), { code: 'ENOENT' });
   });
 
-  it('loses nothing and tears nothing when the power fails, and keeps what it said it had done', async () => {
+  it('leaves the complete old or new file after a power failure, and the new one after success', async () => {
     for (let seed = 0; seed < 300; seed++) {
       const chance = createChance(seed);
       const disk = createDisk();
@@ -71,7 +71,7 @@ describe('replacing a file', () => {
       const failing = new Promise<void>((resolve) => {
         cut = resolve;
       });
-      // The sync at which the power fails never ends.
+      // The sync call during the power failure never returns.
       const wait = (): Promise<void> => {
         if (syncsLeft-- > 0) return Promise.resolve();
         cut();

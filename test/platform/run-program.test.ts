@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { runToEnd } from '../../platform/run-program.ts';
 
 describe('a program with a time limit', () => {
-  it('is not waited for when a process that it started goes on', { timeout: 60_000 }, async () => {
+  it('ends after the limit, even if its child keeps running', { timeout: 60_000 }, async () => {
     const script = 'setsid sleep 1000 & echo $!; exec sleep 1000';
     const { signal, stdout } = await runToEnd('sh', ['-c', script], { timeoutMs: 300 });
     process.kill(Number(stdout));

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { SkepError } from '../../lib/errors.ts';
 import { createSlots } from '../../platform/slots.ts';
 
-/** Work that ends when it is told to. */
+/** Creates work that ends when `finish` is called. */
 function makeWork() {
   let finish = () => {};
   const ended = new Promise<void>((resolve) => {
@@ -14,28 +14,28 @@ function makeWork() {
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-describe('places for work', () => {
-  it('are given to so many at once, in the order of asking', async () => {
+describe('slots for parallel work', () => {
+  it('run a limited number of calls at a time, in order', async () => {
     const slots = createSlots(2);
     const works = [0, 1, 2, 3].map(makeWork);
-    const begun: number[] = [];
+    const started: number[] = [];
     const all = works.map((work, index) =>
       slots.run(() => {
-        begun.push(index);
+        started.push(index);
         return work.run();
       }),
     );
     await settle();
-    assert.deepEqual(begun, [0, 1]);
+    assert.deepEqual(started, [0, 1]);
     works[1]?.finish();
     await settle();
-    assert.deepEqual(begun, [0, 1, 2]);
+    assert.deepEqual(started, [0, 1, 2]);
     for (const work of works) work.finish();
     await Promise.all(all);
-    assert.deepEqual(begun, [0, 1, 2, 3]);
+    assert.deepEqual(started, [0, 1, 2, 3]);
   });
 
-  it('are free again after work that failed', async () => {
+  it('are available again after a failure', async () => {
     const slots = createSlots(1);
     await assert.rejects(
       slots.run(() => Promise.reject(new Error('failed'))),
@@ -44,36 +44,36 @@ describe('places for work', () => {
     assert.equal(await slots.run(async () => 'done'), 'done');
   });
 
-  it('are not waited for by who gave up, and stay as many as they were', async () => {
+  it('are not used by cancelled calls, and stay available', async () => {
     const slots = createSlots(1);
     const first = makeWork();
-    const giveUp = new AbortController();
+    const cancellation = new AbortController();
     const seen: string[] = [];
     const running = slots.run(first.run);
     const second = slots.run(async () => void seen.push('second'));
-    const third = slots.run(async () => void seen.push('third'), giveUp.signal);
+    const third = slots.run(async () => void seen.push('third'), cancellation.signal);
     const fourth = slots.run(async () => void seen.push('fourth'));
-    giveUp.abort();
+    cancellation.abort();
     await assert.rejects(third, { code: 'CANCELLED' });
     await settle();
-    assert.deepEqual(seen, [], 'the place is still taken by the first');
+    assert.deepEqual(seen, [], 'the first call still uses the slot');
     first.finish();
     await Promise.all([running, second, fourth]);
     assert.deepEqual(seen, ['second', 'fourth']);
-    assert.equal(await slots.run(async () => 'one is left'), 'one is left');
+    assert.equal(await slots.run(async () => 'available'), 'available');
   });
 
-  it('are refused to who gave up before, for the reason that was given', async () => {
+  it('refuse calls that were cancelled before, with the reason of the cancellation', async () => {
     const slots = createSlots(1);
-    const late = AbortSignal.abort(new SkepError('DEADLINE_EXCEEDED', 'it took too long'));
+    const cancelled = AbortSignal.abort(new SkepError('DEADLINE_EXCEEDED', 'it took too long'));
     await assert.rejects(
-      slots.run(async () => 'done', late),
+      slots.run(async () => 'done', cancelled),
       { code: 'DEADLINE_EXCEEDED', message: 'it took too long' },
     );
     assert.equal(await slots.run(async () => 'done'), 'done');
   });
 
-  it('are not waited for by more than 4,096', async () => {
+  it('have a queue of at most 4,096 calls', async () => {
     const slots = createSlots(1);
     const first = makeWork();
     const running = slots.run(first.run);

@@ -5,8 +5,8 @@ import { describe, it } from 'node:test';
 import { Client, connectivityState, credentials, Server, ServerCredentials } from '@grpc/grpc-js';
 import { closeClient } from '../../proto/rpc.ts';
 
-describe('a client that is closed while it connects', () => {
-  it('lets its connection come about before it ends it', async (test) => {
+describe('closeClient', () => {
+  it('waits for the end of a connection attempt', async (test) => {
     const server = createServer();
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
@@ -19,14 +19,14 @@ describe('a client that is closed while it connects', () => {
     const [socket] = await connected;
     closeClient(client);
     assert.equal(channel.getConnectivityState(false), connectivityState.CONNECTING);
-    // An empty SETTINGS frame is all that a server has to say (RFC 9113).
+    // A server only has to send an empty SETTINGS frame (RFC 9113).
     socket.write(Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]));
     socket.resume();
     await once(socket, 'end');
     assert.equal(channel.getConnectivityState(false), connectivityState.SHUTDOWN);
   });
 
-  it('is closed at once when it does not', async (test) => {
+  it('closes an established connection immediately', async (test) => {
     const server = new Server();
     test.after(() => server.forceShutdown());
     const port = await new Promise<number>((resolve, reject) =>

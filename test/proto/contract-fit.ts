@@ -3,13 +3,13 @@ import type { Shape } from './type-shapes.ts';
 
 const NUMBERS = new Set(['double', 'int64', 'uint64', 'sint64', 'int32', 'uint32', 'sint32']);
 
-/** Where a type and the message that it is sent as differ; empty when each holds what the other does. */
+/** Returns the differences between a type and the message that transmits it. */
 export function differences(contract: Contract, messageName: string, shape: Shape): readonly string[] {
   const message = contract.messages.find(({ name }) => name === messageName);
-  if (message === undefined) return [`${messageName}: no .proto file has it`];
-  // A message without fields is a record that holds nothing.
+  if (message === undefined) return [`${messageName}: no .proto file contains it`];
+  // A message without fields is an empty record.
   if (shape.kind === 'map' && message.fields.length === 0) return [];
-  if (shape.kind !== 'object') return [`${messageName}: the type is no object`];
+  if (shape.kind !== 'object') return [`${messageName}: the type is not an object`];
   const found = [...shape.fields.keys()]
     .filter((name) => message.fields.every((field) => field.name !== name))
     .map((name) => `${messageName}.${name}: the message lacks it, so it is lost on the wire`);
@@ -18,9 +18,9 @@ export function differences(contract: Contract, messageName: string, shape: Shap
     const member = shape.fields.get(field.name);
     if (member === undefined) found.push(`${place}: the type lacks it`);
     else {
-      // The wire cannot tell an empty list from an absent one, so types may leave it out.
+      // Encoding does not distinguish empty and absent lists, so that types may have optional lists.
       if (field.form === 'one' && member.isOptional !== field.isOptional) {
-        found.push(`${place}: optional in the ${field.isOptional ? 'message' : 'type'} alone`);
+        found.push(`${place}: optional only in the ${field.isOptional ? 'message' : 'type'}`);
       }
       found.push(...kindDifferences(contract, field, member.shape, place));
     }
@@ -42,7 +42,7 @@ function kindDifferences(
   const names = contract.enumerations.get(field.type);
   if (names !== undefined) return valueDifferences(names, shape, place);
   if (field.type === 'string') {
-    // The one word that a `kind` always is needs no list.
+    // A `kind` with a constant value needs no list of values.
     const isConstant = shape.kind === 'string' && shape.values.length === 1 && field.values.length === 0;
     return isConstant ? [] : valueDifferences(field.values, shape, place);
   }

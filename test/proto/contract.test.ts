@@ -8,11 +8,11 @@ import { openShapes, type Shape, type ShapeField } from './type-shapes.ts';
 
 const root = repositoryRoot();
 
-describe('the types that are sent as messages, those of lib/domain too', () => {
+describe('the types of messages', () => {
   const reader = openShapes(root);
   after(() => reader.close());
 
-  it('hold what the .proto files say, and nothing else', async () => {
+  it('match the .proto files', async () => {
     const contract = await readContract(path.join(root, 'proto'));
     const shapes = reader.messages();
     assert.deepEqual([...shapes.keys()].sort(), contract.messages.map(({ name }) => name).sort());
@@ -20,11 +20,11 @@ describe('the types that are sent as messages, those of lib/domain too', () => {
     assert.deepEqual([...new Set(found)], []);
   });
 
-  it('are whole where a codec gives each kind its own fields', async () => {
+  it('have all fields if a codec handles each kind separately', async () => {
     const contract = await readContract(path.join(root, 'proto'));
     const item = reader.declared('lib/domain/assignment.ts', 'AssignmentItem');
     assert.deepEqual(differences(contract, 'AssignmentItem', item), [
-      // Of networks and containers of one node, which managers never send.
+      // These fields belong to networks and containers of one node, which managers do not send.
       'AssignmentItem.links: the message lacks it, so it is lost on the wire',
       'AssignmentItem.macAddress: the message lacks it, so it is lost on the wire',
       'AssignmentItem.local: the message lacks it, so it is lost on the wire',
@@ -60,11 +60,11 @@ describe('the comparison of a type with its message', () => {
   const placesWith = (changed: Readonly<Record<string, ShapeField>>): readonly string[] =>
     differences(contract, 'Thing', object({ ...fields, ...changed }));
 
-  it('finds nothing where both say the same', () => {
+  it('finds no differences in equal definitions', () => {
     assert.deepEqual(placesWith({}), []);
   });
 
-  it('finds fields that one side lacks, at any depth', () => {
+  it('finds missing fields at any depth', () => {
     assert.deepEqual(placesWith({ extra: one({ kind: 'number' }) }), [
       'Thing.extra: the message lacks it, so it is lost on the wire',
     ]);
@@ -73,7 +73,7 @@ describe('the comparison of a type with its message', () => {
     ]);
   });
 
-  it('finds other kinds, other values, and what only one side may leave out', () => {
+  it('finds different types, values and optional fields', () => {
     assert.deepEqual(
       placesWith({
         protocol: one({ kind: 'string', values: ['tcp', 'sctp'] }),
@@ -82,7 +82,7 @@ describe('the comparison of a type with its message', () => {
       }),
       [
         'Thing.protocol: tcp, udp in the message, sctp, tcp in the type',
-        'Thing.size: optional in the message alone',
+        'Thing.size: optional only in the message',
         'Thing.size: a number in the message, a string in the type',
         'Thing.state: NEW, OLD in the message, NEW in the type',
       ],

@@ -12,40 +12,40 @@ const errorWith = (causeCount: number) => ({
   causes: Array.from({ length: causeCount }, (_, place) => `cause ${place}`),
 });
 
-describe('a message that is encoded in turns', () => {
-  it('reads like one that is encoded at once, however long its lists are', async () => {
+describe('encodeInTurns', () => {
+  it('has the same result as a normal encoder, with lists of any length', async () => {
     for (const count of [0, 1, 200, 201, 1_234]) {
       const message = errorWith(count);
       assert.deepEqual(codec.decode(await encodeInTurns(codec, message)), message);
     }
   });
 
-  it('leaves turns to others while it is long, and none while it is short', async () => {
+  it('yields to the event loop while it encodes a long message, but not for a short one', async () => {
     for (const [count, turnsBetween] of [
       [10, 0],
       [1_000, 5],
     ] as const) {
       let turns = 0;
       let isOver = false;
-      const look = (): void => {
+      const countTurn = (): void => {
         if (isOver) return;
         turns += 1;
-        setImmediate(look);
+        setImmediate(countTurn);
       };
-      setImmediate(look);
+      setImmediate(countTurn);
       await encodeInTurns(codec, errorWith(count));
       isOver = true;
       assert.equal(turns, turnsBetween);
     }
   });
 
-  it('fails like one that is encoded at once', async () => {
-    const broken = {
+  it('throws the errors of the encoder', async () => {
+    const failing = {
       encode: () => {
         throw new TypeError('no such message');
       },
       decode: () => ({}),
     };
-    await assert.rejects(encodeInTurns(broken, {}), TypeError);
+    await assert.rejects(encodeInTurns(failing, {}), TypeError);
   });
 });

@@ -13,9 +13,9 @@ async function* inPieces(data: Buffer, sizes: readonly number[]): AsyncGenerator
   }
 }
 
-it('messages come out as they went in, in whatever pieces their lines come', async () => {
+it('messages are decoded without a change, regardless of how their lines are divided', async () => {
   const bytes = fc.uint8Array({ maxLength: 9 }).map((all) => Buffer.from(all));
-  // The names and texts that stand for bytes are like any others.
+  // Names and texts can be equal to the marker for bytes.
   const text = fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('$bytes', '{"$bytes":[3]}'));
   const message = fc.record({ data: bytes, parts: fc.array(bytes), labels: fc.dictionary(text, text) });
   await fc.assert(
@@ -36,7 +36,7 @@ it('messages come out as they went in, in whatever pieces their lines come', asy
   );
 });
 
-it('a line that does not end is refused', async () => {
+it('a line without an end is refused', async () => {
   const endless = async function* () {
     for (;;) yield Buffer.alloc(MAX_MESSAGE_BYTES, 'x');
   };

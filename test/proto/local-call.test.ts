@@ -30,7 +30,7 @@ async function inFolder(body: (socketPath: string) => Promise<void>): Promise<vo
   }
 }
 
-/** Runs `body` with a caller of a server that answers so; both are gone afterwards. */
+/** Runs `body` with a client and a server with this handler, and closes both afterwards. */
 function withServer(
   say: Handlers<typeof methods>['say'],
   body: (call: Connected, socketPath: string) => Promise<void>,
@@ -63,8 +63,8 @@ function isError(code: string, message: RegExp): (thrown: unknown) => boolean {
   return (thrown) => thrown instanceof SkepError && thrown.code === code && message.test(thrown.message);
 }
 
-describe('a call of the command line to its daemon', () => {
-  it('is answered, whatever the length of question and answer', () =>
+describe('a local call to the daemon', () => {
+  it('returns the response for messages of any length', () =>
     withServer(
       async (text) => text,
       async (call) => {
@@ -75,7 +75,7 @@ describe('a call of the command line to its daemon', () => {
       },
     ));
 
-  it('streams both ways as well', () =>
+  it('can stream requests or responses', () =>
     withServer(
       async (text) => text,
       async (call) => {
@@ -88,7 +88,7 @@ describe('a call of the command line to its daemon', () => {
       },
     ));
 
-  it('fails with the error that the daemon threw, help and all, however long and in any script', () =>
+  it('fails with the error of the daemon, including its help, with any length and characters', () =>
     withServer(
       async ({ word }) => {
         const cause = new SkepError('FAILED_PRECONDITION', 'no such program', { exitCode: 127 });
@@ -108,7 +108,7 @@ describe('a call of the command line to its daemon', () => {
       },
     ));
 
-  it('fails when the answer cannot be read, or the daemon does not support this call', () =>
+  it('fails if the response is invalid, or if the daemon does not support the call', () =>
     withServer(
       async () => ({ word: 'unreadable' }),
       async (call, socketPath) => {
@@ -121,36 +121,41 @@ describe('a call of the command line to its daemon', () => {
       },
     ));
 
-  it('is given up on both sides when its time is over or its caller says so', async () => {
-    const stopped: string[] = [];
+  it('is cancelled on both sides after its timeout, or by its signal', async () => {
+    const started = new Set<string>();
+    const stopped = new Set<string>();
+    const abort = new AbortController();
     await withServer(
       ({ word }, { signal }) =>
         new Promise(() => {
-          signal.addEventListener('abort', () => stopped.push(word));
+          started.add(word);
+          signal.addEventListener('abort', () => stopped.add(word));
+          if (word === 'given up') abort.abort();
         }),
       async (call) => {
-        await assert.rejects(
-          call.say({ word: 'late' }, { timeoutMs: 500 }),
-          isError('DEADLINE_EXCEEDED', /no answer/),
-        );
-        const abort = new AbortController();
-        const given = assert.rejects(
+        // On a busy machine, the timeout can pass before the call reaches the server.
+        while (!started.has('late')) {
+          await assert.rejects(
+            call.say({ word: 'late' }, { timeoutMs: 500 }),
+            isError('DEADLINE_EXCEEDED', /no answer/),
+          );
+        }
+        const cancelled = assert.rejects(
           call.say({ word: 'given up' }, { signal: abort.signal }),
           isError('CANCELLED', /./),
         );
-        setTimeout(() => abort.abort(), 500);
-        await given;
+        await cancelled;
         await assert.rejects(
           call.say({ word: 'never' }, { signal: abort.signal }),
           isError('CANCELLED', /./),
         );
-        while (stopped.length < 2) await new Promise((resolve) => setTimeout(resolve, 5));
-        assert.deepEqual(stopped, ['late', 'given up']);
+        while (stopped.size < 2) await new Promise((resolve) => setTimeout(resolve, 5));
+        assert.deepEqual([...stopped], ['late', 'given up']);
       },
     );
   });
 
-  it('says so when nobody listens, or somebody who hangs up', () =>
+  it('fails if no daemon is listening, or if the connection is closed', () =>
     inFolder(async (socketPath) => {
       const call = connectLocally<typeof methods>(methods, `unix:${socketPath}`);
       await assert.rejects(call.say(ANYTHING), isError('UNAVAILABLE', /^cannot reach unix:.*ENOENT/));
@@ -162,7 +167,7 @@ describe('a call of the command line to its daemon', () => {
       await new Promise((resolve) => server.close(resolve));
     }));
 
-  it('goes through gRPC when the daemon is of another version', () =>
+  it('uses gRPC if the daemon has another version', () =>
     inFolder(async (socketPath) => {
       const server = new Server();
       const refuse = () => assert.fail('not part of the test');

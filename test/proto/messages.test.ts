@@ -5,8 +5,8 @@ import type { Change } from '../../lib/domain/objects.ts';
 import { assignmentMessageCodec, transactionCodec } from '../../proto/messages.ts';
 import { sampleTask } from '../agent/worker/sample-task.ts';
 
-describe('what goes over the wire and into the log', () => {
-  it('brings a transaction back as it was, absent fields absent', () => {
+describe('messages and log entries', () => {
+  it('contain a transaction without a change, including absent fields', () => {
     const changes: readonly Change[] = [
       {
         kind: 'put',
@@ -27,7 +27,7 @@ describe('what goes over the wire and into the log', () => {
     assert.deepEqual(transactionCodec.decode(transactionCodec.encode(value)), value);
   });
 
-  it('keeps numbers that need more than 32 bits', () => {
+  it('support numbers with more than 32 bits', () => {
     const task = sampleTask();
     const object = {
       ...task,
@@ -39,7 +39,7 @@ describe('what goes over the wire and into the log', () => {
     assert.deepEqual(decoded.changes[0], { kind: 'put', object });
   });
 
-  it('brings every kind of assignment back', () => {
+  it('support every kind of assignment', () => {
     const message: AssignmentMessage = {
       kind: 'incremental',
       appliesTo: '1',

@@ -12,10 +12,10 @@ function roundTrip(object: StoreObject): unknown {
   return change?.kind === 'put' ? change.object : undefined;
 }
 
-describe('what a container takes of its node', () => {
-  it('comes back from the log as it was', () => {
+describe('the host settings of a container', () => {
+  it('are encoded and decoded without a change', () => {
     const rate = [{ path: '/dev/sda', rate: 5e9 }];
-    const asked: Partial<ContainerSpec> = {
+    const options: Partial<ContainerSpec> = {
       privileged: true,
       devices: {
         mappings: [{ pathOnHost: '/dev/a', pathInContainer: '/dev/b', permissions: 'rw' }],
@@ -46,11 +46,11 @@ describe('what a container takes of its node', () => {
         { kind: 'GPU', count: 1 },
       ],
     };
-    const container = { ...task.spec.container, ...asked };
+    const container = { ...task.spec.container, ...options };
     const whole = { ...task, spec: { ...task.spec, container, reservations: { generic } }, assignedGeneric };
     assert.deepEqual(roundTrip(whole), whole);
     assert.deepEqual(roundTrip(task), task);
-    const offering = node('n1', { description: { generic: assignedGeneric } });
-    assert.deepEqual(roundTrip(offering), offering);
+    const nodeWithResources = node('n1', { description: { generic: assignedGeneric } });
+    assert.deepEqual(roundTrip(nodeWithResources), nodeWithResources);
   });
 });

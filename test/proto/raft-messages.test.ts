@@ -39,8 +39,8 @@ const anyMessage: fc.Arbitrary<RaftMessage> = fc.record({
   context: fc.string({ maxLength: 20 }),
 });
 
-describe('a frame of consensus messages', () => {
-  it('is read as it was written, whatever it holds', () => {
+describe('a frame of Raft messages', () => {
+  it('is decoded without a change', () => {
     fc.assert(
       fc.property(fc.array(anyMessage, { maxLength: 4 }), (messages) => {
         const { messages: read } = raftFrameCodec.decode(raftFrameCodec.encode({ messages }));
@@ -49,7 +49,7 @@ describe('a frame of consensus messages', () => {
     );
   });
 
-  it('holds no snapshot', () => {
+  it('cannot contain a snapshot', () => {
     const confState = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
     const [message] = fc.sample(anyMessage, 1);
     assert.ok(message !== undefined);
@@ -58,7 +58,7 @@ describe('a frame of consensus messages', () => {
   });
 });
 
-/** Bytes compare by content, whatever kind of array they came in. */
+/** Returns messages with bytes as lists of numbers, which can be compared. */
 function plain(messages: readonly RaftMessage[]): unknown {
   return messages.map((message) => ({
     ...message,

@@ -21,7 +21,7 @@ async function makeNode(): Promise<{ certificateDer: Uint8Array; keyPem: string 
   return { certificateDer: Buffer.from(base64, 'base64'), keyPem };
 }
 
-describe('a login sealed for a node', () => {
+describe('a registry login that is encrypted for a node', () => {
   let own: Awaited<ReturnType<typeof makeNode>>;
   let other: Awaited<ReturnType<typeof makeNode>>;
   before(async () => {
@@ -30,7 +30,7 @@ describe('a login sealed for a node', () => {
   });
   const unreadable = { code: 'DATA_LOSS', message: /cannot decrypt .* with the key of this node/ };
 
-  it('is read by that node as it was, and says nothing to anybody else', () => {
+  it('can only be decrypted by that node, and contains no readable text', () => {
     const sealed = sealLogin(LOGIN, 't1', own.certificateDer);
     assert.deepEqual(openLogin(sealed, 't1', own.keyPem), LOGIN);
     const text = Buffer.concat([sealed.ephemeralKey, sealed.nonce, sealed.ciphertext]).toString('latin1');
@@ -38,25 +38,25 @@ describe('a login sealed for a node', () => {
     assert.throws(() => openLogin(sealed, 't1', other.keyPem), unreadable);
   });
 
-  it('counts for its task alone', () => {
+  it('is only valid for its task', () => {
     const sealed = sealLogin(LOGIN, 't1', own.certificateDer);
     assert.throws(() => openLogin(sealed, 't2', own.keyPem), unreadable);
   });
 
-  it('is another one each time', () => {
+  it('is different each time', () => {
     const [first, second] = [0, 1].map(() => sealLogin(LOGIN, 't1', own.certificateDer));
     assert.notDeepEqual(first?.ephemeralKey, second?.ephemeralKey);
     assert.notDeepEqual(first?.ciphertext, second?.ciphertext);
   });
 
-  it('is refused with any bit of it turned, or cut short', () => {
+  it('is refused after any change of a bit, or if it is truncated', () => {
     const sealed = sealLogin(LOGIN, 't1', own.certificateDer);
     for (const part of ['ephemeralKey', 'nonce', 'ciphertext'] as const) {
       const whole = sealed[part];
       for (const at of [0, 1, Math.floor(whole.byteLength / 2), whole.byteLength - 1]) {
-        const turned = Uint8Array.from(whole);
-        turned[at] = (turned[at] ?? 0) ^ 1;
-        const changed = { ...sealed, [part]: turned };
+        const flipped = Uint8Array.from(whole);
+        flipped[at] = (flipped[at] ?? 0) ^ 1;
+        const changed = { ...sealed, [part]: flipped };
         assert.throws(() => openLogin(changed, 't1', own.keyPem), unreadable, `${part} ${at}`);
       }
       for (const length of [0, 1, whole.byteLength - 1]) {

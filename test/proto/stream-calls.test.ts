@@ -23,12 +23,12 @@ const noteUnhandled = (reason: unknown): void => void unhandled.push(reason);
 before(() => process.on('unhandledRejection', noteUnhandled));
 after(() => {
   process.off('unhandledRejection', noteUnhandled);
-  assert.deepEqual(unhandled, [], 'a rejection was handled by nobody');
+  assert.deepEqual(unhandled, [], 'a rejection was not handled');
 });
 
 for (const [how, open] of Object.entries(CONNECTS)) {
-  describe(`a call ${how} in which both sides send`, () => {
-    it('carries each side at its own pace', () =>
+  describe(`a bidirectional call ${how}`, () => {
+    it('sends requests and responses independently', () =>
       withServer(
         open,
         {
@@ -45,7 +45,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('can go on with answers after the last request', () =>
+    it('can send responses after the last request', () =>
       withServer(
         open,
         {
@@ -63,7 +63,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('can go on with answers after the handler stopped reading, and lets go of the requests at its end', () =>
+    it('can send responses after the handler stops reading, and closes the requests at its end', () =>
       withServer(
         open,
         {
@@ -82,7 +82,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('lets go of requests that wait for somebody, and says nothing of what they throw then', () =>
+    it('closes waiting requests, and ignores errors that they then throw', () =>
       withServer(
         open,
         {
@@ -99,8 +99,8 @@ for (const [how, open] of Object.entries(CONNECTS)) {
                   fail = reject;
                 }),
               return: async () => {
-                fail(new Error('nobody types any more'));
-                throw new Error('nor can it be closed');
+                fail(new Error('the input has ended'));
+                throw new Error('cannot close the input');
               },
             }),
           };
@@ -108,7 +108,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('fails with the error that the handler threw, help and causes and all, after what it answered', () =>
+    it('sends all responses, and then fails with the error of the handler, including help and cause', () =>
       withServer(
         open,
         {
@@ -136,14 +136,14 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('fails with what its requests threw, and breaks off on the other side', async () => {
+    it('fails with the error of its requests, and is cancelled on the other side', async () => {
       const ended = signalled();
-      const brokenOff = signalled();
+      const cancelled = signalled();
       await withServer(
         open,
         {
           async *talk(requests, { signal }) {
-            signal.addEventListener('abort', brokenOff.signal);
+            signal.addEventListener('abort', cancelled.signal);
             yield 'hello';
             try {
               for await (const _ of requests);
@@ -164,7 +164,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
           await assert.rejects(async () => {
             for await (const _ of call.talk(requests())) isOpen.signal();
           }, /the keyboard is broken/);
-          await Promise.all([ended.promise, brokenOff.promise]);
+          await Promise.all([ended.promise, cancelled.promise]);
         },
       );
     });
@@ -173,7 +173,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       ['reads', true],
       ['waits for its signal', false],
     ] as const) {
-      it(`ends on both sides when the caller's signal says so, while the handler ${doing}`, async () => {
+      it(`is cancelled on both sides by the signal of the caller while the handler ${doing}`, async () => {
         const ended = signalled();
         await withServer(
           open,
@@ -206,7 +206,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       });
     }
 
-    it('ends on both sides when the caller reads no further', async () => {
+    it('ends on both sides when the caller stops reading', async () => {
       const ended = signalled();
       await withServer(
         open,
@@ -227,12 +227,14 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       );
     });
 
-    it('that takes longer than its bound ends on both sides', async () => {
+    it('is cancelled on both sides after its timeout', async () => {
       const ended = signalled();
+      let hasStarted = false;
       await withServer(
         open,
         {
           async *talk(requests) {
+            hasStarted = true;
             try {
               yield* requests;
             } finally {
@@ -241,15 +243,19 @@ for (const [how, open] of Object.entries(CONNECTS)) {
           },
         },
         async (call) => {
-          const { requests, isReleased } = watched(endless);
-          const first = call.talk(requests, { timeoutMs: 100 });
-          await assert.rejects(gather(first), refusal('DEADLINE_EXCEEDED', /no answer/));
-          await Promise.all([ended.promise, isReleased]);
+          // On a busy machine, the timeout can pass before the call reaches the server.
+          while (!hasStarted) {
+            const { requests, isReleased } = watched(endless);
+            const first = call.talk(requests, { timeoutMs: 100 });
+            await assert.rejects(gather(first), refusal('DEADLINE_EXCEEDED', /no answer/));
+            await isReleased;
+          }
+          await ended.promise;
         },
       );
     });
 
-    it('does not take requests that a slow handler has not read', async () => {
+    it('does not read requests much faster than the handler', async () => {
       const goOn = signalled();
       await withServer(
         open,
@@ -268,27 +274,27 @@ for (const [how, open] of Object.entries(CONNECTS)) {
           });
           const answers = gather(call.talk(requests));
           const ahead = await settled(taken);
-          assert.ok(ahead > 0 && ahead < 100, `${ahead} of 500 requests were taken ahead`);
+          assert.ok(ahead > 0 && ahead < 100, `${ahead} of 500 requests were read ahead`);
           goOn.signal();
           assert.deepEqual(await answers, ['hello', '500']);
         },
       );
     });
 
-    it('does not take answers that a slow caller has not read', async () => {
-      let made = 0;
+    it('does not produce responses much faster than the caller reads them', async () => {
+      let produced = 0;
       await withServer(
         open,
         {
           async *talk() {
-            for (; made < 500; made++) yield LARGE;
+            for (; produced < 500; produced++) yield LARGE;
           },
         },
         async (call) => {
           const answers = call.talk(words())[Symbol.asyncIterator]();
           await answers.next();
-          const ahead = await settled(() => made);
-          assert.ok(ahead > 0 && ahead < 100, `${ahead} of 500 answers were made ahead`);
+          const ahead = await settled(() => produced);
+          assert.ok(ahead > 0 && ahead < 100, `${ahead} of 500 answers were produced ahead`);
           let rest = 1;
           while ((await answers.next()).done !== true) rest++;
           assert.equal(rest, 500);
@@ -296,7 +302,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       );
     });
 
-    it('that stands still does not hold others on the same connection back', async () => {
+    it('does not delay others on the same connection if it is blocked', async () => {
       const goOn = signalled();
       await withServer(
         open,
@@ -308,30 +314,30 @@ for (const [how, open] of Object.entries(CONNECTS)) {
           },
         },
         async (call) => {
-          const stuck = Array.from({ length: 8 }, () => {
+          const blocked = Array.from({ length: 8 }, () => {
             const { requests, taken } = watched(endless);
             return { taken, answers: gather(call.talk(requests)) };
           });
-          for (const { taken } of stuck) assert.ok((await settled(taken)) > 0);
+          for (const { taken } of blocked) assert.ok((await settled(taken)) > 0);
           assert.deepEqual(await gather(call.talk(words('small'))), ['done']);
           goOn.signal();
-          for (const { answers } of stuck) assert.deepEqual(await answers, ['done']);
+          for (const { answers } of blocked) assert.deepEqual(await answers, ['done']);
         },
       );
     });
   });
 
   describe(`a call ${how} with a stream of requests`, () => {
-    it('that the caller breaks off does not look complete to the handler', async () => {
+    it('that the caller cancels does not appear complete to the handler', async () => {
       const ended = signalled();
-      const begun = signalled();
+      const started = signalled();
       let count = 0;
       await withServer(
         open,
         {
           send: async (requests) => {
             try {
-              for await (const _ of requests) if (count++ === 0) begun.signal();
+              for await (const _ of requests) if (count++ === 0) started.signal();
               return 'all is there';
             } catch (thrown) {
               refusal('CANCELLED', /the call was cancelled/)(thrown);
@@ -344,7 +350,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
           const abort = new AbortController();
           const requests = async function* () {
             yield 'a';
-            await begun.promise;
+            await started.promise;
             abort.abort();
           };
           await assert.rejects(call.send(requests(), { signal: abort.signal }), refusal('CANCELLED', /./));
@@ -353,7 +359,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       );
     });
 
-    it('whose connection breaks does not look complete to the handler', async () => {
+    it('whose connection is lost does not appear complete to the handler', async () => {
       const ended = signalled();
       await withServer(
         open,
@@ -391,7 +397,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
       );
     });
 
-    it('that is answered early ends at once, and lets go of the requests', () =>
+    it('ends immediately after an early response, and closes the requests', () =>
       withServer(
         open,
         {
@@ -407,7 +413,7 @@ for (const [how, open] of Object.entries(CONNECTS)) {
         },
       ));
 
-    it('fails with what its requests threw', () =>
+    it('fails with the error of its requests', () =>
       withServer(
         open,
         {

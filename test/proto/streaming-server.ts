@@ -8,7 +8,7 @@ import { connectLocally } from '../../proto/local-call.ts';
 import { createLocalServer } from '../../proto/local-server.ts';
 import { bidi, clientStream, connect, type Handlers } from '../../proto/rpc.ts';
 
-/** Messages that are words. */
+/** A codec whose messages are strings. */
 export const text: Codec<string> = {
   encode: (word) => Buffer.from(word),
   decode: (bytes) => Buffer.from(bytes).toString(),
@@ -20,17 +20,17 @@ const methods = {
 type Served = Handlers<typeof methods>;
 type Connected = ReturnType<typeof connect<typeof methods>>['call'];
 
-/** Opens a connection to the server at this address. */
+/** Connects to the server at this address. */
 type Connect = (address: string) => ReturnType<typeof connect<typeof methods>>;
 export const CONNECTS: Readonly<Record<string, Connect>> = {
-  "through gRPC's library": (address) => connect(methods, address, ChannelCredentials.createInsecure()),
-  'of the command line': (address) => ({
+  'with gRPC': (address) => connect(methods, address, ChannelCredentials.createInsecure()),
+  'with the local protocol': (address) => ({
     call: connectLocally<typeof methods>(methods, address),
     close: () => undefined,
   }),
 };
 
-/** Runs `body` with a caller of a server that answers so, and a folder with its `socket`; all are gone afterwards. */
+/** Runs `body` with a client, a server with these handlers, and a folder with its `socket`. Removes all of them afterwards. */
 export async function withServer(
   open: Connect,
   handlers: Partial<Served>,
@@ -52,7 +52,7 @@ export async function withServer(
   }
 }
 
-/** A promise that the test settles. */
+/** Returns a promise, and a function that resolves it. */
 export function signalled(): { readonly promise: Promise<void>; readonly signal: () => void } {
   let signal: () => void = () => undefined;
   const promise = new Promise<void>((resolve) => {
@@ -67,7 +67,7 @@ export async function gather(answers: AsyncIterable<string>): Promise<readonly s
   return all;
 }
 
-/** Requests that say when they were let go of, and how many were taken. */
+/** Returns requests that report when they are closed, and how many were read. */
 export function watched(produce: () => AsyncGenerator<string>) {
   const released = signalled();
   let taken = 0;
@@ -94,7 +94,7 @@ export async function* words(...all: string[]): AsyncGenerator<string> {
   yield* all;
 }
 
-/** Resolves once a number has stayed the same for a while, with that number. */
+/** Returns a number after it has not changed for a while. */
 export async function settled(read: () => number): Promise<number> {
   let last = -1;
   for (let same = 0; same < 10; ) {

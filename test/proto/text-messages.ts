@@ -1,11 +1,11 @@
 import type { Codec } from '../../proto/codec.ts';
 
-/** The message of the tests' own calls. */
+/** The message of calls in tests. */
 export interface Text {
   readonly word: string;
 }
 
-/** Fails to read the word `unreadable`. */
+/** A codec that fails to decode the word `unreadable`. */
 export const textCodec: Codec<Text> = {
   encode: ({ word }) => Buffer.from(word),
   decode: (bytes) => {

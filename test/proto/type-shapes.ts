@@ -1,5 +1,5 @@
 import path from 'node:path';
-// Unstable by name; the version is pinned, and only this test stands on it.
+// This API of the compiler is unstable, but the version is pinned, and only this test uses it.
 import {
   API,
   type Checker,
@@ -9,10 +9,10 @@ import {
   TypeFlags,
 } from 'typescript/unstable/sync';
 
-/** A TypeScript type of plain data, as far as messages can hold it. */
+/** A TypeScript type of plain data, in the form that messages can contain. */
 export type Shape =
   | { readonly kind: 'number' | 'boolean' | 'bytes' }
-  /** Without values, any string. */
+  /** Without values, any string is allowed. */
   | { readonly kind: 'string'; readonly values: readonly string[] }
   | { readonly kind: 'list' | 'map'; readonly item: Shape }
   | { readonly kind: 'object'; readonly fields: ReadonlyMap<string, ShapeField> }
@@ -23,24 +23,24 @@ export interface ShapeField {
   readonly shape: Shape;
 }
 
-/** Gives the shapes of types; `close` ends the compiler behind it. */
+/** Reads the shapes of types. `close` ends the compiler. */
 export interface ShapeReader {
-  /** Of each generated class, what its messages are as plain data. */
+  /** Returns the shape of the messages of each generated class. */
   messages(): ReadonlyMap<string, Shape>;
-  /** Of an exported type, by its module below the root. */
+  /** Returns the shape of an exported type. `file` is relative to the root. */
   declared(file: string, name: string): Shape;
   close(): void;
 }
 
 const CLASSES = 'proto/generated/skep.d.ts';
 
-/** Reads the types of the repository by the compiler's own checker. */
+/** Opens the types of the repository with the TypeScript compiler. */
 export function openShapes(root: string): ShapeReader {
   const config = path.join(root, 'tsconfig.shapes.json');
   const text = JSON.stringify({ extends: './tsconfig.json', files: [CLASSES], include: [] });
   const api = new API({
     cwd: root,
-    // A project of that file and what it imports, which is on no disk: all of the repository takes many seconds.
+    // This virtual project only contains one file and its imports, because the whole repository takes many seconds.
     fs: {
       readFile: (name) => (name === config ? text : undefined),
       fileExists: (name) => (name === config ? true : undefined),
@@ -80,7 +80,7 @@ function propertyType(checker: Checker, type: Type | undefined, name: string): T
   return found;
 }
 
-/** Types stand in many messages, and each question to the compiler takes a while. */
+/** A cache, because many messages contain the same types, and each request to the compiler takes a while. */
 const known = new WeakMap<Type, Shape>();
 
 function shapeOf(checker: Checker, type: Type): Shape {
@@ -121,7 +121,7 @@ function unionShape(checker: Checker, members: readonly Type[]): Shape {
     .reduce(either);
 }
 
-/** Variants of an object are one object, in which what only some of them have is optional. */
+/** Combines the variants of an object. Fields that only some of them have become optional. */
 function either(left: Shape, right: Shape): Shape {
   if (left.kind === 'string' && right.kind === 'string') {
     const isAny = left.values.length === 0 || right.values.length === 0;

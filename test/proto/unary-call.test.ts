@@ -12,7 +12,7 @@ import { ANYTHING, textCodec } from './text-messages.ts';
 const methods = { say: unary('/skep.test.Text/Say', textCodec, textCodec) } as const;
 type Connected = ReturnType<typeof connect<typeof methods>>['call'];
 
-/** Runs `body` with a caller of a server that answers so; both are gone afterwards. */
+/** Runs `body` with a client and a server with this handler, and closes both afterwards. */
 async function withServer(
   say: Handlers<typeof methods>['say'],
   body: (call: Connected) => Promise<void>,
@@ -33,8 +33,8 @@ async function withServer(
   }
 }
 
-describe('a call with one answer', () => {
-  it('comes back with it, each with its own, also when it is empty', () =>
+describe('a unary call', () => {
+  it('returns its own response, which can be empty', () =>
     withServer(
       async ({ word }) => ({ word: word === '' ? '' : `${word}!` }),
       async (call) => {
@@ -47,7 +47,7 @@ describe('a call with one answer', () => {
       },
     ));
 
-  it('brings its headers along', () =>
+  it('can have headers', () =>
     withServer(
       async (_text, { header }) => ({ word: header('skep-colour') ?? 'none' }),
       async (call) => {
@@ -57,7 +57,7 @@ describe('a call with one answer', () => {
       },
     ));
 
-  it('fails with the error that the other side threw, help and all', () =>
+  it('fails with the error of the server, including its help', () =>
     withServer(
       async () => {
         const cause = new SkepError('FAILED_PRECONDITION', 'no such program', { exitCode: 127 });
@@ -74,37 +74,37 @@ describe('a call with one answer', () => {
         }),
     ));
 
-  it('fails when its answer cannot be read', () =>
+  it('fails if the response is invalid', () =>
     withServer(
       async () => ({ word: 'unreadable' }),
       (call) => assert.rejects(call.say(ANYTHING), refusal('INTERNAL', /this is not a text/)),
     ));
 
-  it('that is not answered in time ends, and is given up on the other side', async () => {
+  it('is cancelled on both sides after its timeout', async () => {
     let hasArrived = false;
-    let giveUp: (() => void) | undefined;
-    const givenUp = new Promise<void>((resolve) => {
-      giveUp = resolve;
+    let cancel: (() => void) | undefined;
+    const cancelled = new Promise<void>((resolve) => {
+      cancel = resolve;
     });
     await withServer(
       async (_text, { signal }) => {
         hasArrived = true;
-        if (signal.aborted) giveUp?.();
-        else signal.addEventListener('abort', () => giveUp?.());
-        await givenUp;
+        if (signal.aborted) cancel?.();
+        else signal.addEventListener('abort', () => cancel?.());
+        await cancelled;
         return { word: 'too late' };
       },
       async (call) => {
-        // On a busy machine the time may be over before the call is on its way.
+        // On a busy machine, the timeout can end before the request is sent.
         for (let timeoutMs = 50; !hasArrived; timeoutMs *= 2) {
           await assert.rejects(call.say(ANYTHING, { timeoutMs }), refusal('DEADLINE_EXCEEDED', /no answer/));
         }
-        await givenUp;
+        await cancelled;
       },
     );
   });
 
-  it('ends when its signal says so, also when it said so before', async () => {
+  it('is cancelled by its signal, also if it was aborted before', async () => {
     const abort = new AbortController();
     await withServer(
       () => {
@@ -118,7 +118,7 @@ describe('a call with one answer', () => {
     );
   });
 
-  it('whose connection breaks fails with an error that says it was sent', async () => {
+  it('fails with an error that shows that it was sent if the connection is lost', async () => {
     const server = createHttp2Server().on('stream', ({ session }) => session?.destroy());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -134,7 +134,7 @@ describe('a call with one answer', () => {
     }
   });
 
-  it('to nobody fails with an error that says it was never sent', async () => {
+  it('fails with an error that shows that it was not sent if nothing listens', async () => {
     const { call, close } = connect(methods, '127.0.0.1:1', ChannelCredentials.createInsecure());
     try {
       await assert.rejects(call.say(ANYTHING), (thrown) => {

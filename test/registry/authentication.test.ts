@@ -11,13 +11,13 @@ import { REFRESH_TOKEN, startTokenServer, type TokenServer } from './token-serve
 
 const CREDENTIALS = `${USERNAME}:${PASSWORD}`;
 
-/** A registry tells the actions of a scope in any order. */
-function inOneOrder(scope: string): string {
+/** Sorts the actions of a scope, which registries return in any order. */
+function sortActions(scope: string): string {
   const start = scope.lastIndexOf(':') + 1;
   return scope.slice(0, start) + scope.slice(start).split(',').sort().join(',');
 }
 
-describe('a registry that wants a user and password', { skip: reasonToSkip() }, () => {
+describe('a registry with password authentication', { skip: reasonToSkip() }, () => {
   let registry: TestRegistry;
   let image: SampleImage;
   before(async () => {
@@ -27,14 +27,14 @@ describe('a registry that wants a user and password', { skip: reasonToSkip() }, 
   });
   after(() => registry?.close());
 
-  it('gives an image to who logs in', async (test) => {
+  it('returns an image with valid credentials', async (test) => {
     const client = clientFor(test);
     const call = { login: loginFor(registry.host), signal: forever() };
     const { digest } = await client.manifest(parseReference(`${registry.host}/web:1`), call);
     assert.equal(digest, image.digest);
   });
 
-  it('gives none to others, and the error says how to log in', async (test) => {
+  it('refuses requests without credentials, with a hint about `skep login`', async (test) => {
     const client = clientFor(test);
     await assert.rejects(
       client.manifest(parseReference(`${registry.host}/web:1`), { login: null, signal: forever() }),
@@ -42,7 +42,7 @@ describe('a registry that wants a user and password', { skip: reasonToSkip() }, 
     );
   });
 
-  it('takes a right login and refuses a wrong one', async (test) => {
+  it('accepts a login with the correct password only', async (test) => {
     const client = clientFor(test);
     await client.checkLogin(loginFor(registry.host), forever());
     await assert.rejects(client.checkLogin(loginFor(registry.host, 'wrong'), forever()), {
@@ -52,7 +52,7 @@ describe('a registry that wants a user and password', { skip: reasonToSkip() }, 
   });
 });
 
-describe('a registry that wants tokens', { skip: reasonToSkip() }, () => {
+describe('a registry with token authentication', { skip: reasonToSkip() }, () => {
   let tokens: TokenServer;
   let registry: TestRegistry;
   let proxy: FaultProxy;
@@ -73,7 +73,7 @@ describe('a registry that wants tokens', { skip: reasonToSkip() }, () => {
     await fill(`${registry.host}/team/web:1`, [image], CREDENTIALS);
   });
   beforeEach(() => {
-    tokens.asked.length = 0;
+    tokens.requests.length = 0;
     tokens.lifetimeSeconds = 300;
     proxy.seen.length = 0;
     proxy.decide = () => ({ kind: 'none' });
@@ -84,53 +84,55 @@ describe('a registry that wants tokens', { skip: reasonToSkip() }, () => {
     await tokens?.close();
   });
 
-  const ask = (client: ReturnType<typeof quickClient>, path: string, login: RegistryLogin | null) =>
+  const pull = (client: ReturnType<typeof quickClient>, path: string, login: RegistryLogin | null) =>
     client.manifest(parseReference(`${proxy.host}/${path}`), { login, signal: forever() });
 
-  it('gives what is open to all by a token without a login', async (test) => {
+  it('returns public images with an anonymous token', async (test) => {
     const client = clientFor(test);
-    assert.equal((await ask(client, 'public/web:1', null)).digest, image.digest);
-    assert.deepEqual(tokens.asked, [
+    assert.equal((await pull(client, 'public/web:1', null)).digest, image.digest);
+    assert.deepEqual(tokens.requests, [
       { method: 'GET', scopes: ['repository:public/web:pull'], isKnown: false },
     ]);
   });
 
-  it('is asked with one token as long as that holds, and one request for it serves all', async (test) => {
+  it('gets the same token for parallel and later requests, until it expires', async (test) => {
     const clock = createQuickClock();
     const client = clientFor(test, {}, clock);
     const login = loginFor(proxy.host);
-    await Promise.all([1, 2, 3, 4].map(() => ask(client, 'team/web:1', login)));
-    await ask(client, 'team/web:1', login);
-    assert.equal(tokens.asked.length, 1);
+    await Promise.all([1, 2, 3, 4].map(() => pull(client, 'team/web:1', login)));
+    await pull(client, 'team/web:1', login);
+    assert.equal(tokens.requests.length, 1);
     clock.aheadMs = 299_000;
-    await ask(client, 'team/web:1', login);
-    assert.equal(tokens.asked.length, 2);
+    await pull(client, 'team/web:1', login);
+    assert.equal(tokens.requests.length, 2);
   });
 
-  it('never lends the token of one login to another one', async (test) => {
+  it('does not get the token of another login', async (test) => {
     const client = clientFor(test);
-    await ask(client, 'team/web:1', loginFor(proxy.host));
-    await assert.rejects(ask(client, 'team/web:1', null), { code: 'UNAUTHENTICATED' });
-    await assert.rejects(ask(client, 'team/web:1', loginFor(proxy.host, 'wrong')), {
+    await pull(client, 'team/web:1', loginFor(proxy.host));
+    await assert.rejects(pull(client, 'team/web:1', null), { code: 'UNAUTHENTICATED' });
+    await assert.rejects(pull(client, 'team/web:1', loginFor(proxy.host, 'wrong')), {
       code: 'UNAUTHENTICATED',
       message: /says "incorrect username or password"/,
     });
   });
 
-  it('gets a token by an identity token instead of a password', async (test) => {
+  it('accepts an identity token instead of a password', async (test) => {
     const client = clientFor(test);
-    assert.equal((await ask(client, 'team/web:1', identity())).digest, image.digest);
-    assert.deepEqual(tokens.asked, [{ method: 'POST', scopes: ['repository:team/web:pull'], isKnown: true }]);
+    assert.equal((await pull(client, 'team/web:1', identity())).digest, image.digest);
+    assert.deepEqual(tokens.requests, [
+      { method: 'POST', scopes: ['repository:team/web:pull'], isKnown: true },
+    ]);
     await client.checkLogin(identity(), forever());
     await assert.rejects(client.checkLogin({ ...identity(), identityToken: 'other' }, forever()), {
       code: 'UNAUTHENTICATED',
     });
   });
 
-  it('gets a new token when the registry does not take the old one any more', async (test) => {
+  it('gets a new token after it refuses the previous one', async (test) => {
     const client = clientFor(test);
     const login = loginFor(proxy.host);
-    await ask(client, 'team/web:1', login);
+    await pull(client, 'team/web:1', login);
     let refused = false;
     const challenge = `Bearer realm="${tokens.auth.realm}",service="test-registry",scope="repository:team/web:pull"`;
     proxy.decide = ({ url }) => {
@@ -144,21 +146,21 @@ describe('a registry that wants tokens', { skip: reasonToSkip() }, () => {
     const request = { login, fromByte: 0, signal: forever() };
     const { content } = await client.blob(parseReference(`${proxy.host}/team/web:1`), blob, request);
     assert.deepEqual(await buffer(content), layer.bytes);
-    assert.equal(tokens.asked.length, 2);
+    assert.equal(tokens.requests.length, 2);
   });
 
-  it('is not asked for ever when it takes no token at all', async (test) => {
+  it('gets a limited number of requests if it refuses every token', async (test) => {
     const client = clientFor(test);
     proxy.decide = () => ({
       kind: 'answer',
       status: 401,
       headers: { 'www-authenticate': `Bearer realm="${tokens.auth.realm}",service="test-registry"` },
     });
-    await assert.rejects(ask(client, 'team/web:1', loginFor(proxy.host)), { code: 'UNAUTHENTICATED' });
+    await assert.rejects(pull(client, 'team/web:1', loginFor(proxy.host)), { code: 'UNAUTHENTICATED' });
     assert.ok(proxy.seen.length <= 3);
   });
 
-  it('asks to write only for a push, and to read the other repository for a mount', async (test) => {
+  it('gets tokens with write access for pushes, and with read access to the source of a mounted blob', async (test) => {
     const client = clientFor(test);
     const [layer] = image.layers;
     assert.ok(layer);
@@ -166,20 +168,20 @@ describe('a registry that wants tokens', { skip: reasonToSkip() }, () => {
     const call = { login: loginFor(proxy.host), signal: forever() };
     assert.equal(await client.mountBlob(reference, layer.digest, { ...call, from: 'team/web' }), true);
     assert.deepEqual(
-      new Set(tokens.asked.at(-1)?.scopes.map(inOneOrder)),
+      new Set(tokens.requests.at(-1)?.scopes.map(sortActions)),
       new Set(['repository:team/other:pull,push', 'repository:team/web:pull']),
     );
     assert.equal(await client.hasBlob(reference, layer.digest, call), true);
   });
 
-  it('does not get a login by a token server that would be asked without encryption', async (test) => {
+  it('gets no credentials through a token server without encryption', async (test) => {
     const client = clientFor(test);
     proxy.decide = () => ({
       kind: 'answer',
       status: 401,
       headers: { 'www-authenticate': 'Bearer realm="http://tokens.example/token"' },
     });
-    await assert.rejects(ask(client, 'team/web:1', loginFor(proxy.host)), {
+    await assert.rejects(pull(client, 'team/web:1', loginFor(proxy.host)), {
       code: 'FAILED_PRECONDITION',
       message: /unencrypted connection to .*tokens\.example/,
     });

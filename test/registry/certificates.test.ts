@@ -47,7 +47,7 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
       stdio: 'ignore',
     });
     const [key, cert] = [readFileSync(keyPath), readFileSync(certificatePath)];
-    // The one certificate serves both sides, and is its own authority.
+    // The server and the client use the same self-signed certificate.
     const server = createServer(
       { key, cert, ca: cert, requestCert: true, rejectUnauthorized: false },
       (request, response) => {
@@ -80,15 +80,15 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
       const socket = connect({ port, host: '127.0.0.1', servername: 'registry.example', secureContext });
       socket.on('error', (error: NodeJS.ErrnoException) => reject(error));
       socket.on('secureConnect', () => socket.end('GET / HTTP/1.0\r\n\r\n'));
-      let said = '';
+      let output = '';
       socket.on('data', (piece) => {
-        said += String(piece);
+        output += String(piece);
       });
-      socket.on('end', () => resolve(said.split('\r\n\r\n')[1] ?? ''));
+      socket.on('end', () => resolve(output.split('\r\n\r\n')[1] ?? ''));
     });
   }
 
-  it('are trusted when their authority lies in a folder of the host', async () => {
+  it('are trusted if the folder of the host contains their authority', async () => {
     assert.equal(await handshake(['docker']), 'unknown');
   });
 
@@ -96,23 +96,23 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
     await assert.rejects(handshake(['skep']), { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' });
   });
 
-  it('are shown to the registry from any of the folders', async () => {
+  it('of clients are read from all folders', async () => {
     assert.equal(await handshake(['docker', 'skep', 'missing']), 'known');
   });
 
-  it('are read as Windows saves text', async () => {
-    const marked = (name: string) => {
+  it('can be UTF-16 files with Windows line endings', async () => {
+    const windowsText = (name: string) => {
       const text = readFileSync(join(folder, name), 'utf8').replaceAll('\n', '\r\n');
       return Buffer.from(`\uFEFF${text}`, 'utf16le');
     };
     mkdirSync(join(folder, 'windows', HOST), { recursive: true });
-    writeFileSync(join(folder, 'windows', HOST, 'ca.crt'), marked('certificate.pem'));
-    writeFileSync(join(folder, 'windows', HOST, 'client.cert'), marked('certificate.pem'));
-    writeFileSync(join(folder, 'windows', HOST, 'client.key'), marked('key.pem'));
+    writeFileSync(join(folder, 'windows', HOST, 'ca.crt'), windowsText('certificate.pem'));
+    writeFileSync(join(folder, 'windows', HOST, 'client.cert'), windowsText('certificate.pem'));
+    writeFileSync(join(folder, 'windows', HOST, 'client.key'), windowsText('key.pem'));
     assert.equal(await handshake(['windows']), 'known');
   });
 
-  it('without their key are an error that names the file', async () => {
+  it('of clients cause an error with the file name if their key is missing or invalid', async () => {
     const host = 'half.example';
     mkdirSync(join(folder, 'skep', host));
     writeFileSync(join(folder, 'skep', host, 'client.cert'), 'x');
@@ -127,7 +127,7 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
     });
   });
 
-  it('of this machine need no authority, as with Docker', async (test) => {
+  it('of registries on this machine are not verified, as with Docker', async (test) => {
     const client = clientFor(test);
     const call = { login: null, signal: forever() };
     const reference = parseReference(`127.0.0.1:${port}/web:1`);
@@ -136,7 +136,7 @@ describe('the certificates of a registry', { skip: reasonToSkip() }, () => {
   });
 });
 
-it('the authorities of the machine are those of the first file that there is', async () => {
+it('the authorities of the machine are read from the first existing file', async () => {
   const folder = makeFolder();
   const [none, first, second] = ['none', 'first', 'second'].map((name) => join(folder, name));
   assert.ok(none !== undefined && first !== undefined && second !== undefined);

@@ -5,7 +5,7 @@ import { chooseChallenge, parseChallenges } from '../../registry/core/token-plan
 import { refusalOf } from '../harness/refusal.ts';
 
 describe('WWW-Authenticate', () => {
-  it('gives the parameters of a token challenge', () => {
+  it('contains the parameters of a token challenge', () => {
     const header =
       'Bearer realm="https://auth.example/token",service="registry.example",scope="repository:a/b:pull,push"';
     assert.deepEqual(parseChallenges(header), [
@@ -20,7 +20,7 @@ describe('WWW-Authenticate', () => {
     ]);
   });
 
-  it('holds several challenges, with and without parameters', () => {
+  it('can contain several challenges, with and without parameters', () => {
     const header = 'Negotiate, Basic realm="a, \\"b\\" = c" , charset=UTF-8, NTLM abc==, BEARER Realm = x';
     assert.deepEqual(parseChallenges(header), [
       { scheme: 'negotiate', parameters: {} },
@@ -30,22 +30,22 @@ describe('WWW-Authenticate', () => {
     ]);
   });
 
-  it('is answered by a token where that is offered, else by a password', () => {
+  it('selects token authentication if it is available, and otherwise a password', () => {
     assert.equal(chooseChallenge(parseChallenges('Basic realm=a, Bearer realm=b'))?.scheme, 'bearer');
     assert.equal(chooseChallenge(parseChallenges('Digest realm=a, Basic realm=b'))?.scheme, 'basic');
     assert.equal(chooseChallenge(parseChallenges('Digest realm=a')), null);
   });
 
-  it('keeps the first of two parameters of one name', () => {
+  it('uses the first of two parameters with the same name', () => {
     assert.equal(parseChallenges('Bearer realm=a, realm=b')[0]?.parameters.realm, 'a');
   });
 
-  it('is refused when a quoted text does not end, or when it is too long', () => {
+  it('is refused if a quotation mark is missing, or if it is too long', () => {
     assert.throws(() => parseChallenges('Basic realm="a'), { code: 'UNAUTHENTICATED' });
     assert.throws(() => parseChallenges(`Basic realm="${'a'.repeat(9000)}"`), { code: 'UNAUTHENTICATED' });
   });
 
-  it('never ends in another error, whatever it holds', () => {
+  it('causes no unexpected errors with random content', () => {
     const word = fc.constantFrom('Basic', 'Bearer', 'realm', '=', '"', '\\', ',', ' ', 'x==', '\t', '(', 'é');
     const text = fc.oneof(
       fc.array(word, { maxLength: 30 }).map((words) => words.join('')),

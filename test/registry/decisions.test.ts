@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { checkRegistrySettings, endpointsOf, isInsecure, trustOf } from '../../registry/core/endpoints.ts';
-import { isSentOn, nextTagPage, overSameTls, redirectTarget } from '../../registry/core/redirect.ts';
-import { errorOfAnswer, wordsOf } from '../../registry/core/registry-errors.ts';
+import { keepsMethod, keepTls, nextPage, redirectTarget } from '../../registry/core/redirect.ts';
+import { errorOfAnswer, messageOf } from '../../registry/core/registry-errors.ts';
 import { afterFailure, afterStatus, pauseMs, retryAfterMs } from '../../registry/core/retry-plan.ts';
 import { parseChallenges, parseToken, planTokenRequest } from '../../registry/core/token-plan.ts';
 import { loginFor, NO_SETTINGS } from './quick-client.ts';
 
-describe('where a registry is asked', () => {
-  it('is over TLS alone, unless it is this machine or one that was named', () => {
+describe('the address of a registry', () => {
+  it('uses verified TLS, except for this machine and insecure registries', () => {
     assert.deepEqual(endpointsOf('registry.example:5000', NO_SETTINGS, 'read'), [
       { base: 'https://registry.example:5000', trust: 'checked', isMirror: false },
     ]);
@@ -25,7 +25,7 @@ describe('where a registry is asked', () => {
     for (const host of secure) assert.ok(!isInsecure(host, settings), host);
   });
 
-  it('has mirrors for docker.io, which nothing is pushed to', () => {
+  it('can be a mirror of docker.io, but not for a push', () => {
     const settings = { ...NO_SETTINGS, mirrors: ['https://mirror.example/cache/'] };
     const bases = (domain: string, purpose: 'read' | 'write') =>
       endpointsOf(domain, settings, purpose).map(({ base }) => base);
@@ -37,13 +37,13 @@ describe('where a registry is asked', () => {
     assert.deepEqual(bases('other.example', 'read'), ['https://other.example']);
   });
 
-  it('refuses plain HTTP that nobody allowed', () => {
+  it('can only use plain HTTP if the registry is insecure', () => {
     assert.throws(() => trustOf(new URL('http://a.example/'), NO_SETTINGS), { code: 'FAILED_PRECONDITION' });
     assert.equal(trustOf(new URL('https://a.example/'), NO_SETTINGS), 'checked');
     assert.throws(() => checkRegistrySettings({ ...NO_SETTINGS, mirrors: ['http://a.example'] }));
   });
 
-  it('is checked when the daemon starts', () => {
+  it('is validated in the settings', () => {
     const bad = [
       { insecure: ['https://a'] },
       { insecure: ['a b'] },
@@ -63,8 +63,8 @@ describe('where a registry is asked', () => {
   });
 });
 
-describe('a registry at an IPv6 address', () => {
-  it('is the one that was named, whichever way it is written', () => {
+describe('an insecure registry', () => {
+  it('can have an IPv6 address, written in different forms', () => {
     const settings = { ...NO_SETTINGS, insecure: ['[fd00:0::5]:5000', 'fd01::/16', 'fd02::7', '[fd02::8]'] };
     checkRegistrySettings(settings);
     for (const host of [
@@ -89,17 +89,17 @@ describe('a registry at an IPv6 address', () => {
     assert.equal(endpointsOf('[fd03::1]:5000', settings, 'read')[0]?.base, 'https://[fd03::1]:5000');
   });
 
-  it('is insecure at the usual port, too, when that was written', () => {
+  it('can have an explicit default port', () => {
     const settings = { ...NO_SETTINGS, insecure: ['a.example:443', 'b.example:80'] };
     assert.equal(trustOf(new URL('https://a.example/v2/'), settings), 'unchecked');
     assert.equal(trustOf(new URL('http://b.example/v2/'), settings), 'plain');
   });
 });
 
-describe('the next page of a list of tags', () => {
+describe('the link to the next page of tags', () => {
   const from = new URL('https://registry.example/v2/web/tags/list?n=2');
   const next = '/v2/web/tags/list?last=b&n=2';
-  it('is asked of the same registry, whatever the link calls it', () => {
+  it('always leads to the same registry', () => {
     const links = [
       `<${next}>; rel="next"`,
       `<${next}>;rel=next`,
@@ -110,10 +110,10 @@ describe('the next page of a list of tags', () => {
       '<?last=b&n=2>; rel="next"',
       '<list?last=b&n=2>; rel="next"',
     ];
-    for (const link of links) assert.equal(nextTagPage(link, from), next, link);
+    for (const link of links) assert.equal(nextPage(link, from), next, link);
   });
 
-  it('is none without a link, with another relation, and when it is the same page', () => {
+  it('is ignored if it is empty, has another relation, or leads to the same page', () => {
     const links = [
       undefined,
       '',
@@ -122,34 +122,34 @@ describe('the next page of a list of tags', () => {
       '<http://[>; rel="next"',
       `<${from}>; rel=next`,
     ];
-    for (const link of links) assert.equal(nextTagPage(link, from), null, String(link));
+    for (const link of links) assert.equal(nextPage(link, from), null, String(link));
   });
 });
 
 describe('a redirect', () => {
   const from = new URL('https://registry.example/v2/a');
-  it('leads to its address, also a relative one', () => {
+  it('can have an absolute or relative address', () => {
     assert.equal(redirectTarget(from, '/b?c=d').href, 'https://registry.example/b?c=d');
     assert.equal(redirectTarget(from, 'https://cdn.example/x').host, 'cdn.example');
   });
-  it('keeps to TLS on the same host, whose registry may not know of it', () => {
+  it('keeps TLS on the same host, even if the registry returns an http address', () => {
     for (const location of ['http://registry.example/b', 'http://registry.example:80/b']) {
       assert.equal(redirectTarget(from, location).href, 'https://registry.example/b');
     }
-    const named = (text: string) => overSameTls(from, new URL(text)).href;
-    assert.equal(named('http://registry.example/token?a=b'), 'https://registry.example/token?a=b');
+    const withTls = (text: string) => keepTls(from, new URL(text)).href;
+    assert.equal(withTls('http://registry.example/token?a=b'), 'https://registry.example/token?a=b');
     for (const text of ['http://tokens.example/', 'http://registry.example:81/'])
-      assert.equal(named(text), text);
+      assert.equal(withTls(text), text);
     const other = new URL('https://registry.example:5000/v2/a');
     assert.equal(redirectTarget(other, 'http://registry.example:5000/b').port, '5000');
   });
-  it('takes a look anywhere, and what writes by 307 and 308 alone', () => {
-    const sentOn = (method: string) =>
-      [301, 302, 303, 307, 308, 200].filter((status) => isSentOn(status, method));
-    assert.deepEqual(sentOn('GET'), [301, 302, 303, 307, 308]);
-    for (const method of ['POST', 'PUT', 'PATCH']) assert.deepEqual(sentOn(method), [307, 308]);
+  it('is followed by GET requests, but by other requests only with status 307 and 308', () => {
+    const followed = (method: string) =>
+      [301, 302, 303, 307, 308, 200].filter((status) => keepsMethod(status, method));
+    assert.deepEqual(followed('GET'), [301, 302, 303, 307, 308]);
+    for (const method of ['POST', 'PUT', 'PATCH']) assert.deepEqual(followed(method), [307, 308]);
   });
-  it('is refused without encryption, without an address, to another protocol, and with a password', () => {
+  it('is refused with an unencrypted, missing or unsupported address, or with a password', () => {
     const bad = [
       'http://cdn.example/',
       'http://registry.example:8080/',
@@ -166,8 +166,8 @@ describe('a redirect', () => {
   });
 });
 
-describe('another try', () => {
-  it('comes after what Retry-After says, in seconds or as a date', () => {
+describe('a retry', () => {
+  it('waits for the duration or date in Retry-After', () => {
     const nowMs = Date.parse('2026-01-01T00:00:00Z');
     assert.equal(retryAfterMs('30', nowMs, Date.parse), 30_000);
     assert.equal(retryAfterMs('Thu, 01 Jan 2026 00:00:10 GMT', nowMs, Date.parse), 10_000);
@@ -176,7 +176,7 @@ describe('another try', () => {
       assert.equal(retryAfterMs(text, nowMs, Date.parse), null, text);
   });
 
-  it('is made for what passes, five times at most, and not after more than a minute', () => {
+  it('follows temporary errors, up to five times, if the registry does not request more than a minute', () => {
     const answer = { retryAfterMs: null, attempt: 1, fraction: 0 };
     for (const status of [429, 500, 502, 503, 504]) assert.equal(afterStatus(status, answer).kind, 'retry');
     for (const status of [400, 401, 403, 404, 405, 501])
@@ -189,7 +189,7 @@ describe('another try', () => {
     });
   });
 
-  it('comes later each time, within bounds', () => {
+  it('has an increasing delay with a limit', () => {
     assert.deepEqual(
       [1, 2, 3, 9].map((attempt) => pauseMs(attempt, 0)),
       [250, 500, 1000, 5000],
@@ -200,7 +200,7 @@ describe('another try', () => {
     );
   });
 
-  it('is not made for names and certificates that are wrong', () => {
+  it('does not follow errors of host names and certificates', () => {
     for (const code of [
       'ENOTFOUND',
       'ETIMEOUT',
@@ -220,7 +220,7 @@ describe('a token', () => {
   );
   const want = { scopes: ['repository:a:pull'], extraScopes: ['repository:b:pull'], login: null };
 
-  it('is asked for with the scopes of the registry, and those it cannot know', () => {
+  it('is requested with the scopes of the registry and additional scopes', () => {
     assert.ok(challenge);
     const { url, method, headers } = planTokenRequest(challenge, want);
     const { searchParams } = new URL(url);
@@ -230,14 +230,14 @@ describe('a token', () => {
     assert.deepEqual(headers, {});
   });
 
-  it('is asked for with the password in UTF-8, in a header only', () => {
+  it('is requested with the password in a header, encoded as UTF-8', () => {
     assert.ok(challenge);
     const { url, headers } = planTokenRequest(challenge, { ...want, login: loginFor('a', 'pä') });
     assert.equal(headers.authorization, `Basic ${Buffer.from('bob:pä').toString('base64')}`);
     assert.ok(!url.includes('p%C3%A4'));
   });
 
-  it('is used for most of its life, and a minute when that is unsaid', () => {
+  it('is used for 80% of its lifetime, which is a minute by default', () => {
     const read = (document: unknown) => parseToken(Buffer.from(JSON.stringify(document)), 'auth.example');
     assert.deepEqual(read({ token: 'abc', expires_in: 300 }), { value: 'abc', usableMs: 240_000 });
     assert.deepEqual(read({ access_token: 'abc' }), { value: 'abc', usableMs: 48_000 });
@@ -246,21 +246,21 @@ describe('a token', () => {
   });
 });
 
-describe('an error of a registry', () => {
-  it('is one line of printable characters in its own words', () => {
+describe('an error message of a registry', () => {
+  it('is reduced to one line of printable characters', () => {
     const body = Buffer.from(
       '{"errors":[{"code":"DENIED","message":"no\\n\\u001b[31m access","detail":"x"}]}',
     );
-    assert.equal(wordsOf(body), 'no [31m access: x');
-    assert.equal(wordsOf(Buffer.from('<html>')), '');
-    assert.equal(wordsOf(Buffer.from('{"errors":[null,7]}')), '');
-    assert.ok(wordsOf(Buffer.from(JSON.stringify({ message: 'x'.repeat(5000) }))).length < 300);
+    assert.equal(messageOf(body), 'no [31m access: x');
+    assert.equal(messageOf(Buffer.from('<html>')), '');
+    assert.equal(messageOf(Buffer.from('{"errors":[null,7]}')), '');
+    assert.ok(messageOf(Buffer.from(JSON.stringify({ message: 'x'.repeat(5000) }))).length < 300);
   });
 
-  it('has a code by its status, and says what would help', () => {
-    const question = { what: 'give web:1', registry: 'r.example', hasLogin: false };
+  it('becomes an error with a code and a solution', () => {
+    const context = { what: 'give web:1', registry: 'r.example', hasLogin: false };
     const of = (status: number) =>
-      errorOfAnswer({ status, body: new Uint8Array(), retryAfterMs: null }, question);
+      errorOfAnswer({ status, body: new Uint8Array(), retryAfterMs: null }, context);
     assert.deepEqual(
       [401, 403, 404, 413, 429, 500, 400].map((status) => of(status).code),
       [

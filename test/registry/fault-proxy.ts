@@ -13,36 +13,36 @@ export interface SeenRequest {
   readonly headers: IncomingHttpHeaders;
 }
 
-/** What goes wrong with an answer of the registry behind. */
+/** A fault in the response of the registry. */
 export type Fault =
   | { readonly kind: 'none' }
-  /** The connection breaks after so many bytes of the body. */
+  /** Closes the connection after this number of bytes of the body. */
   | { readonly kind: 'cut'; readonly afterBytes: number }
-  /** The byte at this place is another one. */
+  /** Changes the byte at this position. */
   | { readonly kind: 'corrupt'; readonly atByte: number }
-  /** Nothing more comes after so many bytes, and the connection stays. */
+  /** Stops sending after this number of bytes, but keeps the connection open. */
   | { readonly kind: 'stall'; readonly afterBytes: number }
-  /** After so many bytes, one comes every twentieth of a second. */
+  /** Sends only one byte every 50 ms after this number of bytes. */
   | { readonly kind: 'drip'; readonly afterBytes: number }
-  /** As from a registry that knows no parts of blobs. */
+  /** Behaves like a registry that does not support ranges. */
   | { readonly kind: 'ignoreRange' }
-  /** The registry behind is not asked. */
+  /** Responds without a request to the registry. */
   | {
       readonly kind: 'answer';
       readonly status: number;
       readonly headers?: Readonly<Record<string, string>>;
       readonly body?: string;
     }
-  /** The connection breaks once so many bytes of the request were passed on. */
+  /** Closes the connection after this number of bytes of the request. */
   | { readonly kind: 'cutRequest'; readonly afterBytes: number };
 
 export interface FaultProxy {
   readonly host: string;
   readonly seen: SeenRequest[];
-  /** Asked for every request. */
+  /** Selects the fault of each request. */
   decide: (request: SeenRequest) => Fault;
   close(): Promise<void>;
-  /** Spoils nothing from now on, and forgets what it has seen. */
+  /** Disables faults, and clears the list of requests. */
   reset(): void;
 }
 
@@ -76,40 +76,40 @@ async function sendBody(answer: IncomingMessage, response: ServerResponse, fault
   response.end();
 }
 
-function pass(upstream: string, request: IncomingMessage, response: ServerResponse, fault: Fault): void {
+function forward(upstream: string, request: IncomingMessage, response: ServerResponse, fault: Fault): void {
   const [hostname = '', port = ''] = upstream.split(':');
   const { range: _, ...others } = request.headers;
   const headers = fault.kind === 'ignoreRange' ? others : request.headers;
-  const passed = httpRequest(
+  const forwarded = httpRequest(
     { hostname, port, method: request.method, path: request.url, headers, agent: false },
     (answer) => {
       response.writeHead(answer.statusCode ?? 500, answer.headers);
       sendBody(answer, response, fault).catch(() => response.destroy());
     },
   );
-  passed.on('error', () => response.destroy());
+  forwarded.on('error', () => response.destroy());
   if (fault.kind !== 'cutRequest') {
-    request.pipe(passed);
+    request.pipe(forwarded);
     return;
   }
   let received = 0;
   request.on('data', (piece: Buffer) => {
-    passed.write(piece);
+    forwarded.write(piece);
     received += piece.length;
     if (received >= fault.afterBytes) {
       request.destroy();
-      passed.destroy();
+      forwarded.destroy();
     }
   });
 }
 
-/** A server between client and registry that shows what was asked and spoils what is answered. */
+/** Starts a proxy for a registry that records requests and adds faults to responses. */
 export async function startFaultProxy(upstream: string): Promise<FaultProxy> {
   const server = createServer((request, response) => {
     const seen = { method: request.method ?? '', url: request.url ?? '', headers: request.headers };
     proxy.seen.push(seen);
     const fault = proxy.decide(seen);
-    if (fault.kind !== 'answer') return pass(upstream, request, response, fault);
+    if (fault.kind !== 'answer') return forward(upstream, request, response, fault);
     response.writeHead(fault.status, fault.headers);
     response.end(fault.body ?? '');
   });

@@ -53,7 +53,7 @@ function platform(text: string) {
 }
 
 describe('a manifest', () => {
-  it('of an image gives its configuration and layers', () => {
+  it('of an image contains its configuration and layers', () => {
     const manifest = parseManifest(bytesOf(IMAGE), OCI_MANIFEST, 'web:1');
     assert.equal(manifest.kind, 'image');
     assert.deepEqual(manifest.kind === 'image' && manifest.layers, [
@@ -61,12 +61,12 @@ describe('a manifest', () => {
     ]);
   });
 
-  it('that is an index gives its platforms', () => {
+  it('can be an index of platforms', () => {
     const manifest = parseManifest(bytesOf(INDEX), `${OCI_INDEX}; charset=utf-8`, 'web:1');
     assert.deepEqual(manifest.kind === 'index' && manifest.entries[0]?.platform, platform('linux/arm/v7'));
   });
 
-  it('is read by its own word when the registry says nothing, or something general', () => {
+  it('is identified by its content if the registry returns no specific media type', () => {
     for (const mediaType of ['', 'text/plain', 'application/json']) {
       assert.equal(parseManifest(bytesOf(IMAGE), mediaType, 'x').kind, 'image');
       assert.equal(parseManifest(bytesOf(INDEX), mediaType, 'x').kind, 'index');
@@ -83,17 +83,17 @@ describe('a manifest', () => {
       'application/vnd.docker.distribution.manifest.v1+prettyjws',
       /schema 1/,
     ],
-    ['that contradicts its registry', IMAGE, DOCKER_MANIFEST, /but the registry sent it as/],
+    ['with a wrong media type', IMAGE, DOCKER_MANIFEST, /but the registry sent it as/],
     [
-      'that is two things at once',
+      'with both layers and platforms',
       { ...IMAGE, mediaType: '', manifests: [] },
       OCI_MANIFEST,
       /both an image and an index/,
     ],
-    ['that is no JSON', '{', OCI_MANIFEST, /not valid JSON/],
+    ['that is not JSON', '{', OCI_MANIFEST, /not valid JSON/],
     ['of another kind', { mediaType: 'application/x-thing' }, 'application/x-thing', /not an image/],
     [
-      'with another hash',
+      'with another hash algorithm',
       { ...IMAGE, config: { digest: 'sha512:00', size: 1 } },
       OCI_MANIFEST,
       /expected sha256/,
@@ -121,7 +121,7 @@ describe('a manifest', () => {
     });
   }
 
-  it('may have layers that its maker keeps elsewhere, and none that nobody could unpack', () => {
+  it('can have non-distributable layers, but no layers of an unsupported type', () => {
     const layerOf = (mediaType: string) => [{ mediaType, digest: digestOf('a'), sizeBytes: 1 }];
     for (const mediaType of [
       'application/vnd.docker.image.rootfs.foreign.diff.tar.gzip',
@@ -135,7 +135,7 @@ describe('a manifest', () => {
     assert.throws(() => requireUsableLayers(chart, 'web:1'), { message: /unsupported media type/ });
   });
 
-  it('never ends in another error, however its bytes are changed', () => {
+  it('causes no unexpected errors after random changes', () => {
     const corpus = [IMAGE, INDEX].map((document) => JSON.stringify(document));
     const change = fc.tuple(
       fc.nat(400),
@@ -145,7 +145,7 @@ describe('a manifest', () => {
     fc.assert(
       fc.property(fc.constantFrom(...corpus), fc.array(change, { maxLength: 3 }), (text, changes) => {
         const changed = changes.reduce(
-          (before, [at, length, put]) => before.slice(0, at) + put + before.slice(at + length),
+          (before, [at, length, inserted]) => before.slice(0, at) + inserted + before.slice(at + length),
           text,
         );
         for (const mediaType of [OCI_MANIFEST, OCI_INDEX, DOCKER_INDEX, '']) {
@@ -157,7 +157,7 @@ describe('a manifest', () => {
   });
 });
 
-describe('the platform of an index', () => {
+describe('the image for a platform', () => {
   const entries = [
     entry('1', 'linux/amd64'),
     entry('2', 'linux/arm/v6'),
@@ -168,13 +168,13 @@ describe('the platform of an index', () => {
   ];
   const chosen = (wanted: string) => choosePlatform(entries, platform(wanted), 'web:1').digest;
 
-  it('is chosen by system, architecture and variant', () => {
+  it('has the same system, architecture and variant', () => {
     assert.equal(chosen('linux/amd64'), digestOf('1'));
     assert.equal(chosen('linux/arm/v5'), digestOf('3'));
     assert.equal(chosen('linux/arm64'), digestOf('4'));
   });
 
-  it('is the best older variant where its own is missing, never a newer one', () => {
+  it('can have an older variant, but not a newer one', () => {
     assert.equal(chosen('linux/arm/v7'), digestOf('2'));
     assert.throws(() => choosePlatform([entry('1', 'linux/arm/v7')], platform('linux/arm/v6'), 'x'), {
       code: 'NOT_FOUND',
@@ -184,7 +184,7 @@ describe('the platform of an index', () => {
     });
   });
 
-  it('lists what there is when none fits', () => {
+  it('causes an error with the available platforms if it does not exist', () => {
     assert.throws(() => chosen('linux/s390x'), {
       code: 'NOT_FOUND',
       message: 'web:1 has no image for linux/s390x',
@@ -192,10 +192,10 @@ describe('the platform of an index', () => {
     });
   });
 
-  it('may be unsaid by an index of one image, whatever else is beside it', () => {
-    for (const unsaid of [entry('9', null), entry('9', '//')]) {
-      const entries = [entry('7', 'unknown/unknown'), unsaid, entry('6', 'linux/s390x')];
-      for (const some of [[unsaid], entries]) {
+  it('can be the only image without a platform', () => {
+    for (const withoutPlatform of [entry('9', null), entry('9', '//')]) {
+      const entries = [entry('7', 'unknown/unknown'), withoutPlatform, entry('6', 'linux/s390x')];
+      for (const some of [[withoutPlatform], entries]) {
         assert.equal(choosePlatform(some, platform('linux/amd64'), 'x').digest, digestOf('9'));
       }
     }
@@ -204,10 +204,10 @@ describe('the platform of an index', () => {
     });
   });
 
-  it('is the 32-bit one that the machine runs too, where there is no other', () => {
-    const old = [entry('1', 'linux/386'), entry('2', 'unknown/unknown')];
-    assert.equal(choosePlatform(old, platform('linux/amd64'), 'x').digest, digestOf('1'));
-    const both = [...old, entry('3', 'linux/amd64')];
+  it('can be a 32-bit image if no 64-bit image exists', () => {
+    const only32Bit = [entry('1', 'linux/386'), entry('2', 'unknown/unknown')];
+    assert.equal(choosePlatform(only32Bit, platform('linux/amd64'), 'x').digest, digestOf('1'));
+    const both = [...only32Bit, entry('3', 'linux/amd64')];
     assert.equal(choosePlatform(both, platform('linux/amd64'), 'x').digest, digestOf('3'));
     assert.throws(() => choosePlatform([entry('3', 'linux/amd64')], platform('linux/386'), 'x'));
   });

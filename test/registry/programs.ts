@@ -18,7 +18,7 @@ function isInstalled(program: string): boolean {
   });
 }
 
-/** Why the tests with a real registry cannot run here; false when they can. */
+/** Returns the reason to skip tests with a real registry, or false. */
 export function reasonToSkip(): string | false {
   const missing = ['docker-registry', 'skopeo', 'tar'].filter((program) => !isInstalled(program));
   return missing.length === 0 ? false : `${missing.join(' and ')} not installed`;
@@ -26,7 +26,7 @@ export function reasonToSkip(): string | false {
 
 export const USERNAME = 'bob';
 export const PASSWORD = 'open sesame';
-/** bcrypt of PASSWORD, in the form that docker-registry reads. */
+/** The hash of PASSWORD in the format of docker-registry. */
 export const HTPASSWD = `${USERNAME}:$2b$04$/NUmAGyOcs/7V8Sj085Adu1ItxY3H454u.lGT/.4l4eA9Y7SPrBZi\n`;
 
 export interface TokenAuth {
@@ -37,7 +37,7 @@ export interface TokenAuth {
 }
 
 export interface TestRegistry {
-  /** `127.0.0.1:port`, or at the address that was asked for. */
+  /** The address and port, by default on 127.0.0.1. */
   readonly host: string;
   close(): Promise<void>;
 }
@@ -59,7 +59,7 @@ function configuration(folder: string, auth: 'none' | 'password' | TokenAuth, ad
   return `${lines.join('\n')}\n`;
 }
 
-/** Starts docker-registry with an empty store on a port that it chooses. */
+/** Starts an empty docker-registry on a free port. */
 export async function startRegistry(
   auth: 'none' | 'password' | TokenAuth = 'none',
   address = '127.0.0.1',
@@ -72,15 +72,15 @@ export async function startRegistry(
     env: { PATH: process.env.PATH, OTEL_TRACES_EXPORTER: 'none' },
   });
   const ended = new Promise((resolve) => child.on('exit', resolve));
-  const said: string[] = [];
+  const output: string[] = [];
   const host = await new Promise<string>((resolve, reject) => {
     const lines = createInterface({ input: child.stderr });
     lines.on('line', (line) => {
       const port = /listening on [0-9.]+:([0-9]+)/.exec(line)?.[1];
       if (port !== undefined) resolve(`${address}:${port}`);
-      else if (said.length < 20) said.push(line);
+      else if (output.length < 20) output.push(line);
     });
-    lines.on('close', () => reject(new Error(`docker-registry did not start: ${said.join('\n')}`)));
+    lines.on('close', () => reject(new Error(`docker-registry did not start: ${output.join('\n')}`)));
   });
   return {
     host,
@@ -91,7 +91,7 @@ export async function startRegistry(
   };
 }
 
-/** Runs skopeo, and gives what it prints. */
+/** Runs skopeo and returns its output. */
 export async function skopeo(...words: readonly string[]): Promise<string> {
   const { stdout } = await run('skopeo', ['--insecure-policy', ...words]);
   return stdout;

@@ -5,27 +5,27 @@ import { createRegistryClient } from '../../registry/create-registry-client.ts';
 import type { RegistryClient, RegistrySettings } from '../../registry/registry-client.ts';
 import { PASSWORD, USERNAME } from './programs.ts';
 
-/** A clock that tells how long it was asked to wait, and waits a moment only. */
+/** A clock that records delays, but only waits for a moment. */
 export interface QuickClock extends Clock {
   readonly delaysMs: number[];
-  /** What a minute of watching takes. */
+  /** The real duration of delays of a minute or more. */
   watchMs: number;
-  /** Added to the time. */
+  /** The offset from the real time. */
   aheadMs: number;
 }
 
-/** Waits of a minute and more, which only watch, are not shortened. */
-const WATCHING_MS = 60_000;
+/** Delays of at least this length only detect stalled connections, and are not shortened. */
+const MINUTE_MS = 60_000;
 
 export function createQuickClock(): QuickClock {
   const clock: QuickClock = {
     delaysMs: [],
-    watchMs: WATCHING_MS,
+    watchMs: MINUTE_MS,
     aheadMs: 0,
     nowMs: () => Date.now() + clock.aheadMs,
     schedule(delayMs, callback) {
-      if (delayMs < WATCHING_MS) clock.delaysMs.push(delayMs);
-      const timer = setTimeout(callback, delayMs < WATCHING_MS ? 1 : clock.watchMs);
+      if (delayMs < MINUTE_MS) clock.delaysMs.push(delayMs);
+      const timer = setTimeout(callback, delayMs < MINUTE_MS ? 1 : clock.watchMs);
       return () => clearTimeout(timer);
     },
   };
@@ -33,7 +33,7 @@ export function createQuickClock(): QuickClock {
 }
 
 let counter = 0;
-/** Not random at all, and different each time. */
+/** Returns predictable values, and different bytes each time. */
 export const countingRandom: Random = {
   fraction: () => 0.5,
   bytes(length) {
@@ -57,7 +57,7 @@ export function quickClient(
   );
 }
 
-/** The same for one test. */
+/** Creates a client that is closed after the test. */
 export function clientFor(test: TestContext, ...settings: Parameters<typeof quickClient>): RegistryClient {
   const client = quickClient(...settings);
   test.after(() => client.close());

@@ -28,7 +28,7 @@ function makeLayer(name: string, sizeBytes: number): SampleLayer {
   return { diffId: sha256(tar), digest: sha256(bytes), bytes };
 }
 
-/** An image of layers with random content of the given sizes. */
+/** Creates an image whose layers have random content of the given sizes. */
 export function makeImage(layerSizes: readonly number[], architecture = 'amd64'): SampleImage {
   const layers = layerSizes.map((size, index) => makeLayer(`layer${index}`, size));
   const document = Buffer.from(
@@ -78,9 +78,9 @@ function writeLayout(folder: string, images: readonly SampleImage[]): string {
 }
 
 /**
- * Puts images into a registry by skopeo: one as it is, several below an index of their platforms.
+ * Pushes images to a registry with skopeo. Several images become an index of their platforms.
  * @param name `127.0.0.1:5000/team/web:1`
- * @returns the digest that the name stands for
+ * @returns the digest of the image or index
  */
 export async function fill(
   name: string,

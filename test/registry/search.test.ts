@@ -8,7 +8,7 @@ import { PASSWORD, reasonToSkip, startRegistry, type TestRegistry, USERNAME } fr
 import { clientFor, countingRandom, createQuickClock, forever, NO_SETTINGS } from './quick-client.ts';
 import { fill, makeImage } from './sample-image.ts';
 
-describe('a search of the default registry', () => {
+describe('a search in the default registry', () => {
   const asked: string[] = [];
   let server: Server;
   before(async () => {
@@ -22,7 +22,7 @@ describe('a search of the default registry', () => {
   });
   after(() => server.close());
 
-  it('asks for the term, and gives names, descriptions and stars', async (test) => {
+  it('returns names, descriptions and stars', async (test) => {
     const client = createRegistryClient(NO_SETTINGS, {
       clock: createQuickClock(),
       random: countingRandom,
@@ -39,7 +39,7 @@ describe('a search of the default registry', () => {
   });
 });
 
-describe('a search of another registry', { skip: reasonToSkip() }, () => {
+describe('a search in another registry', { skip: reasonToSkip() }, () => {
   let registry: TestRegistry;
   before(async () => {
     registry = await startRegistry();
@@ -48,7 +48,7 @@ describe('a search of another registry', { skip: reasonToSkip() }, () => {
   });
   after(() => registry?.close());
 
-  it('goes through the names in its catalogue', async (test) => {
+  it('returns matching names from its catalogue', async (test) => {
     const client = clientFor(test, {}, createQuickClock());
     const login = { server: registry.host, username: USERNAME, password: PASSWORD, identityToken: '' };
     const found = async (term: string, limit = 10) => {

@@ -14,8 +14,8 @@ const ISSUER = 'test-issuer';
 export interface TokenServer {
   readonly auth: TokenAuth;
   readonly host: string;
-  /** Scopes of every token that was asked for, and how. */
-  readonly asked: {
+  /** All requests for a token. `isKnown` is true if the credentials are valid. */
+  readonly requests: {
     readonly method: string;
     readonly scopes: readonly string[];
     readonly isKnown: boolean;
@@ -24,12 +24,12 @@ export interface TokenServer {
   close(): Promise<void>;
 }
 
-interface Wish {
+interface TokenRequest {
   readonly scopes: readonly string[];
   readonly isKnown: boolean;
 }
 
-async function wishOf(request: IncomingMessage): Promise<Wish> {
+async function readTokenRequest(request: IncomingMessage): Promise<TokenRequest> {
   if (request.method === 'POST') {
     let body = '';
     for await (const piece of request) body += String(piece);
@@ -47,7 +47,7 @@ function accessOf(scope: string) {
   return { type, name, actions: actions.split(',') };
 }
 
-/** A token server (Docker registry token authentication) that knows one user; anybody may read `public/…`. */
+/** Starts a server for Docker's token authentication with one user. `public/…` can be read without credentials. */
 export async function startTokenServer(): Promise<TokenServer> {
   const folder = makeFolder();
   const keyPath = join(folder, 'key.pem');
@@ -61,16 +61,16 @@ export async function startTokenServer(): Promise<TokenServer> {
     const encode = (value: unknown) => Buffer.from(JSON.stringify(value)).toString('base64url');
     const now = Math.floor(Date.now() / 1000);
     const times = { iat: now, nbf: now - 10, exp: now + Math.max(expiresIn, 60) };
-    const claims = { iss: ISSUER, sub: USERNAME, aud: SERVICE, jti: String(asked.length), ...times };
+    const claims = { iss: ISSUER, sub: USERNAME, aud: SERVICE, jti: String(requests.length), ...times };
     const access = scopes.filter((scope) => scope !== '').map(accessOf);
     const text = `${encode({ typ: 'JWT', alg: 'RS256', x5c: [der] })}.${encode({ ...claims, access })}`;
     return `${text}.${sign('RSA-SHA256', Buffer.from(text), key).toString('base64url')}`;
   }
 
-  const asked: TokenServer['asked'] = [];
+  const requests: TokenServer['requests'] = [];
   const server = createServer(async (request, response) => {
-    const { scopes, isKnown } = await wishOf(request);
-    asked.push({ method: request.method ?? '', scopes, isKnown });
+    const { scopes, isKnown } = await readTokenRequest(request);
+    requests.push({ method: request.method ?? '', scopes, isKnown });
     const isOpen =
       scopes.length > 0 && scopes.every((scope) => /^repository:public\/[^:]*:pull$/.test(scope));
     const isAnonymous = request.method === 'GET' && request.headers.authorization === undefined;
@@ -87,7 +87,7 @@ export async function startTokenServer(): Promise<TokenServer> {
   const tokens: TokenServer = {
     auth: { realm: `http://${host}/token`, service: SERVICE, issuer: ISSUER, certificatePath },
     host,
-    asked,
+    requests,
     lifetimeSeconds: 300,
     async close() {
       server.closeAllConnections();

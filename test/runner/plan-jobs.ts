@@ -5,33 +5,33 @@ import { inOrder, type Job, spread } from './schedule.ts';
 import { hasHooks, purityOfFiles } from './shared-process.ts';
 import type { Times } from './times.ts';
 
-/** A file without a time is short, or new. */
+/** The assumed duration of a file without a time. */
 const UNKNOWN_SECONDS = 1;
-/** … and shorter where it need not load its modules alone. */
+/** The assumed duration if the file shares a process. */
 const UNKNOWN_SHARED_SECONDS = 0.2;
 
-/** Folders whose tests bring up clusters. Those of the package have one host, and only for a moment. */
+/** Folders with tests that start clusters, except for `package/`, which briefly starts one host. */
 const CLUSTER_FOLDERS = ['cluster/', 'cli/playground/', 'vm/'];
 
 /**
- * Folders whose tests share processes though they reach sockets and files: they run command lines in their own process
- * against a double of the daemon, and loading the command line takes longer than most of them.
+ * Folders whose tests share processes although they use sockets and files. They run command lines with a simulated
+ * daemon, and loading the command line takes longer than most of these tests.
  */
 const SHARING_FOLDERS = ['cli/commands/', 'cli/reference/', 'cli/registry/', 'cli/released/'];
 
-/** So short is a file whose process takes most of its time to start, whatever it reaches. */
+/** Files up to this duration share processes, because the start of a process would take longer. */
 const SHORT_SECONDS = 3;
-/** A process that runs longer is better two. */
+/** The maximum duration of a shared process. */
 const SHARED_PROCESS_SECONDS = 60;
 
-/** Tests that others on the machine would spoil. Each needs a reason. */
+/** Tests that other processes would disturb. Each needs a reason. */
 const ALONE: ReadonlySet<string> = new Set([]);
 
 function sharedSeconds(times: Times, file: string): number {
   return times.get(file) ?? UNKNOWN_SHARED_SECONDS;
 }
 
-/** A module that imports test files: node:test tells of each test in which one it is. */
+/** Creates a module that imports test files. node:test reports the file of each test. */
 async function sharedJob(folder: string, name: string, files: readonly string[], times: Times): Promise<Job> {
   const entry = join(folder, 'together', `${name}.js`);
   await mkdir(join(folder, 'together'), { recursive: true });
@@ -40,7 +40,7 @@ async function sharedJob(folder: string, name: string, files: readonly string[],
   return { entry, files, expectedSeconds, isCluster: false, alone: false };
 }
 
-/** Puts the test files of a folder into processes. Most short ones share a few. */
+/** Distributes the test files of a folder over processes. Most short files share a few of them. */
 export async function planJobs(
   folder: string,
   files: readonly string[],

@@ -4,7 +4,7 @@ import { spec, type TestEvent } from 'node:test/reporters';
 import type { JobEnd } from './run-jobs.ts';
 import type { Times } from './times.ts';
 
-/** What became of the tests, and how long each file took. */
+/** The results of all tests, and the duration of each file. */
 export interface Results {
   readonly passed: number;
   readonly failed: number;
@@ -12,26 +12,34 @@ export interface Results {
   readonly times: Times;
 }
 
-/** True for the numbers that node:test adds at the end of each process. */
+/** Returns whether an event belongs to the summary that node:test adds for each process. */
 function isSummary({ type, data }: TestEvent): boolean {
   return type === 'test:diagnostic' && data.file === undefined;
 }
 
-/** Shows the tests of one process after the other, though they run beside each other, and counts them. */
+/** Makes a file without tests a failure. node:test reports such a file as a test that passed. */
+function requireTests(event: TestEvent): TestEvent {
+  if (event.type !== 'test:pass' || !event.data.name.endsWith('.test.js')) return event;
+  const error = new Error('the file ended without running a test');
+  const details = { ...event.data.details, error };
+  return { type: 'test:fail', data: { ...event.data, details } } as TestEvent;
+}
+
+/** Prints the tests of parallel processes one after another, and counts them. */
 export class ResultWriter {
   readonly #folder: string;
   readonly #reporter = new spec();
   readonly #counts = { passed: 0, failed: 0, skipped: 0 };
   readonly #times = new Map<string, number>();
 
-  /** Test files are named by their paths below `folder`. */
+  /** Names test files by their path below `folder`. */
   constructor(folder: string, output: NodeJS.WritableStream) {
     this.#folder = folder;
     this.#reporter.pipe(output, { end: false });
   }
 
   add({ job, seconds, events }: JobEnd): void {
-    for (const event of events) {
+    for (const event of events.map(requireTests)) {
       if (!isSummary(event)) this.#reporter.write(event);
       if (event.type === 'test:pass' || event.type === 'test:fail') this.#count(event);
     }
@@ -47,14 +55,14 @@ export class ResultWriter {
     else this.#counts.skipped++;
   }
 
-  /** Of a file that shared its process, only its tests are known. */
+  /** The duration of a file in a shared process is the sum of its tests. */
   #addTime({ type, data }: TestEvent): void {
     if ((type !== 'test:pass' && type !== 'test:fail') || data.nesting > 0) return;
     const file = relative(this.#folder, data.file ?? '');
     this.#times.set(file, (this.#times.get(file) ?? 0) + data.details.duration_ms / 1_000);
   }
 
-  /** Writes what failed once more, after all others. */
+  /** Prints the failures again at the end. */
   async end(): Promise<Results> {
     const written = new Promise((resolve) => this.#reporter.on('end', resolve));
     this.#reporter.end();

@@ -6,19 +6,21 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { PATIENCE } from '../harness/patience.ts';
 import { type Job, nextJob } from './schedule.ts';
 
-/** Three times what the longest takes on a quiet machine. */
-const JOB_TIMEOUT_MS = 600_000 * PATIENCE;
-/** Long enough for a new process to show what it uses. */
+/** Six times the duration of the slowest file on an idle machine, because other files run at the same time. */
+const JOB_TIMEOUT_MS = 1_200_000 * PATIENCE;
+/** Shorter after a failure, because a failed test often leaves something running. */
+const QUIET_AFTER_FAILURE_MS = 240_000 * PATIENCE;
+/** Long enough to measure the load of a new process. */
 const LOOK_EVERY_MS = 500;
 
 export interface JobEnd {
   readonly job: Job;
   readonly seconds: number;
-  /** What node:test told of it, in order. */
+  /** The events of node:test in order. */
   readonly events: readonly TestEvent[];
 }
 
-/** Processor time since boot. What gives way to others, as the simulation does, counts as idle. */
+/** Returns the processor time since boot. Processes with low priority, such as the simulation, count as idle. */
 function processorTimes(): { readonly busy: number; readonly all: number } {
   let busy = 0;
   let all = 0;
@@ -33,13 +35,23 @@ function runJob(job: Job): Promise<JobEnd> {
   const startedAtMs = Date.now();
   const events: TestEvent[] = [];
   return new Promise((resolve) => {
-    const stream = run({ files: [job.entry], timeout: JOB_TIMEOUT_MS });
-    stream.on('data', (event: TestEvent) => events.push(event));
-    stream.on('end', () => resolve({ job, seconds: (Date.now() - startedAtMs) / 1_000, events }));
+    const controller = new AbortController();
+    let limit: NodeJS.Timeout | undefined;
+    const stream = run({ files: [job.entry], timeout: JOB_TIMEOUT_MS, signal: controller.signal });
+    stream.on('data', (event: TestEvent) => {
+      events.push(event);
+      if (event.type !== 'test:fail' && limit === undefined) return;
+      clearTimeout(limit);
+      limit = setTimeout(() => controller.abort(), QUIET_AFTER_FAILURE_MS);
+    });
+    stream.on('end', () => {
+      clearTimeout(limit);
+      resolve({ job, seconds: (Date.now() - startedAtMs) / 1_000, events });
+    });
   });
 }
 
-/** Answers with the share of the processors' time that was used since `restart`, once that says something. */
+/** Measures the share of processor time since `restart`. The result is undefined during a short initial period. */
 function watchProcessors() {
   let since = processorTimes();
   let sinceMs = Date.now();
@@ -56,7 +68,7 @@ function watchProcessors() {
   return { restart, busyShare };
 }
 
-/** Runs jobs, as many at a time as the machine bears; of those that may begin, the first does. */
+/** Runs the jobs in order, as many at the same time as the machine can handle. */
 export async function runJobs(
   jobs: readonly Job[],
   processors: number,
@@ -67,9 +79,9 @@ export async function runJobs(
   const load = watchProcessors();
   const begin = (job: Job) => {
     waiting.splice(waiting.indexOf(job), 1);
-    const end = runJob(job).then((told) => {
+    const end = runJob(job).then((result) => {
       running.delete(job);
-      onEnd(told);
+      onEnd(result);
     });
     running.set(job, end);
     load.restart();

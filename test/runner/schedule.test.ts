@@ -11,7 +11,7 @@ const cluster = job('cluster', { isCluster: true });
 const alone = job('alone', { alone: true, expectedSeconds: 90 });
 
 describe('the order of test files', () => {
-  test('has clusters and the longest first, and at the end what runs alone', () => {
+  test('starts with clusters, then the slowest files, and ends with exclusive files', () => {
     const jobs = [alone, job('short'), job('long', { expectedSeconds: 60 }), job('brief'), cluster];
     assert.deepEqual(
       inOrder(jobs).map(({ entry }) => entry),
@@ -27,32 +27,32 @@ describe('the next test file', () => {
     busyShare,
   });
   const others = (count: number) => Array.from({ length: count }, (_, index) => job(String(index)));
-  const rows: readonly [what: string, wanted: string | undefined, at: Moment][] = [
-    ['begins for each processor, however busy they are', 'cluster', moment(others(1), 1)],
-    ['waits until it is known what the last one uses', undefined, moment(others(2))],
-    ['begins when the others wait', 'cluster', moment(others(2), 0.3)],
-    ['waits when the others compute', undefined, moment(others(2), 0.9)],
-    ['waits when there are many', undefined, moment(others(8), 0)],
-    ['is none with a cluster when there are several', 'next', moment([cluster, cluster, cluster], 0)],
-    ['waits for one that runs alone', undefined, moment([alone], 0)],
+  const rows: readonly [title: string, expected: string | undefined, at: Moment][] = [
+    ['starts if a processor has none, however busy the machine is', 'cluster', moment(others(1), 1)],
+    ['waits until the load of the last started one is known', undefined, moment(others(2))],
+    ['starts if the processors are mostly idle', 'cluster', moment(others(2), 0.3)],
+    ['waits if the processors are busy', undefined, moment(others(2), 0.9)],
+    ['waits if too many are running', undefined, moment(others(8), 0)],
+    ['has no cluster if too many clusters are running', 'next', moment([cluster, cluster, cluster], 0)],
+    ['waits for a running exclusive file', undefined, moment([alone], 0)],
   ];
-  for (const [what, wanted, at] of rows)
-    test(what, () => assert.equal(nextJob([cluster, job('next'), alone], at)?.entry, wanted));
+  for (const [title, expected, at] of rows)
+    test(title, () => assert.equal(nextJob([cluster, job('next'), alone], at)?.entry, expected));
 
-  test('has a further cluster when nothing else is left to fill the time with', () => {
+  test('can be another cluster if no other files are left', () => {
     const running = [cluster, cluster];
     assert.equal(nextJob([cluster, alone], moment(running, 0.3)), cluster);
     assert.equal(nextJob([cluster, alone], moment(running, 0.9)), undefined);
     assert.equal(nextJob([cluster, job('next')], moment(running, 0.9)), undefined);
   });
 
-  test('runs alone when it has to', () => {
+  test('runs exclusively if it requires this', () => {
     assert.equal(nextJob([alone], moment(others(1), 0)), undefined);
     assert.equal(nextJob([alone], moment([]))?.entry, 'alone');
   });
 });
 
-test('files are spread over processes by their times', () => {
+test('files are distributed evenly over processes by their durations', () => {
   const seconds: Readonly<Record<string, number>> = { a: 5, b: 3, c: 3, d: 0 };
   assert.deepEqual(
     spread(['a', 'b', 'c', 'd'], 2, (file) => seconds[file] ?? 0),

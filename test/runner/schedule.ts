@@ -1,27 +1,27 @@
-/** One process that runs tests. */
+/** A process that runs tests. */
 export interface Job {
-  /** What Node is started with. */
+  /** The file that Node.js runs. */
   readonly entry: string;
-  /** The test files in it. */
+  /** The test files that run in the process. */
   readonly files: readonly string[];
-  /** From an earlier run. */
+  /** Measured in an earlier run. */
   readonly expectedSeconds: number;
-  /** Daemons of a whole cluster run in it. */
+  /** Whether the tests start the daemons of a whole cluster. */
   readonly isCluster: boolean;
-  /** Runs when nothing else does. */
+  /** Whether no other job may run at the same time. */
   readonly alone: boolean;
 }
 
-/** More processes than this for each processor wait for one another, however idle they look. */
+/** The limit of simultaneous jobs per processor, even if the processors are idle. */
 const MAX_JOBS_PER_PROCESSOR = 2;
-/** A cluster costs something while its test waits, and more of them live longer: others fill the time better. */
+/** Clusters use processor time even while their tests wait, so other jobs are preferred beyond this limit. */
 const MAX_CLUSTERS_PER_PROCESSOR = 1;
-/** Above this the next test would only slow the others down. */
+/** If the processors are busier than this, another job would only slow down the others. */
 const BUSY_SHARE = 0.75;
 
 /**
- * Clusters before what can run beside them, and the longest first: begun last, it would run by itself at the end. What
- * must run alone comes after all others.
+ * Starts with clusters, which can run beside other jobs, and then the slowest jobs, because a slow job that starts last
+ * would run by itself. Exclusive jobs come last.
  */
 export function inOrder(jobs: readonly Job[]): readonly Job[] {
   return jobs.toSorted(
@@ -33,17 +33,17 @@ export function inOrder(jobs: readonly Job[]): readonly Job[] {
   );
 }
 
-/** The machine as it is when the next job could begin. */
+/** The state of the machine when the next job could start. */
 export interface Moment {
   readonly processors: number;
   readonly running: readonly Job[];
-  /** Share of the processors' time that was used since the last job began; undefined when that was just now. */
+  /** Share of the processor time that was used since the last job started. Undefined if it has just started. */
   readonly busyShare: number | undefined;
 }
 
 /**
- * Whether a job begins now. Most tests wait more than they compute, and how much is different on each machine:
- * so there is always one for each processor, and further ones as long as the processors are idle.
+ * Returns whether a job may start now. Most tests wait more than they compute, but the ratio depends on the machine. So
+ * there is always one job per processor, and more while the processors are idle.
  */
 function mayBegin(
   job: Job,
@@ -59,25 +59,25 @@ function mayBegin(
   return busyShare !== undefined && busyShare < BUSY_SHARE;
 }
 
-/** The job that begins now, of those that wait in their order; undefined when none should. */
+/** Returns the first waiting job that may start now, or undefined. */
 export function nextJob(waiting: readonly Job[], moment: Moment): Job | undefined {
   const next = waiting.find((job) => mayBegin(job, moment, MAX_CLUSTERS_PER_PROCESSOR));
   if (next !== undefined || waiting.some(({ isCluster, alone }) => !isCluster && !alone)) return next;
-  // Nothing else is left to fill the time with.
+  // Only clusters and exclusive jobs are left, so more clusters may run.
   return waiting.find((job) => mayBegin(job, moment, MAX_JOBS_PER_PROCESSOR));
 }
 
-/** Spreads files over so many lists, whose expected times are about the same. */
+/** Distributes files over this number of lists with similar total durations. */
 export function spread(
   files: readonly string[],
   lists: number,
   secondsOf: (file: string) => number,
 ): readonly (readonly string[])[] {
-  const spreadOut = Array.from({ length: lists }, () => ({ files: [] as string[], seconds: 0 }));
+  const result = Array.from({ length: lists }, () => ({ files: [] as string[], seconds: 0 }));
   for (const file of files.toSorted((one, other) => secondsOf(other) - secondsOf(one))) {
-    const least = spreadOut.reduce((best, list) => (list.seconds < best.seconds ? list : best));
-    least.files.push(file);
-    least.seconds += secondsOf(file);
+    const shortest = result.reduce((best, list) => (list.seconds < best.seconds ? list : best));
+    shortest.files.push(file);
+    shortest.seconds += secondsOf(file);
   }
-  return spreadOut.map((list) => list.files).filter((list) => list.length > 0);
+  return result.map((list) => list.files).filter((list) => list.length > 0);
 }

@@ -2,8 +2,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 /**
- * A test that reaches none of these modules, however many imports away, only computes. It leaves no trace in its
- * process, so that many such files can run in one: most of their time alone is the start of Node and of the modules.
+ * Modules that affect more than their process. Test files that import none of them, directly or indirectly, can share a
+ * process. This saves most of their time, which is the start of Node.js and the import of modules.
  */
 const OUTSIDE_WORLD = new Set([
   'node:child_process',
@@ -26,7 +26,7 @@ const OUTSIDE_WORLD = new Set([
 
 const IMPORT = /(?:\bfrom |\bimport |\bimport\()['"]([^'"]+)['"]/g;
 
-/** Answers for compiled files whether they only compute. Remembers what it read. */
+/** Returns a function that checks whether a compiled file imports none of these modules. It caches the imports. */
 export function purityOfFiles(): (file: string) => boolean {
   const importsOf = new Map<string, readonly string[]>();
   const read = (file: string): readonly string[] => {
@@ -41,7 +41,7 @@ export function purityOfFiles(): (file: string) => boolean {
   };
   return (file) => {
     const reached = new Set([file]);
-    // A set gives what is added to it while one walks through it.
+    // The loop also visits modules that are added during the iteration.
     for (const module of reached) {
       if (OUTSIDE_WORLD.has(module)) return false;
       if (module.startsWith('/')) for (const imported of read(module)) reached.add(imported);
@@ -52,7 +52,7 @@ export function purityOfFiles(): (file: string) => boolean {
 
 const HOOK = /^(?:before|after)(?:Each)?\(/m;
 
-/** Whether a compiled file has hooks outside of its suites: node:test runs those for all tests of the process. */
+/** Returns whether a compiled file has hooks outside of suites. node:test runs these for all tests of the process. */
 export function hasHooks(file: string): boolean {
   return HOOK.test(readFileSync(file, 'utf8'));
 }

@@ -7,7 +7,7 @@ import { it } from 'node:test';
 import { makeFolder } from '../harness/folder.ts';
 import { makeTemporaryFolder } from './temporary-files.ts';
 
-it('the temporary files of a run are removed by it, or by the next one once nobody uses them', async (test) => {
+it('temporary files are removed at the end of a run, or by a later run once no process uses them', async (test) => {
   const parent = makeFolder(test);
   const pids = [1, 2].map(() => spawnSync('true').pid);
   const [left = '', used = ''] = pids.map((pid) => join(parent, `skep-tests-${pid}`));

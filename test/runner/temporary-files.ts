@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 const PREFIX = 'skep-tests-';
 
-/** What processes say of themselves: their command lines and environments. */
+/** Returns the command lines and environments of all processes. */
 async function describeProcesses(): Promise<readonly string[]> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   const texts = pids.flatMap((pid) =>
@@ -21,13 +21,13 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Removes a folder unless something is mounted in it, which may be a folder of this machine. */
+/** Removes a folder, unless something is mounted in it, which could be a folder of this machine. */
 async function removeFolder(folder: string): Promise<void> {
   const mounts = await readFile('/proc/self/mountinfo', 'utf8');
   if (!mounts.includes(`${folder}/`)) await rm(folder, { recursive: true, force: true, maxRetries: 5 });
 }
 
-/** Removes the folders of runs that were killed, unless a process still uses them. */
+/** Removes the folders of killed runs that no process uses. */
 async function removeLeftFolders(parent: string): Promise<void> {
   const names = (await readdir(parent)).filter((name) => name.startsWith(PREFIX));
   const left = names.filter((name) => !isAlive(Number(name.slice(PREFIX.length))));
@@ -40,16 +40,16 @@ async function removeLeftFolders(parent: string): Promise<void> {
 
 export interface TemporaryFolder {
   readonly folder: string;
-  /** Removes the folder, and returns the names of what tests left in it. */
+  /** Removes the folder, and returns the names of remaining files. */
   remove(): Promise<readonly string[]>;
 }
 
-/** Makes the folder for the temporary files of one run. What a killed run leaves is removed by the next one. */
+/** Creates the folder for temporary files of this run, and removes those of killed runs. */
 export async function makeTemporaryFolder(parent: string): Promise<TemporaryFolder> {
   await removeLeftFolders(parent);
   const folder = join(parent, `${PREFIX}${process.pid}`);
   await mkdir(folder, { recursive: true });
-  // Some tests run programs of other users.
+  // Some tests run programs as other users.
   await chmod(folder, 0o1777);
   return {
     folder,

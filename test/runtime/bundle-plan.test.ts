@@ -3,12 +3,11 @@ import { describe, it } from 'node:test';
 import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { readBundle } from '../../runtime/core/bundle-reader.ts';
+import { readBundle, readResources } from '../../runtime/core/bundle-reader.ts';
 import { numberOption, readOptions, readSignal, textOption } from '../../runtime/core/command-line.ts';
 import { checkId, decodeRecord, encodeRecord, readProcessStat } from '../../runtime/core/container-record.ts';
 import { groupsPath, planGroups, planLimits } from '../../runtime/core/groups-plan.ts';
 import { withOpenFiles } from '../../runtime/core/program-plan.ts';
-import { readResources } from '../../runtime/core/resources-reader.ts';
 import { planBundle } from '../../runtime/core/start-plan.ts';
 import { type ConfigChange, plainConfig } from './test-bundle.ts';
 
@@ -24,7 +23,7 @@ const CPUSET = { cpus: '0-1', mems: '0' };
 const PLACE = {
   bundlePath: '/bundle',
   rootFolder: '/bundle/rootfs',
-  path: '/docker/c',
+  groupsPath: '/docker/c',
   stateFolder: '/run/c',
 };
 
@@ -59,17 +58,17 @@ function writes(value: object, layout: CgroupLayout): readonly string[] {
   );
 }
 
-describe('reading a bundle', () => {
+describe('config.json of a bundle', () => {
   const cases: readonly (readonly [title: string, text: string, error: RegExp])[] = [
     [
-      'a mount by user mapping',
+      'a mount with a user mapping',
       configText({
         mounts: [{ destination: '/x', type: 'bind', uidMappings: [{ containerID: 0, hostID: 1, size: 1 }] }],
       }),
       /mounts\[6\]\.uidMappings is not supported/,
     ],
     [
-      'users without a mapping',
+      'a user namespace without a mapping',
       configText({ linux: { namespaces: [...PLAIN_NAMESPACES, { type: 'user' }] } }),
       /a user namespace needs linux\.uidMappings and linux\.gidMappings/,
     ],
@@ -79,12 +78,12 @@ describe('reading a bundle', () => {
       /must map the root of the container/,
     ],
     [
-      'the users of others',
+      'an existing user namespace',
       configText({ linux: { namespaces: [{ type: 'user', path: '/proc/7/ns/user' }] } }),
       /a user namespace by path is not supported/,
     ],
     [
-      'users of its own among the mounts of others',
+      'a new user namespace without a new mount namespace',
       configText({
         hostname: '',
         linux: { ...mapped([{ containerID: 0, hostID: 1, size: 1 }]).linux, namespaces: [{ type: 'user' }] },
@@ -102,12 +101,12 @@ describe('reading a bundle', () => {
       /process\.scheduler is not supported/,
     ],
     [
-      'hooks inside the container',
+      'hooks that run in the container',
       configText({ hooks: { startContainer: [{ path: '/x' }] } }),
       /hooks\.startContainer is not supported/,
     ],
     [
-      'rdma',
+      'RDMA limits',
       configText({ linux: { resources: { rdma: { a: { hcaHandles: 1 } } } } }),
       /linux\.resources\.rdma is not supported/,
     ],
@@ -117,14 +116,14 @@ describe('reading a bundle', () => {
       /linux\.intelRdt is not supported/,
     ],
     [
-      'a flag of seccomp',
+      'a seccomp flag',
       configText({
         linux: { seccomp: { defaultAction: 'SCMP_ACT_ALLOW', flags: ['SECCOMP_FILTER_FLAG_LOG'] } },
       }),
       /flags: SECCOMP_FILTER_FLAG_LOG/,
     ],
     [
-      'a mount of no type',
+      'a mount without a type',
       configText({ mounts: [{ destination: '/x', source: '/dev/x' }] }),
       /mounts\[6\]\.type is missing/,
     ],
@@ -134,17 +133,17 @@ describe('reading a bundle', () => {
       /option tmpcopyup/,
     ],
     [
-      'an option of a bind that is none',
+      'an unknown option of a bind mount',
       configText({ mounts: [{ destination: '/x', source: '/y', options: ['bind', 'size=1'] }] }),
       /option size=1 of a bind/,
     ],
     [
-      'a weight that no kernel has',
+      'an unsupported block I/O weight',
       configText({ linux: { resources: { blockIO: { leafWeight: 10 } } } }),
       /linux\.resources\.blockIO\.leafWeight is not supported/,
     ],
     [
-      'a limit that no kernel has',
+      'an unknown resource limit',
       configText({ process: { rlimits: [{ type: 'RLIMIT_X', soft: 1, hard: 1 }] } }),
       /unknown limit RLIMIT_X/,
     ],
@@ -154,32 +153,32 @@ describe('reading a bundle', () => {
       /process\.cwd must be an absolute path/,
     ],
     [
-      'a text where a number belongs',
+      'a string instead of a number',
       configText({ process: { user: { uid: 'root' } } }),
       /process\.user\.uid must be a whole number, not "root"/,
     ],
     [
-      'a setting of the node’s network',
+      'a kernel setting of the network of the node',
       configText({ linux: { namespaces: [{ type: 'mount' }, { type: 'uts' }], sysctl: { 'net.a': '1' } } }),
       /net\.a would change the host/,
     ],
     [
-      'a setting of the node’s IPC',
+      'a kernel setting of the IPC namespace of the node',
       configText({
         linux: { namespaces: [{ type: 'mount' }, { type: 'uts' }], sysctl: { 'kernel.shmmax': '1' } },
       }),
-      /kernel\.shmmax would change the host: the container uses its ipc namespace/,
+      /kernel\.shmmax would change the host: the container uses the ipc namespace of the host/,
     ],
     [
-      'a setting of the node, however it is written',
+      'a kernel setting of the node with slashes',
       configText({ linux: { sysctl: { 'vm/swappiness': '1' } } }),
       /vm\/swappiness would change the host/,
     ],
     ['another version', JSON.stringify({ ociVersion: '2.0.0' }), /ociVersion "2\.0\.0" is not supported/],
-    ['something else than JSON', '{', /config\.json is not JSON/],
+    ['invalid JSON', '{', /config\.json is not JSON/],
   ];
   for (const [title, text, error] of cases) {
-    it(`refuses ${title}, by name`, () => {
+    it(`cannot contain ${title}`, () => {
       assert.throws(
         () => {
           const bundle = readBundle(text);
@@ -191,7 +190,7 @@ describe('reading a bundle', () => {
     });
   }
 
-  it('takes empty values of unsupported fields, as Go writes them', () => {
+  it('can contain unsupported fields with the empty values that Go writes', () => {
     const change = {
       linux: {
         mountLabel: '',
@@ -203,8 +202,8 @@ describe('reading a bundle', () => {
     assert.equal(readBundle(configText(change)).rootPath, 'rootfs');
   });
 
-  it('passes over what the specification does not know, what no kernel has, and mappings that nobody uses', () => {
-    const told = readBundle(configText());
+  it('can contain unknown fields, obsolete limits and unused mappings, which are ignored', () => {
+    const expected = readBundle(configText());
     const change = {
       process: { later: { a: 1 } },
       linux: {
@@ -217,11 +216,11 @@ describe('reading a bundle', () => {
       },
       mounts: [],
     };
-    const whole = { ...JSON.parse(configText(change)), 'org.example.later': 'x' };
-    assert.deepEqual(readBundle(JSON.stringify(whole)), told);
+    const config = { ...JSON.parse(configText(change)), 'org.example.later': 'x' };
+    assert.deepEqual(readBundle(JSON.stringify(config)), expected);
   });
 
-  it('leaves out capabilities that no kernel knows, and says which', () => {
+  it('can contain unknown capabilities, which are listed for a warning', () => {
     const sets = { bounding: ['CAP_KILL', 'CAP_TEST'], effective: ['CAP_TEST', 'CAP_CHOWN'] };
     const { capabilities } = readBundle(configText({ process: { capabilities: sets } })).program;
     assert.deepEqual(
@@ -231,8 +230,8 @@ describe('reading a bundle', () => {
   });
 });
 
-describe('the plan of a bundle', () => {
-  it('enters its groups and joins namespaces before anything is mounted, and drops rights last', () => {
+describe('the steps to start a bundle', () => {
+  it('join groups and namespaces first, and drop privileges last', () => {
     const namespaces = [
       { type: 'mount' },
       { type: 'pid' },
@@ -240,7 +239,7 @@ describe('the plan of a bundle', () => {
       { type: 'network', path: '/proc/7/ns/net' },
     ];
     const order = kinds(plan({ linux: { namespaces } }).steps);
-    const places = [
+    const positions = [
       'cgroup',
       'joinPath',
       'propagation',
@@ -254,14 +253,14 @@ describe('the plan of a bundle', () => {
       'exec',
     ].map((kind) => order.indexOf(kind as Step['kind']));
     assert.deepEqual(
-      places,
-      [...places].sort((left, right) => left - right),
+      positions,
+      [...positions].sort((left, right) => left - right),
     );
-    assert.ok(places.every((place) => place >= 0));
-    assert.equal(order.includes('netlink'), false, 'lo of another is left alone');
+    assert.ok(positions.every((position) => position >= 0));
+    assert.equal(order.includes('netlink'), false, 'the loopback device is not changed');
   });
 
-  it('makes only the namespaces that are new, and the one of control groups by unshare', () => {
+  it('only create new namespaces, and use unshare for control groups', () => {
     const namespaces = ['mount', 'pid', 'cgroup', 'ipc', 'uts'].map((type) => ({ type }));
     const { namespaces: flags, steps } = plan({ linux: { namespaces } });
     assert.equal(flags, 0x2c02_0000);
@@ -271,7 +270,7 @@ describe('the plan of a bundle', () => {
     );
   });
 
-  it('waits at the gate after it is known that the program can run, and before the filter', () => {
+  it('wait for `start` after checking the program, and before installing the seccomp filter', () => {
     const gated = plan({}, VERSION_1, true).steps;
     const order = kinds(gated);
     assert.ok(order.indexOf('capabilities') < order.indexOf('awaitStart'));
@@ -280,7 +279,7 @@ describe('the plan of a bundle', () => {
     assert.equal(kinds(plan().steps).includes('awaitStart'), false);
   });
 
-  it('asks for profile and labels where /proc is still the node’s, and mounts with the label of files', () => {
+  it('set the AppArmor profile and SELinux label through /proc of the node, and label mounts', () => {
     const process = { apparmorProfile: 'strict', selinuxLabel: 'a:b:c:s0' };
     const mounts = [{ destination: '/tmp', type: 'tmpfs', source: 'tmpfs', options: ['size=1m'] }];
     const { steps } = plan({ process, mounts, linux: { mountLabel: 'a:b:d:s0' } });
@@ -293,18 +292,18 @@ describe('the plan of a bundle', () => {
     assert.equal(steps.find(({ path }) => path === '/tmp')?.text, 'size=1m,context="a:b:d:s0"');
   });
 
-  it('waits for hooks before the pivot', () => {
+  it('wait for hooks before the root is changed', () => {
     const order = kinds(plan({ hooks: { prestart: [{ path: '/bin/true' }] } }).steps);
     assert.equal(order.indexOf('awaitStart') + 1, order.indexOf('hostname'));
     assert.ok(order.indexOf('awaitStart') < order.indexOf('pivot'));
   });
 
-  it('leaves /dev alone when it is the node’s', () => {
+  it('do not change /dev if it is the folder of the node', () => {
     const { steps } = plan({ mounts: [{ destination: '/dev', source: '/dev', options: ['rbind'] }] });
     assert.equal(kinds(steps).includes('device'), false);
   });
 
-  it('keeps the node’s mounts from following a root that is to be shared', () => {
+  it('only share the root after it is separated from the mounts of the node', () => {
     const { steps } = plan({
       linux: { namespaces: [{ type: 'mount' }, { type: 'uts' }], rootfsPropagation: 'rshared' },
     });
@@ -314,7 +313,7 @@ describe('the plan of a bundle', () => {
   });
 });
 
-describe('control groups of a bundle', () => {
+describe('the control groups of a bundle', () => {
   const all = {
     memory: { limit: 100, swap: 300, reservation: 50 },
     cpu: { shares: 1024, quota: 5000, period: 10_000, cpus: '0', mems: '0' },
@@ -322,7 +321,7 @@ describe('control groups of a bundle', () => {
     blockIO: { weight: 300, throttleReadBpsDevice: [{ major: 8, minor: 0, rate: 9 }] },
   };
 
-  it('are written as version 1 names them', () => {
+  it('have limits in the format of version 1', () => {
     assert.deepEqual(writes(all, VERSION_1), [
       '/cpu/g/cpu.shares=1024',
       '/cpu/g/cpu.cfs_period_us=10000',
@@ -338,7 +337,7 @@ describe('control groups of a bundle', () => {
     ]);
   });
 
-  it('are written as version 2 counts them', () => {
+  it('have limits in the format of version 2', () => {
     assert.deepEqual(writes(all, VERSION_2), [
       '/g/memory.max=100',
       '/g/memory.swap.max=200',
@@ -362,7 +361,7 @@ describe('control groups of a bundle', () => {
     );
   });
 
-  it('allow what is harmless, and in version 2 everything when all is allowed', () => {
+  it('allow harmless devices, and have no filter in version 2 if all devices are allowed', () => {
     const resources = readResources('r', {
       devices: [{ allow: false }, { allow: true, type: 'c', major: 10, minor: 200, access: 'rw' }],
     });
@@ -384,7 +383,7 @@ describe('control groups of a bundle', () => {
     );
   });
 
-  it('of version 2 get their controllers from every group above', () => {
+  it('of version 2 get controllers from all parent groups', () => {
     const steps = planGroups(VERSION_2, '/a/c', readResources('r', {}), CPUSET).keeperSteps;
     const given = steps.filter(({ path }) => path?.endsWith('cgroup.subtree_control'));
     const texts = given.map(({ path, bytes }) => `${path} ${new TextDecoder().decode(bytes)}`);
@@ -400,7 +399,7 @@ describe('control groups of a bundle', () => {
     );
   });
 
-  it('have a path that leads nowhere else', () => {
+  it('have a path without ".."', () => {
     assert.equal(groupsPath('', 'c'), '/c');
     assert.equal(groupsPath('/docker//c/', 'c'), '/docker/c');
     assert.equal(groupsPath('a.slice:b:c', 'c'), '/a.slice:b:c');
@@ -408,8 +407,8 @@ describe('control groups of a bundle', () => {
   });
 });
 
-describe('what the runtime remembers and reads', () => {
-  it('a record survives its file', () => {
+describe('skep-runtime', () => {
+  it('reads the same record that it has written', () => {
     const record = {
       id: 'c',
       ociVersion: '1.0.2',
@@ -429,18 +428,18 @@ describe('what the runtime remembers and reads', () => {
     assert.throws(() => decodeRecord('{"pid": "x"}'), /cannot read the state of the container/);
   });
 
-  it('a process is told apart by its start, whatever its name holds', () => {
+  it('identifies a process by its start time, with any characters in its name', () => {
     const fields = Array.from({ length: 30 }, (_, index) => `f${index}`).join(' ');
     assert.deepEqual(readProcessStat(`12 (a) b) (c) Z ${fields}`), { state: 'Z', startTicks: 'f18' });
     assert.equal(readProcessStat(''), null);
   });
 
-  it('ids that lead out of the folder are refused', () => {
+  it('refuses IDs that would lead to another folder', () => {
     for (const id of ['', '..', '.', 'a/b', undefined]) assert.throws(() => checkId(id), /container/);
     assert.equal(checkId('a.b-c_d+1'), 'a.b-c_d+1');
   });
 
-  it('options are those of the command, before its arguments', () => {
+  it('reads the options before the first argument', () => {
     const forms = [
       { name: 'bundle', short: 'b', kind: 'text' },
       { name: 'force', short: 'f', kind: 'flag' },
@@ -457,7 +456,7 @@ describe('what the runtime remembers and reads', () => {
     assert.throws(() => numberOption(options, 'bundle'), /is not a number/);
   });
 
-  it('signals have names and numbers', () => {
+  it('accepts names and numbers of signals', () => {
     const numbers = { SIGTERM: 15, SIGKILL: 9 };
     assert.deepEqual(
       ['SIGTERM', 'term', '9'].map((text) => readSignal(text, numbers)),
@@ -466,7 +465,7 @@ describe('what the runtime remembers and reads', () => {
     assert.throws(() => readSignal('SIGNOPE', numbers), /unknown signal "SIGNOPE"/);
   });
 
-  it('the caller’s limit of open files stands unless the bundle has one', () => {
+  it('uses the limit of open files of its caller, unless the bundle has one', () => {
     const { program } = readBundle(configText());
     const limits = 'Max open files            2048                 4096                 files \n';
     assert.deepEqual(withOpenFiles(program, 1024, limits).rlimits, [

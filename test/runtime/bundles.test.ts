@@ -18,8 +18,8 @@ interface Case {
   readonly change?: (folder: string) => ConfigChange;
   readonly output: RegExp;
   readonly exitCode?: number;
-  /** Why runc 1.1.5 is no measure here. */
-  readonly alone?: string;
+  /** The reason why the result of runc 1.1.5 is different. */
+  readonly difference?: string;
 }
 
 const ADMINISTRATOR = Object.fromEntries(
@@ -28,8 +28,8 @@ const ADMINISTRATOR = Object.fromEntries(
     ['CAP_SYS_ADMIN', 'CAP_DAC_OVERRIDE', 'CAP_MKNOD'],
   ]),
 );
-/** Whether a mount below /a is seen where the root is bound a second time; no line where it cannot be. */
-const SHARE =
+/** Prints if a mount in /a also appears in a second bind mount of the root. Prints nothing if the root cannot be bound. */
+const TEST_PROPAGATION =
   'cd /a; mkdir -p b c d; mount --bind / b 2>/dev/null && mount --bind /bin c && ls b/a/c | wc -l';
 const PLAIN_NAMESPACES = ['pid', 'network', 'ipc', 'uts', 'mount'].map((type) => ({ type }));
 
@@ -37,19 +37,19 @@ const flagsOf = (target: string): string =>
   `grep " ${target} " /proc/self/mountinfo | cut -d" " -f6 | sed "s/,relatime//"`;
 
 const CASES: readonly Case[] = [
-  { title: 'an exit code comes back', command: 'echo out; exit 7', output: /^out\n$/, exitCode: 7 },
+  { title: 'returns output and the exit code', command: 'echo out; exit 7', output: /^out\n$/, exitCode: 7 },
   {
-    title: 'the first process of a pid namespace cannot kill itself',
+    title: 'runs a first process that cannot kill itself',
     command: 'kill -9 $$; echo on',
     output: /^on\n$/,
   },
   {
-    title: 'a program that a signal ended counts as 128 and its number',
+    title: 'runs a shell that returns 128 and the signal for a killed process',
     command: 'sh -c "kill -9 \\$\\$"; echo $?',
     output: /^137\n$/,
   },
   {
-    title: 'user, groups, umask and working directory are those of the bundle',
+    title: 'sets the user, groups, umask, working directory and environment',
     command: 'id; umask; pwd; echo $HOME; echo $A',
     change: () => ({
       process: {
@@ -61,7 +61,7 @@ const CASES: readonly Case[] = [
     output: /uid=1000\(bee\) gid=1001\(bees\) groups=5,1500\(hive\)\n0027\n\/tmp\n\/home\/bee\nb=c\n/,
   },
   {
-    title: 'capability sets are set one by one',
+    title: 'sets each capability set',
     command: 'grep -E "^(Cap|NoNewPrivs)" /proc/self/status',
     change: () => ({
       process: {
@@ -77,7 +77,7 @@ const CASES: readonly Case[] = [
     output: /CapInh:\s+0000000000000020[\s\S]*CapBnd:\s+0000000000002021[\s\S]*NoNewPrivs:\s+0/,
   },
   {
-    title: 'another user has the inheritable capabilities, and is looked up though the filter is old',
+    title: 'sets inheritable capabilities and HOME of another user, even with an old seccomp filter',
     command: 'grep -E "^Cap(Inh|Eff)" /proc/self/status; echo $HOME',
     change: () => ({
       process: {
@@ -95,7 +95,7 @@ const CASES: readonly Case[] = [
     output: /^CapInh:\s+0000000000000020\nCapEff:\s+0{16}\n\/home\/bee\n$/,
   },
   {
-    title: 'ambient capabilities reach a program of another user, through a filter',
+    title: 'sets ambient capabilities of another user, even with a seccomp filter',
     command: 'grep -E "^(Cap|Seccomp:)" /proc/self/status',
     change: () => ({
       process: {
@@ -118,7 +118,7 @@ const CASES: readonly Case[] = [
     output: /CapEff:\s+0000000000002000[\s\S]*CapAmb:\s+0000000000002000[\s\S]*Seccomp:\s+2/,
   },
   {
-    title: 'limits and the score of the memory killer',
+    title: 'sets resource limits and the OOM score',
     command: 'ulimit -Sn; ulimit -Hn; ulimit -c; cat /proc/self/oom_score_adj',
     change: () => ({
       process: {
@@ -132,13 +132,13 @@ const CASES: readonly Case[] = [
     output: /^99\n100\n0\n321\n$/,
   },
   {
-    title: 'a root that is read-only cannot be written',
+    title: 'makes the root read-only',
     command: 'touch /x 2>&1; echo $?',
     change: () => ({ root: { readonly: true } }),
     output: /Read-only file system\n1\n/,
   },
   {
-    title: 'the options of a bind hold',
+    title: 'sets the options of a bind mount',
     command: `${flagsOf('/data')}; cat /data/file; touch /data/x 2>/dev/null || echo refused`,
     change: (folder) => ({
       mounts: [
@@ -153,7 +153,7 @@ const CASES: readonly Case[] = [
     output: /^ro,nosuid,nodev,noexec\ninside\nrefused\n$/,
   },
   {
-    title: 'a bind without options can be written, and a file is bound as one',
+    title: 'binds a folder as writable by default, and binds a file',
     command: 'touch /data/y && rm /data/y && cat /one',
     change: (folder) => ({
       mounts: [
@@ -164,7 +164,7 @@ const CASES: readonly Case[] = [
     output: /^inside\n$/,
   },
   {
-    title: 'a tmpfs has its size and options',
+    title: 'sets the size and options of a tmpfs',
     command: `${flagsOf('/scratch')}; df -k /scratch | tail -n 1 | tr -s " " | cut -d" " -f2`,
     change: () => ({
       mounts: [
@@ -179,7 +179,7 @@ const CASES: readonly Case[] = [
     output: /^rw,nosuid,noexec\n1024\n$/,
   },
   {
-    title: 'a mount has the source, the propagation and the place that were asked for',
+    title: 'sets the source, propagation and target of a mount',
     command:
       'grep -E " /(own|dev/shm) " /proc/self/mountinfo | cut -d" " -f5- | sed -E "s/:[0-9]+//; s/ rw,size.*//"',
     change: () => ({
@@ -190,13 +190,13 @@ const CASES: readonly Case[] = [
     output: /shm rw,nosuid,nodev,noexec,relatime - tmpfs shm\n\/own rw,relatime shared - tmpfs mine\n$/,
   },
   {
-    title: 'a tmpfs keeps the mode of the folder that it covers',
+    title: 'gives a tmpfs the mode of the covered folder',
     command: 'stat -c %a /m',
     change: () => ({ mounts: [{ destination: '/m', type: 'tmpfs', source: 'tmpfs' }] }),
     output: /^750\n$/,
   },
   {
-    title: 'its own control groups can be written in a cgroup namespace, unless they are read-only',
+    title: 'makes control groups writable in a cgroup namespace',
     command: 'cd /groups; test -d pids && cd pids; mkdir own && rmdir own && echo made',
     change: () => ({
       mounts: [{ destination: '/groups', type: 'cgroup', source: 'cgroup' }],
@@ -205,7 +205,7 @@ const CASES: readonly Case[] = [
     output: /^made\n$/,
   },
   {
-    title: 'users and groups are mapped as asked, and its devices can be used',
+    title: 'maps users and groups, with usable devices',
     command:
       'cat /proc/self/uid_map /proc/self/gid_map | tr -s " "; id -u; stat -c %u /bin /proc/1; echo x > /dev/null && head -c 3 /dev/zero | wc -c; hostname; touch /tmp/x; stat -c %u /tmp/x; rm /tmp/x',
     change: () => ({
@@ -218,7 +218,7 @@ const CASES: readonly Case[] = [
     output: /^ 0 100000 70000\n 0 200000 70000\n0\n65534\n0\n3\nbox\n0\n$/,
   },
   {
-    title: 'what the specification does not know is passed over, and so is a limit that no kernel has',
+    title: 'ignores unknown fields and capabilities, and obsolete limits',
     command: 'grep CapBnd /proc/self/status',
     change: () => ({
       process: { later: 1, capabilities: { bounding: ['CAP_KILL', 'CAP_TEST'] } },
@@ -227,7 +227,7 @@ const CASES: readonly Case[] = [
     output: /0000000000000020\n$/,
   },
   {
-    title: 'masked and read-only paths hold for folders, files and what a link leads to',
+    title: 'masks and protects folders, files, and targets of links',
     command:
       'ls /m | wc -l; cat /f /lf | wc -c; for f in /r/new /rf /lrf; do (echo x > $f) 2>&1 | grep -o "Read-only.*"; done; cat /rf',
     change: () => ({
@@ -239,46 +239,46 @@ const CASES: readonly Case[] = [
     output: /^0\n0\n(?:Read-only file system\n){3}whole\n$/,
   },
   ...(['private', 'slave', 'rprivate', ''] as const).map((rootfsPropagation) => ({
-    title: `a root whose propagation is ${rootfsPropagation || 'not said'} can be bound and tells nothing`,
-    command: SHARE,
+    title: `does not propagate mounts if the propagation of the root is ${rootfsPropagation || 'not set'}`,
+    command: TEST_PROPAGATION,
     change: () => ({ process: { capabilities: ADMINISTRATOR }, linux: { rootfsPropagation } }),
     output: /^0\n$/,
   })),
   {
-    title: 'a shared root tells its mounts to where it is bound',
-    command: SHARE,
+    title: 'propagates mounts if the root is shared',
+    command: TEST_PROPAGATION,
     change: () => ({
       process: { capabilities: ADMINISTRATOR },
       linux: { rootfsPropagation: 'shared' },
     }),
     output: /^[1-9]\d*\n$/,
-    alone: 'its root is private all the same',
+    difference: 'the root is private with runc',
   },
   {
-    title: 'an unbindable root cannot be bound',
-    command: SHARE,
+    title: 'prevents bind mounts of an unbindable root',
+    command: TEST_PROPAGATION,
     change: () => ({
       process: { capabilities: ADMINISTRATOR },
       linux: { rootfsPropagation: 'unbindable' },
     }),
     output: /^$/,
     exitCode: 255,
-    alone: 'it cannot start such a container',
+    difference: 'runc cannot start this container',
   },
   {
-    title: 'masked paths are empty, read-only ones refuse',
+    title: 'masks and protects paths in /proc and /sys',
     command: 'cat /proc/keys; ls /sys/firmware; (echo x > /proc/sys/kernel/domainname) 2>&1',
     output: /Read-only file system/,
     exitCode: 1,
   },
   {
-    title: 'host name and kernel settings are of the container',
+    title: 'sets the host name and kernel settings',
     command: 'hostname; cat /proc/sys/net/core/somaxconn',
     change: () => ({ hostname: 'hive', linux: { sysctl: { 'net.core.somaxconn': '77' } } }),
     output: /^hive\n77\n$/,
   },
   {
-    title: 'a seccomp profile answers with its errno',
+    title: 'returns the error code of a seccomp profile',
     command: 'mkdir /tmp/never 2>&1; echo $?; grep Seccomp: /proc/self/status',
     change: () => ({
       linux: {
@@ -292,7 +292,7 @@ const CASES: readonly Case[] = [
     output: /No space left on device\n1\nSeccomp:\s+2\n/,
   },
   {
-    title: 'a device is there with its owner, and others are refused',
+    title: 'creates a device with its owner, and denies access to others',
     command:
       'stat -c "%F %t:%T %a %u:%g" /dev/mine; head -c 1 /dev/mine | wc -c; mknod /dev/kmsg2 c 1 11; head -c1 /dev/kmsg2 2>&1',
     change: () => ({
@@ -315,34 +315,34 @@ const CASES: readonly Case[] = [
     exitCode: 1,
   },
   {
-    title: 'standard devices and links are there',
+    title: 'creates standard devices and links',
     command:
       'for f in fd stdin stdout stderr ptmx; do readlink /dev/$f; done; cd /dev; stat -c "%n %t:%T %a" full null random tty urandom zero',
     output: /^\/proc\/self\/fd\n[\s\S]*pts\/ptmx\nfull 1:7 666\nnull 1:3 666\n/,
   },
   {
-    title: 'a namespace that the bundle does not name is the node’s',
+    title: 'uses the network namespace of the node if the bundle does not have one',
     command: 'hostname >/dev/null; readlink /proc/self/ns/net',
     change: () => ({ linux: { namespaces: ['pid', 'ipc', 'uts', 'mount'].map((type) => ({ type })) } }),
     output: /^net:\[\d+\]\n$/,
   },
   {
-    title: 'lo is up in a new network namespace',
+    title: 'enables the loopback device in a new network namespace',
     command: 'ip -o addr show lo | grep -c 127.0.0.1',
     output: /^1\n$/,
   },
 ];
 
-describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
+describe('skep-runtime run', { skip: skipReason }, () => {
   let bundle: BundleFolder;
   before(() => {
     bundle = makeBundle();
     mkdirSync(join(bundle.folder, 'data'));
     writeFileSync(join(bundle.folder, 'data/file'), 'inside\n');
-    // Mapped users of runc come here by way of it.
+    // Mapped users of runc need access to this folder.
     chmodSync(bundle.folder, 0o755);
     for (const name of ['a', 'm', 'r']) mkdirSync(join(bundle.rootfs, name), { mode: 0o750 });
-    // A mapped root could not make them.
+    // A mapped root user cannot create these folders.
     for (const name of ['dev', 'proc', 'sys']) mkdirSync(join(bundle.rootfs, name));
     for (const name of ['m/x', 'f', 'rf']) writeFileSync(join(bundle.rootfs, name), 'whole\n');
     for (const [name, target] of [
@@ -354,14 +354,14 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
   });
   after(() => bundle.close());
 
-  for (const { title, command, change, output, exitCode = 0, alone } of CASES) {
+  for (const { title, command, change, output, exitCode = 0, difference } of CASES) {
     it(title, async (test) => {
       bundle.write(['sh', '-c', command], change?.(bundle.folder));
       const ours = await bundle.call('run', '--bundle', bundle.folder, 'c');
       assert.match(ours.stdout, output, ours.stderr);
       assert.equal(ours.exitCode, exitCode);
       assert.deepEqual(bundle.groups(), []);
-      const reason = peerPath === null ? 'runc is not installed' : alone;
+      const reason = peerPath === null ? 'runc is not installed' : difference;
       if (reason !== undefined) {
         test.diagnostic(`not compared: ${reason}`);
         return;
@@ -371,18 +371,18 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
     });
   }
 
-  it('standard streams that are the null device are that of the container', () => {
+  it('replaces a null device of the node in standard streams with that of the container', () => {
     const number = 'stat -L -c %d:%i';
-    bundle.write(['sh', '-c', `test "$(${number} /proc/self/fd/0)" = "$(${number} /dev/null)" && echo own`]);
+    bundle.write(['sh', '-c', `test "$(${number} /proc/self/fd/0)" = "$(${number} /dev/null)" && echo same`]);
     const runs = ['run', '--bundle', bundle.folder, 'c'];
     const args = ['--root', join(bundle.folder, 'state'), ...runs];
     assert.equal(
       execFileSync(runtimePath, args, { stdio: ['ignore', 'pipe', 'pipe'], encoding: 'utf8' }),
-      'own\n',
+      'same\n',
     );
   });
 
-  it('a config.json is read as Windows saves text, or the line is named that cannot be', async () => {
+  it('accepts config.json in UTF-16 with Windows line endings, and reports lines with invalid UTF-8', async () => {
     bundle.write(['echo', 'käse']);
     const path = join(bundle.folder, 'config.json');
     const text = readFileSync(path, 'utf8');
@@ -394,7 +394,7 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
     assert.match(refused.stderr, /line \d+ of config\.json is not valid UTF-8/);
   });
 
-  it('a program that is missing is named', async () => {
+  it('reports a missing program', async () => {
     bundle.write(['nosuch']);
     const ours = await bundle.call('run', '--bundle', bundle.folder, 'c');
     assert.equal(ours.exitCode, 1);
@@ -402,7 +402,7 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
     assert.deepEqual(bundle.groups(), []);
   });
 
-  it('a profile of AppArmor is passed over and a label of SELinux refused where the node has neither', {
+  it('ignores an AppArmor profile and refuses an SELinux label on a node without these modules', {
     skip: existsSync('/sys/kernel/security/apparmor') || existsSync('/sys/fs/selinux/enforce'),
   }, async () => {
     bundle.write(['echo', 'on'], { process: { apparmorProfile: 'strict' } });
@@ -412,7 +412,7 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
     assert.match(stderr, /process\.selinuxLabel is not supported: SELinux is off on this node/);
   });
 
-  it('a masked path that leads in a circle is refused, and nothing stays', async () => {
+  it('refuses a masked path with a link to itself, and removes the container', async () => {
     symlinkSync('circle', join(bundle.rootfs, 'circle'));
     bundle.write(['true'], { linux: { maskedPaths: ['/circle'] } });
     const ours = await bundle.call('run', '--bundle', bundle.folder, 'c');
@@ -421,7 +421,7 @@ describe('skep-runtime run, beside runc', { skip: skipReason }, () => {
     assert.deepEqual(bundle.groups(), []);
   });
 
-  it('a limit of memory and of processes is kept', async () => {
+  it('sets the memory limit', async () => {
     bundle.write(
       [
         'sh',

@@ -21,17 +21,17 @@ import { duringSuite } from '../harness/during-suite.ts';
 import { type Finished, finish, runtimePath, skipReason } from './test-bundle.ts';
 
 const ENGINE = '/usr/sbin/dockerd';
-const MAX_TRIES = 300;
+const MAX_POLLS = 300;
 const POLL_MS = 100;
 
-const whyNot: string | false =
+const skip: string | false =
   skipReason !== false
     ? skipReason
     : ['/usr/sbin/dockerd', '/usr/bin/docker', '/usr/bin/containerd'].every((path) => existsSync(path))
       ? false
       : 'needs docker.io';
 
-/** In namespaces of its own, so that bridge, mounts and the files below /run are nobody else's. */
+/** Starts the engine in separate namespaces, so that it does not change bridges, mounts and /run of this machine. */
 const LAUNCH = `
 set -e
 mount --make-rprivate /
@@ -43,9 +43,9 @@ exec "$@"
 
 interface Engine {
   readonly socket: string;
-  /** The docker command line, against this engine. */
+  /** Runs a `docker` command with this engine. */
   docker(...args: readonly string[]): Promise<Finished>;
-  /** `docker run --rm` in our runtime. */
+  /** Runs `docker run --rm` with skep-runtime. */
   run(...args: readonly string[]): Promise<Finished>;
   close(): Promise<void>;
 }
@@ -60,7 +60,7 @@ function groupParents(name: string): readonly string[] {
 async function stop(engine: ChildProcess, folder: string): Promise<void> {
   const containerd = Number(readFileSync(join(folder, 'exec/containerd/containerd.pid'), 'utf8'));
   engine.kill('SIGTERM');
-  for (let tries = 0; engine.exitCode === null && engine.signalCode === null && tries < MAX_TRIES; tries++)
+  for (let count = 0; engine.exitCode === null && engine.signalCode === null && count < MAX_POLLS; count++)
     await sleep(POLL_MS);
   if (engine.exitCode === null && engine.signalCode === null) {
     engine.kill('SIGKILL');
@@ -89,8 +89,8 @@ async function startEngine(): Promise<Engine> {
     stdio: ['ignore', log, log],
   });
   const docker = (...args: readonly string[]): Promise<Finished> => finish('docker', ['-H', socket, ...args]);
-  for (let tries = 0; (await docker('version')).exitCode !== 0; tries++) {
-    if (tries > MAX_TRIES || engine.exitCode !== null)
+  for (let count = 0; (await docker('version')).exitCode !== 0; count++) {
+    if (count > MAX_POLLS || engine.exitCode !== null)
       throw new Error(readFileSync(join(folder, 'log'), 'utf8'));
     await sleep(POLL_MS);
   }
@@ -107,8 +107,8 @@ async function startEngine(): Promise<Engine> {
     run: (...args) => docker('run', '--rm', '--runtime', 'skep', ...args),
     close: async () => {
       const { stdout } = await docker('ps', '-aq');
-      const left = stdout.split('\n').filter((id) => id !== '');
-      if (left.length > 0) await docker('rm', '-f', ...left);
+      const containers = stdout.split('\n').filter((id) => id !== '');
+      if (containers.length > 0) await docker('rm', '-f', ...containers);
       await stop(engine, folder);
       for (const path of groupParents(parent)) rmdirSync(path);
       rmSync(folder, { recursive: true, force: true });
@@ -116,27 +116,27 @@ async function startEngine(): Promise<Engine> {
   };
 }
 
-describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
+describe('Docker Engine with skep-runtime', { skip }, () => {
   const engine = duringSuite(startEngine);
 
-  it('output and exit codes come back, those of programs that cannot run included', async () => {
+  it('returns output and exit codes, also for programs that cannot run', async () => {
     const ran = await engine.run('busybox', 'sh', '-c', 'echo out; echo err >&2; exit 5');
     assert.deepEqual(ran, { exitCode: 5, stdout: 'out\n', stderr: 'err\n' });
     assert.equal((await engine.run('busybox', 'nosuch')).exitCode, 127);
     assert.equal((await engine.run('busybox', '/etc/passwd')).exitCode, 126);
   });
 
-  it('the network is Docker’s bridge, and host name, domain and hosts are right', async () => {
+  it('connects containers to its bridge, and sets the host name and /etc/hosts', async () => {
     const script = 'ping -c 1 -W 5 10.213.0.1 >/dev/null && echo pong; hostname; grep -c hive /etc/hosts';
     const ran = await engine.run('--hostname', 'hive', 'busybox', 'sh', '-c', script);
     assert.deepEqual(ran, { exitCode: 0, stdout: 'pong\nhive\n1\n', stderr: '' });
   });
 
-  it('options of a container hold', async () => {
+  it('applies the options of `docker run`', async () => {
     const script = [
       'grep -E "^Cap(Eff|Bnd)|^Seccomp:|^NoNewPrivs" /proc/self/status | tr -s "\\t" " "',
       'touch /x 2>/dev/null || echo read-only',
-      'cat /data/file; touch /data/x 2>/dev/null || echo bound',
+      'cat /data/file; touch /data/x 2>/dev/null || echo read-only volume',
       'df -k /scratch | tail -n 1 | tr -s " " | cut -d" " -f2',
       'cat /proc/sys/net/core/somaxconn; ulimit -n; cat /proc/self/oom_score_adj; id -u; id -G',
       'cat /sys/fs/cgroup/memory/memory.limit_in_bytes /sys/fs/cgroup/memory.max 2>/dev/null',
@@ -171,7 +171,7 @@ describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
           'Seccomp: 2',
           'read-only',
           'in the volume',
-          'bound',
+          'read-only volume',
           '1024',
           '77',
           '99',
@@ -188,14 +188,14 @@ describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
     );
   });
 
-  it('a terminal has its name, its owner and its exit code', async () => {
+  it('creates a terminal that belongs to the user of the container', async () => {
     const command = `docker -H "$DOCKER" run --rm -t -u 1000 --runtime skep busybox sh -c 'tty; test -w /dev/console && echo mine; exit 6'`;
     const ran = await finish('env', [`DOCKER=${engine.socket}`, 'script', '-qec', command, '/dev/null']);
     assert.match(ran.stdout, /\/dev\/pts\/0\r+\nmine\r+\n/);
     assert.equal(ran.exitCode, 6);
   });
 
-  it('a container is entered, paused, stopped, started, killed and removed', async () => {
+  it('supports exec, logs, top, pause, update, stop, start, kill and rm', async () => {
     const script = 'echo started; trap "exit 9" TERM; while true; do sleep 0.05; done';
     await engine.docker(
       'run',
@@ -223,7 +223,7 @@ describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
       'pwd; echo $A; exit 4',
     );
     assert.deepEqual(entered, { exitCode: 4, stdout: '/tmp\nb\n', stderr: '' });
-    // Debian's engine answers 126 for both kinds of failure.
+    // The engine of Debian returns 126 for a missing program, too.
     assert.ok([126, 127].includes((await engine.docker('exec', 'long', 'nosuch')).exitCode ?? 0));
     assert.equal((await engine.docker('logs', 'long')).stdout, 'started\n');
     assert.match((await engine.docker('top', 'long')).stdout, /echo started/);
@@ -241,7 +241,7 @@ describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
     assert.equal((await engine.docker('rm', 'long')).exitCode, 0);
   });
 
-  it('ten start at once', async () => {
+  it('starts ten containers in parallel', async () => {
     const numbers = Array.from({ length: 10 }, (_, index) => `n${index}`);
     const runs = await Promise.all(
       numbers.map((name) => engine.run('--network', 'none', 'busybox', 'echo', name)),
@@ -252,7 +252,7 @@ describe('a Docker Engine with our runtime', { skip: whyNot }, () => {
     );
   });
 
-  it('a memory limit ends what exceeds it', async () => {
+  it('stops a container that exceeds its memory limit', async () => {
     const ran = await engine.run(
       '-m',
       '16m',

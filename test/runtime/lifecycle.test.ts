@@ -9,7 +9,7 @@ import { type BundleFolder, type ConfigChange, finish, makeBundle, skipReason } 
 
 const SLEEPER = ['sh', '-c', 'echo ran > /out/ran; trap "exit 9" TERM; while true; do sleep 0.05; done'];
 
-/** Prints what comes out of the terminal that is sent to the socket, and its name. */
+/** Receives a terminal through a socket, and prints its output. */
 const CONSOLE_RECEIVER = `
 import array, os, socket, sys
 listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -31,12 +31,12 @@ while True:
     sys.stdout.write(data.decode())
 `;
 
-const noReceiver =
+const skipReceiver =
   spawnSync('/usr/bin/python3', ['--version']).error === undefined
     ? false
     : 'needs python3, which receives descriptors';
 
-/** Empty for a process that has ended, whether it was waited for or not. */
+/** Returns the command line of a process, which is empty after its end. */
 function commandLine(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8');
@@ -45,7 +45,7 @@ function commandLine(pid: number): string {
   }
 }
 
-describe('a container of a bundle from create to delete', { skip: skipReason }, () => {
+describe('a container of skep-runtime', { skip: skipReason }, () => {
   let bundle: BundleFolder;
   const outFile = (name: string): string => join(bundle.folder, 'out', name);
   before(() => {
@@ -66,7 +66,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
   const state = async (): Promise<{ status: string; pid: number }> =>
     JSON.parse((await bundle.call('state', 'c')).stdout);
   const until = (holds: () => boolean | Promise<boolean>) => eventually(String(holds), holds);
-  /** Asks the runtime only once the process has ended: each question starts one. */
+  /** Waits for the end of the process first, because each state request starts a process. */
   const untilStopped = async (): Promise<void> => {
     const pid = Number(readFileSync(outFile('pid'), 'utf8'));
     await until(() => commandLine(pid) === '');
@@ -77,7 +77,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     assert.equal((await bundle.call('start', 'c')).exitCode, 0);
   };
 
-  it('a created container waits, a started one runs, a killed one is stopped, a deleted one is gone', async () => {
+  it('is created, running and stopped, and does not exist after delete', async () => {
     await create(SLEEPER);
     const created = await state();
     assert.equal(created.status, 'created');
@@ -97,26 +97,26 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     assert.deepEqual(bundle.groups(), []);
   });
 
-  it('a created container ends by a signal before its program is there', async () => {
+  it('can be killed before its start', async () => {
     await create(SLEEPER);
     await bundle.call('kill', 'c', 'TERM');
     await untilStopped();
     assert.equal((await bundle.call('delete', 'c')).exitCode, 0);
   });
 
-  it('a created container can be deleted, and one whose id is taken is refused without harm to it', async () => {
+  it('can be deleted before its start, and has a unique ID', async () => {
     await create(SLEEPER);
     const { pid } = await state();
     const second = await bundle.call('create', '--bundle', bundle.folder, 'c');
     assert.match(second.stderr, /container with given ID already exists/);
     assert.equal((await state()).status, 'created');
     assert.equal((await bundle.call('delete', 'c')).exitCode, 0);
-    // Whoever is its parent by now may not have waited for it yet.
+    // The process may still be a zombie, whose command line is empty.
     assert.equal(commandLine(pid), '');
     assert.deepEqual(bundle.groups(), []);
   });
 
-  it('programs enter it with its namespaces, groups, user and exit code', async () => {
+  it('runs programs of exec in its namespaces and groups, with their user and exit code', async () => {
     await run(SLEEPER);
     const { pid } = await state();
     const inside = await bundle.call(
@@ -140,7 +140,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     writeFileSync(
       outFile('process.json'),
       JSON.stringify({
-        args: ['sh', '-c', 'echo by file > /out/file; sleep 60'],
+        args: ['sh', '-c', 'echo started > /out/file; sleep 60'],
         cwd: '/',
         env: ['PATH=/bin'],
       }),
@@ -163,7 +163,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     assert.match((await bundle.call('exec', 'c', 'true')).stderr, /stopped container/);
   });
 
-  it('a program that is run detached goes on when its caller has ended', async () => {
+  it('keeps running after the end of `run --detach`', async () => {
     const out = { destination: '/out', type: 'bind', source: join(bundle.folder, 'out'), options: ['bind'] };
     bundle.write(['sh', '-c', 'sleep 0.3; echo > /out/later; sleep 60'], { mounts: [out] });
     const made = await bundle.call('run', '--detach', '--bundle', bundle.folder, 'c');
@@ -172,8 +172,8 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     assert.equal((await state()).status, 'running');
   });
 
-  it('the one-shot keeper does nothing for a request that makes no sense', async () => {
-    // Its frame says 6 bytes: kind 2, number 1, and no fields.
+  it('is not started by the keeper after an invalid request', async () => {
+    // The second frame has 6 bytes: kind 2, number 1, and no fields.
     const requests = [
       '',
       '\\006\\000\\000\\000\\002\\000\\001\\000\\000\\000',
@@ -187,7 +187,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     }
   });
 
-  it('a paused container is told so and goes on, and a killed one ends though it is paused', async () => {
+  it('can be paused and resumed, and can be killed while it is paused', async () => {
     await run(SLEEPER);
     assert.equal((await bundle.call('pause', 'c')).exitCode, 0);
     assert.equal((await state()).status, 'paused');
@@ -198,7 +198,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     await untilStopped();
   });
 
-  it('limits of a running container change', async () => {
+  it('can get new limits while it is running', async () => {
     await run(SLEEPER);
     const changed = await bundle.call('update', '--pids-limit', '17', '--memory', '50000000', 'c');
     assert.equal(changed.exitCode, 0, changed.stderr);
@@ -212,7 +212,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     );
   });
 
-  it('hooks get the state, and one that fails undoes the container before its start and nothing after it', async () => {
+  it('passes its state to hooks, and is removed if a hook fails before its start, but not after it', async () => {
     const fails = { path: '/bin/sh', args: ['sh', '-c', 'echo no luck; exit 4'] };
     const warning = (kind: string): string =>
       `warning: ${kind} hook /bin/sh: exit status 4, output: no luck\n`;
@@ -232,14 +232,14 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
       },
     });
     const { pid } = await state();
-    const told = { ociVersion: '1.0.2', id: 'c', bundle: bundle.folder };
+    const expected = { ociVersion: '1.0.2', id: 'c', bundle: bundle.folder };
     const read = (name: string): object => JSON.parse(readFileSync(outFile(name), 'utf8'));
-    assert.deepEqual(read('prestart'), { ...told, status: 'creating', pid });
+    assert.deepEqual(read('prestart'), { ...expected, status: 'creating', pid });
     const started = await bundle.call('start', 'c');
     assert.deepEqual([started.exitCode, started.stderr], [0, warning('poststart')]);
-    // What `save` adds says that the program ran meanwhile.
+    // `save` adds "late" if the program has already run.
     assert.deepEqual(JSON.parse(readFileSync(outFile('poststart'), 'utf8').replace('late', '')), {
-      ...told,
+      ...expected,
       status: 'running',
       pid,
     });
@@ -251,14 +251,14 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     const failed = await bundle.call('create', '--bundle', bundle.folder, 'c');
     assert.match(failed.stderr, /hook \/bin\/sh: exit status 4, output: no luck/);
     assert.deepEqual(JSON.parse(readFileSync(outFile('undone'), 'utf8').replace('late', '')), {
-      ...told,
+      ...expected,
       status: 'stopped',
     });
     assert.match((await bundle.call('state', 'c')).stderr, /does not exist/);
     assert.deepEqual(bundle.groups(), []);
   });
 
-  it('a container joins the network namespace at a path', async () => {
+  it('can join a network namespace by its path', async () => {
     const other: ChildProcess = spawn('unshare', ['--net', 'sleep', '60'], { stdio: 'ignore' });
     try {
       const own = readlinkSync('/proc/self/ns/net');
@@ -275,7 +275,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     }
   });
 
-  it('among the mounts of others it shows none of its own, and programs enter its root', async () => {
+  it('can use an existing mount namespace, without adding its mounts there', async () => {
     const other: ChildProcess = spawn('unshare', ['--mount', 'sleep', '60'], { stdio: 'ignore' });
     try {
       const own = readlinkSync('/proc/self/ns/mnt');
@@ -304,7 +304,7 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     }
   });
 
-  it('programs enter a container with users of its own as one of them', async () => {
+  it('runs programs of exec as a mapped user if it has a user namespace', async () => {
     for (const name of ['dev', 'proc', 'sys', 'out'])
       mkdirSync(join(bundle.rootfs, name), { recursive: true });
     const ids = [{ containerID: 0, hostID: 100_000, size: 70_000 }];
@@ -325,12 +325,12 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     assert.match(readFileSync(`/proc/${pid}/status`, 'utf8'), /^Uid:\t100000\t/m);
   });
 
-  it('the terminal is sent to the console socket, with its size', { skip: noReceiver }, async () => {
+  it('sends its terminal with the correct size to the console socket', { skip: skipReceiver }, async () => {
     const path = join(bundle.folder, 'console.sock');
     const receiver = spawn('/usr/bin/python3', ['-c', CONSOLE_RECEIVER, path], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    // It may end before the call that starts the container does.
+    // The receiver can end before the `start` command.
     const ended = new Promise((resolve) => receiver.once('close', resolve));
     let received = '';
     receiver.stdout.on('data', (chunk: Buffer) => {
@@ -353,13 +353,13 @@ describe('a container of a bundle from create to delete', { skip: skipReason }, 
     }
   });
 
-  it('groups of systemd are refused with what helps', async () => {
+  it('cannot use control groups of systemd, and the error suggests a solution', async () => {
     const refused = await bundle.call('--systemd-cgroup', 'create', '--bundle', bundle.folder, 'c');
     assert.equal(refused.exitCode, 1);
     assert.match(refused.stderr, /--systemd-cgroup is not supported: .*native\.cgroupdriver=cgroupfs/);
   });
 
-  it('a reason goes to the log in the form that containerd reads', async () => {
+  it('writes errors and warnings to the log in the format of containerd', async () => {
     const log = join(bundle.folder, 'log.json');
     bundle.write(['nosuch']);
     await bundle.call('--log', log, '--log-format', 'json', 'create', '--bundle', bundle.folder, 'c');

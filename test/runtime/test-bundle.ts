@@ -11,7 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { cgroupParentFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
 import { projectRoot } from '../../cli/project.ts';
 import { BUNDLE_CONTROLLERS } from '../../runtime/core/groups-plan.ts';
 import { buildLayer } from '../agent/executor/test-node.ts';
@@ -21,11 +21,11 @@ import { makeFolder } from '../harness/folder.ts';
 
 export const runtimePath = join(projectRoot(), 'bin/skep-runtime');
 
-/** Why tests against the kernel cannot run here; false when they can. */
+/** The reason to skip tests that start containers, or false. */
 export const skipReason: string | false =
   process.getuid?.() !== 0 ? 'needs root' : existsSync('/bin/busybox') ? false : 'needs busybox-static';
 
-/** The peer, where Debian's runc is installed. */
+/** The path of runc, which results are compared with, if it is installed. */
 export const peerPath: string | null =
   ['/usr/sbin/runc', '/usr/bin/runc'].find((path) => existsSync(path)) ?? null;
 
@@ -37,7 +37,7 @@ export interface Finished {
 
 let outputs: string | undefined;
 
-/** Runs a program to its end. Its output goes through files, as what it leaves behind may hold them open. */
+/** Runs a program. Its output is written to files, because its child processes could keep pipes open. */
 export async function finish(program: string, args: readonly string[], input = ''): Promise<Finished> {
   outputs ??= makeFolder();
   const folder = mkdtempSync(join(outputs, 'output-'));
@@ -61,7 +61,7 @@ export async function finish(program: string, args: readonly string[], input = '
 
 const CAPABILITIES = ['CAP_AUDIT_WRITE', 'CAP_KILL', 'CAP_NET_BIND_SERVICE'];
 
-/** Parts of a config.json, merged into the plain one. */
+/** Parts of config.json that replace or extend the default. */
 export interface ConfigChange {
   readonly process?: object;
   readonly root?: object;
@@ -71,7 +71,7 @@ export interface ConfigChange {
   readonly hostname?: string;
 }
 
-/** As `runc spec` writes it, with a program that is given. */
+/** Returns a configuration like that of `runc spec`, with the given program. */
 export function plainConfig(argv: readonly string[], cgroupsPath: string, change: ConfigChange = {}): object {
   return {
     ociVersion: '1.0.2',
@@ -134,18 +134,18 @@ export interface BundleFolder {
   readonly groupsParent: string;
   /** Writes config.json. */
   write(argv: readonly string[], change?: ConfigChange): void;
-  /** One call of skep-runtime. */
+  /** Runs skep-runtime. */
   call(...args: readonly string[]): Promise<Finished>;
-  /** One call of the peer. */
+  /** Runs runc. */
   callPeer(...args: readonly string[]): Promise<Finished>;
-  /** The containers' groups that exist, in every hierarchy. */
+  /** Lists the existing control groups of the container, in all hierarchies. */
   groups(): readonly string[];
   close(): Promise<void>;
 }
 
 let lastFolder = 0;
 
-/** A bundle in a temporary folder, with state folders and control groups of its own. */
+/** Creates a bundle in a temporary folder, with separate state folders and control groups. */
 export function makeBundle(): BundleFolder {
   execFileSync('make', ['-s', '-C', join(projectRoot(), 'agent/keeper')]);
   const folder = mkdtempSync(join(tmpdir(), 'skep-bundle-'));
@@ -155,7 +155,7 @@ export function makeBundle(): BundleFolder {
   lastFolder++;
   const groupsParent = `/skep-bundle-${process.pid}-${lastFolder}`;
   const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'), BUNDLE_CONTROLLERS);
-  const parents = cgroupParentFolders(layout, groupsParent);
+  const parents = cgroupFolders(layout, groupsParent);
   const peerOnly = ['/sys/fs/cgroup/systemd', '/sys/fs/cgroup/unified'].map(
     (path) => `${path}${groupsParent}`,
   );

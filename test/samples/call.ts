@@ -1,6 +1,6 @@
 import type { Call } from '../../proto/rpc.ts';
 
-/** A call of somebody at the node's own socket, who stays for the answer. */
+/** A request through the local socket of a node, which is not cancelled. */
 export const LOCAL_CALL: Call = {
   peerCertificate: null,
   peerAddress: 'unix',

@@ -1,7 +1,7 @@
 import { DEFAULT_CLUSTER_SPEC } from '../../lib/defaults.ts';
 import type { Cluster } from '../../lib/domain/objects.ts';
 
-/** The object of a cluster that has just begun, with what a test cares about replaced. */
+/** Returns the initial object of a cluster with the given fields replaced. */
 export function clusterSample(changes: Partial<Cluster> = {}): Cluster {
   return {
     version: 0,

@@ -1,7 +1,7 @@
 import type { ContainerRequest } from '../../agent/executor/executor.ts';
 import type { ControlGroupSettings, HealthCheck } from '../../lib/domain/container-spec.ts';
 
-/** A container with nothing but a program, and what a test cares about. */
+/** Returns a minimal request for a container with the given fields replaced. */
 export function containerRequest(changes: Partial<ContainerRequest> = {}): ContainerRequest {
   return {
     id: 'web',
@@ -26,7 +26,7 @@ export function containerRequest(changes: Partial<ContainerRequest> = {}): Conta
   };
 }
 
-/** Everything else as the kernel has it. */
+/** Returns control group settings with the given fields, and otherwise the defaults of the kernel. */
 export function controlGroup(settings: Partial<ControlGroupSettings> = {}): ControlGroupSettings {
   return {
     readBytesPerSecond: [],
@@ -37,7 +37,7 @@ export function controlGroup(settings: Partial<ControlGroupSettings> = {}): Cont
   };
 }
 
-/** A check with the usual times. */
+/** Returns a health check with default values and the given fields replaced. */
 export function healthCheck(changes: Partial<HealthCheck> = {}): HealthCheck {
   return {
     test: ['CMD', '/bin/true'],
@@ -50,7 +50,7 @@ export function healthCheck(changes: Partial<HealthCheck> = {}): HealthCheck {
   };
 }
 
-/** A program that is run in a container, with nothing asked for. */
+/** A command in a container, without any options. */
 export const PLAIN_EXEC = {
   argv: [],
   env: [],

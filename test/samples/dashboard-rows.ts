@@ -1,6 +1,6 @@
 import type { NodeRow, ServiceRow, Tables, TaskRow } from '../../dashboard/protocol.ts';
 
-/** A node as pages are told of it. */
+/** Returns a node in the format of the dashboard. */
 export function nodeRow(name: string, fields: Partial<NodeRow> = {}): NodeRow {
   return {
     ...{ id: `node-${name}`, name, role: 'worker', isLeader: false, isReachable: false },
@@ -10,7 +10,7 @@ export function nodeRow(name: string, fields: Partial<NodeRow> = {}): NodeRow {
   };
 }
 
-/** A service as pages are told of it. */
+/** Returns a service in the format of the dashboard. */
 export function serviceRow(name: string, fields: Partial<ServiceRow> = {}): ServiceRow {
   return {
     ...{ id: `service-${name}`, version: 1, name, stack: '', mode: 'replicated', image: `${name}:1` },
@@ -19,7 +19,7 @@ export function serviceRow(name: string, fields: Partial<ServiceRow> = {}): Serv
   };
 }
 
-/** A running task as pages are told of it. */
+/** Returns a running task in the format of the dashboard. */
 export function taskRow(service: string, slot: number, node: string, fields: Partial<TaskRow> = {}): TaskRow {
   return {
     ...{ id: `${service}-${slot}`, serviceId: `service-${service}`, slot },
@@ -29,7 +29,7 @@ export function taskRow(service: string, slot: number, node: string, fields: Par
   };
 }
 
-/** Many nodes with many tasks each, of services with ten tasks. */
+/** Returns nodes with this number of tasks each, which belong to services with ten tasks. */
 export function manyRows(nodes: number, tasksEach: number): Tables {
   const services = Math.ceil((nodes * tasksEach) / 10);
   return {

@@ -5,7 +5,7 @@ export const ID = `sha256:${'1'.repeat(64)}`;
 export const OTHER_ID = `sha256:${'2'.repeat(64)}`;
 export const DIGEST = `sha256:${'d'.repeat(64)}`;
 
-/** An image as a store lists it, with the parts that a test cares about replaced. */
+/** Returns an image with the given fields replaced. */
 export function image(changes: Partial<Image> = {}): Image {
   return {
     id: ID,

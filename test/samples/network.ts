@@ -1,6 +1,6 @@
 import type { NetworkSpec } from '../../lib/domain/objects.ts';
 
-/** An overlay network, with what a test cares about replaced. */
+/** Returns the specification of an overlay network with the given fields replaced. */
 export function networkSpec(changes: Partial<NetworkSpec> = {}): NetworkSpec {
   return {
     name: 'n',

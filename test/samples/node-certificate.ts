@@ -5,7 +5,7 @@ import { systemRandom } from '../../platform/system-clock.ts';
 
 const EXPIRY_MS = 3_600_000;
 
-/** Who a certificate is for, and when it is signed. */
+/** The identity in a certificate, and the time of its signature. */
 export interface NodeToCertify {
   readonly clusterId: string;
   readonly nodeId: string;
@@ -13,7 +13,7 @@ export interface NodeToCertify {
   readonly nowMs: number;
 }
 
-/** A new key and its certificate, good for an hour. */
+/** Returns a new key with a certificate that is valid for an hour. */
 export async function certifyNode(
   authority: RootAuthority,
   node: NodeToCertify,

@@ -1,6 +1,6 @@
 import type { NodeDescription } from '../../lib/domain/objects.ts';
 
-/** What a node says of itself, with what a test cares about replaced. */
+/** Returns a node description with the given fields replaced. */
 export function nodeDescription(hostname: string, changes: Partial<NodeDescription> = {}): NodeDescription {
   return {
     hostname,

@@ -11,9 +11,9 @@ const MAX_CUT_MS = 6_000;
 const MAX_STORM_MS = 4_000;
 const MAX_CLOCK_OFFSET_MS = 500;
 
-/** What can be done to the machines. */
-export interface Victims {
-  readonly around: Inputs;
+/** The machines, and what can be done to them. */
+export interface Targets {
+  readonly inputs: Inputs;
   readonly managers: () => readonly ManagerMachine[];
   readonly agents: readonly AgentMachine[];
   readonly kill: (machine: ManagerMachine, isPowerCut: boolean) => void;
@@ -23,51 +23,51 @@ export interface Victims {
   readonly replayOld: () => void;
 }
 
-/** How often each kind of fault came. */
+/** The number of faults of each type. */
 export type FaultCounts = Readonly<Record<string, number>>;
 
 export interface Faults {
   counts(): FaultCounts;
-  /** No further faults; what lasts is ended, and everybody is started again. */
+  /** Ends all faults, and starts all machines again. */
   heal(): void;
 }
 
-type Fault = readonly [weight: number, name: string, happen: (victims: Victims, undo: Undo) => void];
-/** Ends a fault after a while, or as soon as everything is healed. */
+type Fault = readonly [weight: number, name: string, happen: (targets: Targets, undo: Undo) => void];
+/** Ends a fault after a random time, or when all faults end. */
 type Undo = (maxMs: number, end: () => void) => void;
 
-function liveManager({ around, managers }: Victims): ManagerMachine | undefined {
+function liveManager({ inputs, managers }: Targets): ManagerMachine | undefined {
   const live = managers().filter(({ running, isRetired }) => running !== undefined && !isRetired);
-  return live.length === 0 ? undefined : around.chance.pick(live);
+  return live.length === 0 ? undefined : inputs.chance.pick(live);
 }
 
-function leader({ managers }: Victims): ManagerMachine | undefined {
+function leader({ managers }: Targets): ManagerMachine | undefined {
   return managers().find(({ running }) => running?.leading !== undefined);
 }
 
-function crash(victims: Victims, undo: Undo, machine: ManagerMachine | undefined, isPowerCut: boolean): void {
+function crash(targets: Targets, undo: Undo, machine: ManagerMachine | undefined, isPowerCut: boolean): void {
   if (machine === undefined) return;
-  // Mostly the power goes while something is being written.
-  if (isPowerCut && victims.around.chance.happens(0.7)) machine.isDoomed = true;
-  else victims.kill(machine, isPowerCut);
+  // Most power failures happen during a write.
+  if (isPowerCut && targets.inputs.chance.happens(0.7)) machine.isDoomed = true;
+  else targets.kill(machine, isPowerCut);
   undo(MAX_DOWN_MS, () => {
     machine.isDoomed = false;
     machine.isCutDue = false;
-    victims.start(machine);
+    targets.start(machine);
   });
 }
 
-function stopForAWhile(victims: Victims, undo: Undo, machine: AgentMachine, isReboot: boolean): void {
+function stopForAWhile(targets: Targets, undo: Undo, machine: AgentMachine, isReboot: boolean): void {
   const isRunning = machine.running !== undefined;
-  victims.killAgent(machine, isReboot);
+  targets.killAgent(machine, isReboot);
   if (!isRunning) return;
-  undo(MAX_DOWN_MS, () => victims.startAgent(machine));
+  undo(MAX_DOWN_MS, () => targets.startAgent(machine));
 }
 
-/** Cuts every link that crosses from one side to the other, in one direction or both. */
-function cut(victims: Victims, undo: Undo, side: ReadonlySet<string>): void {
-  const { network, chance } = victims.around;
-  const names = [...victims.managers(), ...victims.agents].map(({ name }) => name);
+/** Cuts all links between one group of machines and the others, in one or both directions. */
+function cut(targets: Targets, undo: Undo, side: ReadonlySet<string>): void {
+  const { network, chance } = targets.inputs;
+  const names = [...targets.managers(), ...targets.agents].map(({ name }) => name);
   const isOneWay = chance.happens(0.35);
   const links: string[] = [];
   for (const from of names) {
@@ -84,88 +84,88 @@ function cut(victims: Victims, undo: Undo, side: ReadonlySet<string>): void {
   });
 }
 
-function slowDown({ around }: Victims, undo: Undo, machine: ManagerMachine | undefined): void {
+function slowDown({ inputs }: Targets, undo: Undo, machine: ManagerMachine | undefined): void {
   const process = machine?.running?.process;
   if (process === undefined) return;
-  process.slowness = 2 + around.chance.below(8);
+  process.slowness = 2 + inputs.chance.below(8);
   undo(MAX_CUT_MS, () => {
     process.slowness = 1;
   });
 }
 
 const FAULTS: readonly Fault[] = [
-  [3, 'crashes', (victims, undo) => crash(victims, undo, liveManager(victims), false)],
-  [6, 'power cuts', (victims, undo) => crash(victims, undo, liveManager(victims), true)],
-  [4, 'power cuts of the leader', (victims, undo) => crash(victims, undo, leader(victims), true)],
+  [3, 'crashes', (targets, undo) => crash(targets, undo, liveManager(targets), false)],
+  [6, 'power cuts', (targets, undo) => crash(targets, undo, liveManager(targets), true)],
+  [4, 'power cuts of the leader', (targets, undo) => crash(targets, undo, leader(targets), true)],
   [
     1,
     'power cuts of all',
-    (victims, undo) => {
-      for (const machine of victims.managers()) {
-        if (machine.running !== undefined && !machine.isRetired) crash(victims, undo, machine, true);
+    (targets, undo) => {
+      for (const machine of targets.managers()) {
+        if (machine.running !== undefined && !machine.isRetired) crash(targets, undo, machine, true);
       }
     },
   ],
   [
     1,
     'power cuts of everything',
-    (victims, undo) => {
-      for (const machine of victims.managers()) {
-        if (machine.running !== undefined && !machine.isRetired) crash(victims, undo, machine, true);
+    (targets, undo) => {
+      for (const machine of targets.managers()) {
+        if (machine.running !== undefined && !machine.isRetired) crash(targets, undo, machine, true);
       }
-      for (const machine of victims.agents) stopForAWhile(victims, undo, machine, true);
-      victims.around.clusterCheck.noteAllDown();
+      for (const machine of targets.agents) stopForAWhile(targets, undo, machine, true);
+      targets.inputs.clusterCheck.noteAllDown();
     },
   ],
   [
     4,
     'pauses',
-    (victims) => {
-      const process = liveManager(victims)?.running?.process;
-      const { schedule, chance } = victims.around;
+    (targets) => {
+      const process = liveManager(targets)?.running?.process;
+      const { schedule, chance } = targets.inputs;
       if (process !== undefined) process.pausedUntilMs = schedule.nowMs() + chance.fraction() * MAX_PAUSE_MS;
     },
   ],
-  [3, 'slow spells', (victims, undo) => slowDown(victims, undo, liveManager(victims))],
+  [3, 'slow spells', (targets, undo) => slowDown(targets, undo, liveManager(targets))],
   [
     5,
     'slow leaders cut off',
-    (victims, undo) => {
-      // It believes for long that it leads still, while the others elect another.
-      const machine = leader(victims);
+    (targets, undo) => {
+      // A slow leader notices late that the others have elected another one.
+      const machine = leader(targets);
       if (machine === undefined) return;
-      slowDown(victims, undo, machine);
-      cut(victims, undo, new Set([machine.name]));
+      slowDown(targets, undo, machine);
+      cut(targets, undo, new Set([machine.name]));
     },
   ],
   [
     7,
     'partitions',
-    (victims, undo) => {
-      const { chance } = victims.around;
-      const names = [...victims.managers(), ...victims.agents].map(({ name }) => name);
-      cut(victims, undo, new Set(names.filter(() => chance.happens(0.4))));
+    (targets, undo) => {
+      const { chance } = targets.inputs;
+      const names = [...targets.managers(), ...targets.agents].map(({ name }) => name);
+      cut(targets, undo, new Set(names.filter(() => chance.happens(0.4))));
     },
   ],
   [
     5,
     'leaders cut off',
-    (victims, undo) => {
-      const machine = leader(victims);
-      if (machine !== undefined) cut(victims, undo, new Set([machine.name]));
+    (targets, undo) => {
+      const machine = leader(targets);
+      if (machine !== undefined) cut(targets, undo, new Set([machine.name]));
     },
   ],
   [
     4,
     'storms',
-    ({ around: { network, chance } }, undo) => {
-      network.weather.lossRate = chance.fraction() * 0.4;
-      network.weather.duplicateRate = chance.fraction() * 0.3;
-      network.weather.lateRate = chance.fraction() * 0.2;
+    ({ inputs: { network, chance } }, undo) => {
+      network.faults.lossRate = chance.fraction() * 0.4;
+      network.faults.duplicateRate = chance.fraction() * 0.3;
+      network.faults.lateRate = chance.fraction() * 0.2;
       undo(MAX_STORM_MS, () => {
-        network.weather.lossRate = 0;
-        network.weather.duplicateRate = 0;
-        network.weather.lateRate = 0;
+        network.faults.lossRate = 0;
+        network.faults.duplicateRate = 0;
+        network.faults.lateRate = 0;
       });
     },
   ],
@@ -173,11 +173,11 @@ const FAULTS: readonly Fault[] = [
   [
     2,
     'clock jumps',
-    (victims) => {
-      const process = liveManager(victims)?.running?.process;
+    (targets) => {
+      const process = liveManager(targets)?.running?.process;
       if (process !== undefined) {
         process.clockOffsetMs = Math.round(
-          (victims.around.chance.fraction() - 0.5) * 2 * MAX_CLOCK_OFFSET_MS,
+          (targets.inputs.chance.fraction() - 0.5) * 2 * MAX_CLOCK_OFFSET_MS,
         );
       }
     },
@@ -185,45 +185,45 @@ const FAULTS: readonly Fault[] = [
   [
     4,
     'agent crashes',
-    (victims, undo) => {
-      const live = victims.agents.filter(({ running }) => running !== undefined);
+    (targets, undo) => {
+      const live = targets.agents.filter(({ running }) => running !== undefined);
       if (live.length === 0) return;
-      const machine = victims.around.chance.pick(live);
-      stopForAWhile(victims, undo, machine, victims.around.chance.happens(0.4));
+      const machine = targets.inputs.chance.pick(live);
+      stopForAWhile(targets, undo, machine, targets.inputs.chance.happens(0.4));
     },
   ],
   [
     2,
     'nodes with less memory',
-    (victims, undo) => {
-      const laden = victims.agents.filter(
+    (targets, undo) => {
+      const laden = targets.agents.filter(
         ({ running, records }) => running !== undefined && records.size > 1,
       );
       if (laden.length === 0) return;
-      const machine = victims.around.chance.pick(laden);
-      machine.memoryBytes = (1 + victims.around.chance.below(6)) * 2 ** 30;
-      stopForAWhile(victims, undo, machine, false);
+      const machine = targets.inputs.chance.pick(laden);
+      machine.memoryBytes = (1 + targets.inputs.chance.below(6)) * 2 ** 30;
+      stopForAWhile(targets, undo, machine, false);
     },
   ],
 ];
 const TOTAL_WEIGHT = FAULTS.reduce((sum, [weight]) => sum + weight, 0);
 
-/** Lets faults happen from now on until `heal`. */
-export function startFaults(victims: Victims): Faults {
-  const { schedule, chance } = victims.around;
+/** Starts random faults until `heal` is called. */
+export function startFaults(targets: Targets): Faults {
+  const { schedule, chance } = targets.inputs;
   const counts: Record<string, number> = Object.fromEntries(FAULTS.map(([, name]) => [name, 0]));
   const lasting = new Set<() => void>();
   let isHealed = false;
 
   const undo: Undo = (maxMs, end) => {
-    const once = (): void => {
-      if (lasting.delete(once)) end();
+    const endOnce = (): void => {
+      if (lasting.delete(endOnce)) end();
     };
-    lasting.add(once);
-    schedule.after(WORLD, chance.fraction() * maxMs, 'fault ends', once);
+    lasting.add(endOnce);
+    schedule.after(WORLD, chance.fraction() * maxMs, 'fault ends', endOnce);
   };
-  const again = (): void => {
-    const delayMs = -Math.log(1 - chance.fraction()) * PAUSE_MS * victims.around.scale.faultPause;
+  const scheduleNext = (): void => {
+    const delayMs = -Math.log(1 - chance.fraction()) * PAUSE_MS * targets.inputs.scale.faultPause;
     schedule.after(WORLD, delayMs, 'fault', () => {
       if (isHealed) return;
       let draw = chance.below(TOTAL_WEIGHT);
@@ -234,18 +234,18 @@ export function startFaults(victims: Victims): Faults {
       if (fault !== undefined) {
         const [, name, happen] = fault;
         counts[name] = (counts[name] ?? 0) + 1;
-        happen(victims, undo);
+        happen(targets, undo);
       }
-      again();
+      scheduleNext();
     });
   };
-  again();
+  scheduleNext();
   return {
     counts: () => counts,
     heal: () => {
       isHealed = true;
       for (const end of [...lasting]) end();
-      for (const { running } of victims.managers()) {
+      for (const { running } of targets.managers()) {
         if (running !== undefined) running.process.pausedUntilMs = 0;
       }
     },

@@ -1,5 +1,5 @@
-// `npm run sim -- [--seed S] [--seeds N] [--steps N | --minutes N] [--nodes N] [--threads N]`: one seed, replayed with
-// all that is known of it, or many of them.
+// Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
+// --minutes N] [--nodes N] [--threads N]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
@@ -22,11 +22,11 @@ const numberOf = (name: keyof typeof values, fallback: number): number => {
   if (text === undefined) return fallback;
   const number = Number(text);
   if (!Number.isSafeInteger(number) || number < 1)
-    throw new Error(`--${name} ${text}: a number from 1 up is wanted`);
+    throw new Error(`--${name} ${text}: must be an integer of at least 1`);
   return number;
 };
 
-/** The options that say what is simulated, as they were given. */
+/** The options for the size of the simulation. */
 const SCOPE = ['steps', 'minutes', 'nodes'] as const;
 
 function scopeOf(): SimulationScope {
@@ -34,7 +34,7 @@ function scopeOf(): SimulationScope {
   return { steps: DEFAULT_STEPS, ...Object.fromEntries(given) };
 }
 
-/** What simulates a seed again. */
+/** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
   return `npm run sim -- --seed ${seed}${scope.join('')}`;

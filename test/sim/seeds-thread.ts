@@ -1,11 +1,11 @@
-// Simulates one seed after the other: what it puts in the place of Node's own timers and files is this thread's alone.
+// Simulates several seeds. It needs a separate thread, because it replaces the timers and files of Node.js.
 import { parentPort, workerData } from 'node:worker_threads';
 import { describeFailure, type SeedOutcome, type SeedsTask } from './seeds.ts';
 import { simulate } from './simulate.ts';
 
 const port = parentPort;
 const { first, last, stride, scope } = workerData as SeedsTask;
-// Nobody reads the stacks of errors that are expected, and they take time.
+// Creating the stack traces of expected errors is slow.
 Error.stackTraceLimit = 0;
 for (let seed = first; seed <= last; seed += stride) {
   let outcome: SeedOutcome;

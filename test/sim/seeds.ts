@@ -1,10 +1,10 @@
 import { Worker } from 'node:worker_threads';
 import type { SimulationReport, SimulationScope } from './simulate.ts';
 
-/** Seeds from 1 on that the tests simulate each time: in so few, everything happens that can. */
-export const SEEDS_OF_EACH_RUN = 24;
+/** The tests simulate the seeds from 1 to this number. Together they include every type of event. */
+export const SEEDS_OF_EACH_RUN = 32;
 
-/** What the seeds of a run came to, taken together. */
+/** The combined results of all seeds. */
 export interface SeedsReport {
   readonly passed: number;
   readonly failures: readonly string[];
@@ -14,12 +14,12 @@ export interface SeedsReport {
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** From a thread: one seed is done. */
+/** The result of a seed, sent by a thread. */
 export type SeedOutcome =
   | { readonly kind: 'passed'; readonly report: SimulationReport }
   | { readonly kind: 'failed'; readonly seed: number; readonly message: string };
 
-/** For a thread: the seeds `first`, `first + stride`, … up to `last`. */
+/** The seeds for a thread: `first`, `first + stride`, … up to `last`. */
 export interface SeedsTask {
   readonly first: number;
   readonly last: number;
@@ -27,7 +27,7 @@ export interface SeedsTask {
   readonly scope: SimulationScope;
 }
 
-/** Runs the seeds from `first` to `last`, shared out among so many threads. Needs the compiled tree. */
+/** Simulates the seeds from `first` to `last` in this number of threads. Needs the compiled code. */
 export async function runSeeds(
   { first, last, scope }: Omit<SeedsTask, 'stride'>,
   threads: number,
@@ -73,7 +73,7 @@ function addTo(sums: Record<string, number>, more: Readonly<Record<string, numbe
   for (const [name, count] of Object.entries(more)) sums[name] = (sums[name] ?? 0) + count;
 }
 
-/** The lines that describe a run. */
+/** Returns a summary of the results. */
 export function describeSeeds(report: SeedsReport): string {
   const list = (counts: Readonly<Record<string, number>>): string =>
     Object.entries(counts)
@@ -87,13 +87,13 @@ export function describeSeeds(report: SeedsReport): string {
   ].join('\n');
 }
 
-/** One line for each thing that is wrong, outermost first. */
+/** Returns one line for each error, starting with the outermost one. */
 export function describeFailure(thrown: unknown): string {
   const lines: string[] = [];
   let current: unknown = thrown;
   while (current instanceof Error) {
     const line = current.message;
-    // Errors that travel between threads repeat those that caused them.
+    // Errors from other threads include the messages of their causes.
     if (!lines.some((other) => other.includes(line))) lines.push(line);
     current = current.cause;
   }

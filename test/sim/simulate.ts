@@ -5,7 +5,7 @@ import type { Clock } from '../../lib/seams.ts';
 import { createChance } from '../manager/raft/core/simulation/chance.ts';
 import { createClusterCheck } from './checks/cluster-check.ts';
 import { createConsensusCheck } from './checks/consensus-check.ts';
-import { findUnrest } from './checks/unrest.ts';
+import { findUnfinished } from './checks/recovery.ts';
 import {
   type AgentFacts,
   type AgentMachine,
@@ -27,61 +27,61 @@ import { createRpc } from './world/rpc.ts';
 import { EPOCH_MS, installRuntime } from './world/runtime.ts';
 import { createSchedule, hostOf, type Schedule, WORLD } from './world/schedule.ts';
 
-/** How large the cluster is, and how long its history. */
+/** The size and duration of a simulation. */
 export interface SimulationScope {
-  /** Things that happen, each by itself, while there are faults. */
+  /** The number of events while there are faults. */
   readonly steps: number;
-  /** So many minutes of virtual time with faults in the place of `steps`; all that happens is rarer then. */
+  /** Minutes of virtual time with faults, instead of `steps`. Changes and faults are less frequent then. */
   readonly minutes?: number;
-  /** Without it, the smallest cluster. */
+  /** The smallest cluster by default. */
   readonly nodes?: number;
 }
 
 export interface SimulationOptions extends SimulationScope {
   readonly seed: number;
-  /** Disks say that they synced and did not. */
+  /** Whether disks confirm a sync without doing it. */
   readonly hasLyingDisks?: boolean;
 }
 
-/** What a simulation came to. */
+/** The result of a simulation. */
 export interface SimulationReport {
   readonly seed: number;
   readonly managers: number;
   readonly steps: number;
   readonly virtualMs: number;
-  /** Of everything that happened, in order: the same for the same seed, steps and code. */
+  /** A checksum of all events in order, which is equal for the same seed, steps and code. */
   readonly digest: string;
   readonly faults: FaultCounts;
   readonly counts: Readonly<Record<string, number>>;
 }
 
-/** Shown with what went wrong, so that it can be played again. */
+/** Its message has the seed, so that the simulation can be repeated. */
 export class SimulationFailure extends Error {}
 
-/** So that a thousand seeds take a few minutes. */
+/** With this number, a thousand seeds take a few minutes. */
 export const DEFAULT_STEPS = 6_000;
 
 const LEAST_NODES = 20;
 const SHORT = { userPause: 1, faultPause: 1, beat: 1 } as const;
-/** A change every ten seconds, and a fault every minute: a virtual hour shall take minutes. */
+/** A change every ten seconds and a fault every minute, so that a virtual hour takes minutes. */
 const LONG = { userPause: 60, faultPause: 100, beat: 5 } as const;
 const CLIENT_COUNT = 5;
-/** Enough for a healed cluster to elect a leader, to hear of all agents, and to bring every service up. */
+/** Enough time to elect a leader, connect all agents, and start every service after the faults. */
 const LIVENESS_MS = 120_000;
 const LIVENESS_CHECK_MS = 500;
-/** Time for the first services to come up. */
+/** Time to start the first services. */
 const CALM_MS = 700;
-/** Time for changes by users once there are no faults any more. */
+/** Time for changes by users after the last fault. */
 const BUSY_MS = 4_000;
 const START_LIMIT_MS = 60_000;
-/** Syncs take about this long, and now and then far longer. */
+/** The usual duration of a sync. A few take much longer. */
 const SYNC_MS = 2;
 const STALL_RATE = 0.005;
 const STALL_MS = 400;
 
 interface World {
   readonly options: SimulationOptions;
-  readonly around: Inputs;
+  readonly inputs: Inputs;
   readonly schedule: Schedule;
   readonly threads: RaftThreads;
   readonly machines: ManagerMachine[];
@@ -94,21 +94,20 @@ interface World {
 }
 
 /**
- * Runs a whole cluster under a seed in virtual time: first faults of all kinds, with safety checked at every step,
- * then a healed cluster, which must come to rest with everything running. Throws a SimulationFailure otherwise.
- * Only one at a time may run in a thread.
+ * Simulates a whole cluster in virtual time: first with faults, while each step is checked, and then without faults,
+ * until everything is running. Throws a SimulationFailure if a check fails. Only one simulation can run in a thread.
  */
 export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
   const world = createWorld(options);
-  const { schedule, around, threads } = world;
+  const { schedule, inputs, threads } = world;
   const uninstall = installRuntime({
     schedule,
-    fraction: around.chance.fraction,
+    fraction: inputs.chance.fraction,
     machine: () => machineOf(world),
     Worker: threads.Worker,
   });
   try {
-    return await play(world);
+    return await run(world);
   } catch (cause) {
     const { seed } = options;
     const place = `after ${world.steps} steps, ${Math.round(schedule.nowMs())} ms`;
@@ -129,7 +128,7 @@ function createWorld(options: SimulationOptions): World {
   const { nodes = LEAST_NODES, minutes } = options;
   const scale = { size: Math.ceil(nodes / LEAST_NODES), ...(minutes === undefined ? SHORT : LONG) };
   const agents = Array.from({ length: nodes }, (_, place) => createAgentMachine(`n${place + 1}`));
-  // With few different timeouts, several members campaign at a time.
+  // With few different timeouts, several members start an election at the same time.
   const timeouts = chance.pick([1, 2, 4, Number.POSITIVE_INFINITY]);
   const electionRandom = (): number => {
     const fraction = chance.fraction();
@@ -143,7 +142,7 @@ function createWorld(options: SimulationOptions): World {
     nowMs: () => Math.floor(EPOCH_MS + schedule.nowMs() + hostOf(schedule.current()).clockOffsetMs),
     schedule: (delayMs, callback) => schedule.after(schedule.current(), delayMs, 'clock', callback),
   };
-  const around: Inputs = {
+  const inputs: Inputs = {
     scale,
     schedule,
     chance,
@@ -161,14 +160,14 @@ function createWorld(options: SimulationOptions): World {
   };
   const world: World = {
     options,
-    around,
+    inputs,
     schedule,
     threads: createRaftThreads({ schedule, network, chance, check, electionRandom }),
     machines,
     agents,
     agentFacts: {
-      around,
-      luck: { failureRate: 0.05, rejectionRate: 0.02 },
+      inputs,
+      rates: { failureRate: 0.05, rejectionRate: 0.02 },
       managerOf: (name) => machines.find((machine) => machine.name === name),
     },
     initialCount,
@@ -179,9 +178,9 @@ function createWorld(options: SimulationOptions): World {
   return world;
 }
 
-/** The machine whose work runs at the moment, as its file calls see it. */
-function machineOf({ schedule, machines, around }: World): Machine {
-  const { chance } = around;
+/** Returns the machine of the current process, for its file operations. */
+function machineOf({ schedule, machines, inputs }: World): Machine {
+  const { chance } = inputs;
   const process = schedule.current();
   const { name } = hostOf(process);
   const found = machines.find((machine) => machine.name === name);
@@ -193,10 +192,10 @@ function machineOf({ schedule, machines, around }: World): Machine {
         found.isDoomed = false;
         found.isCutDue = true;
         schedule.after(WORLD, SYNC_MS * chance.fraction() * 0.5, 'power cut', () => {
-          // The fault may have been healed meanwhile, and then nobody would start the machine again.
+          // If the fault has already ended, nothing would start the machine again.
           if (!found.isCutDue) return;
           found.isCutDue = false;
-          stopManager(found, true, around);
+          stopManager(found, true, inputs);
         });
       }
       const delayMs = chance.happens(STALL_RATE) ? STALL_MS * chance.fraction() : SYNC_MS * chance.fraction();
@@ -205,25 +204,25 @@ function machineOf({ schedule, machines, around }: World): Machine {
   };
 }
 
-async function play(world: World): Promise<SimulationReport> {
-  const { around, machines, agents, options } = world;
+async function run(world: World): Promise<SimulationReport> {
+  const { inputs, machines, agents, options } = world;
   for (const machine of machines) start(world, machine);
   await bootstrap(world);
   for (const agent of agents) startAgent(agent, world.agentFacts);
   const present = () => machines.filter(({ isRetired }) => !isRetired);
-  const clients = startClients(CLIENT_COUNT, around, present);
+  const clients = startClients(CLIENT_COUNT, inputs, present);
   const names = agents.map(({ name }) => name);
-  const user = startUser(around, names, present);
-  const operator = startOperator(around, machines, world.initialCount);
+  const user = startUser(inputs, names, present);
+  const operator = startOperator(inputs, machines, world.initialCount);
   const calmUntilMs = world.schedule.nowMs() + CALM_MS;
   while (world.schedule.nowMs() < calmUntilMs) await step(world);
   const faults = startFaults({
-    around,
+    inputs,
     managers: present,
     agents,
-    kill: (machine, isPowerCut) => stopManager(machine, isPowerCut, around),
+    kill: (machine, isPowerCut) => stopManager(machine, isPowerCut, inputs),
     start: (machine) => start(world, machine),
-    killAgent: (agent, isReboot) => stopAgent(agent, isReboot, around),
+    killAgent: (agent, isReboot) => stopAgent(agent, isReboot, inputs),
     startAgent: (agent) => startAgent(agent, world.agentFacts),
     replayOld: world.threads.replayOld,
   });
@@ -234,20 +233,20 @@ async function play(world: World): Promise<SimulationReport> {
   while (!isOver()) await step(world);
   faults.heal();
   world.isHealed = true;
-  // Where nothing fails, most of what users ask for comes about, and meets the rest of it.
+  // Without faults, most changes by users complete, and affect each other.
   const busyUntilMs = world.schedule.nowMs() + BUSY_MS;
   while (world.schedule.nowMs() < busyUntilMs) await step(world);
   user.rest();
   operator.rest();
   clients.rest();
-  Object.assign(world.agentFacts.luck, { failureRate: 0, rejectionRate: 0 });
-  await comeToRest(world);
+  Object.assign(world.agentFacts.rates, { failureRate: 0, rejectionRate: 0 });
+  await awaitRecovery(world);
   await endServices(world, user);
   clients.checkHistories();
   return reportOf(world, { clients, user, operator, faults });
 }
 
-/** Starts a manager unless it runs already, or has left the cluster. */
+/** Starts a manager, unless it is running or was removed from the cluster. */
 function start(world: World, machine: ManagerMachine): void {
   if (machine.running !== undefined || machine.isRetired) return;
   const { machines, initialCount } = world;
@@ -256,84 +255,84 @@ function start(world: World, machine: ManagerMachine): void {
   startManager(
     machine,
     { peers: addressesOf(machines), ...(isFirst ? { bootstrapVoters } : {}) },
-    world.around,
+    world.inputs,
   );
 }
 
 async function step(world: World): Promise<void> {
   const label = await world.schedule.next();
-  assert.ok(label !== undefined, 'something is always to happen');
+  assert.ok(label !== undefined, 'there is always a next event');
   world.steps++;
   if (world.failure !== undefined) throw world.failure;
 }
 
-/** The first objects, stored by the first leader; nothing goes wrong before. */
+/** Stores the initial objects through the first leader, before any fault. */
 async function bootstrap(world: World): Promise<void> {
-  const { machines, around, agents } = world;
+  const { machines, inputs, agents } = world;
   let isDone = false;
   let isAsked = false;
   while (!isDone) {
-    assert.ok(world.schedule.nowMs() < START_LIMIT_MS, 'a fresh cluster takes its first objects');
+    assert.ok(world.schedule.nowMs() < START_LIMIT_MS, 'a new cluster stores its initial objects');
     await step(world);
     const running = machines.find((machine) => machine.running?.leading !== undefined)?.running;
     if (running === undefined || isAsked) continue;
     isAsked = true;
-    around.schedule.after(running.process, 0, 'bootstrap', () => {
+    inputs.schedule.after(running.process, 0, 'bootstrap', () => {
       const objects = firstObjects(
         agents.map(({ name }) => name),
-        { newId: () => newId(around.random), beat: around.scale.beat },
+        { newId: () => newId(inputs.random), beat: inputs.scale.beat },
       );
       running.store
         .update(() => objects.map((object) => ({ kind: 'put', object })))
         .then(() => {
           isDone = true;
-        }, around.fail);
+        }, inputs.fail);
     });
   }
 }
 
-/** Waits until nothing is left to be done, and finds out what keeps it from that when it takes too long. */
-async function comeToRest(world: World): Promise<void> {
+/** Waits until no work is left. Throws with the remaining work after a time limit. */
+async function awaitRecovery(world: World): Promise<void> {
   const untilMs = world.schedule.nowMs() + LIVENESS_MS;
   let isDue = true;
-  const again = (): void => {
+  const scheduleNext = (): void => {
     isDue = true;
-    world.schedule.after(WORLD, LIVENESS_CHECK_MS, 'look', again);
+    world.schedule.after(WORLD, LIVENESS_CHECK_MS, 'look', scheduleNext);
   };
-  again();
-  let unrest: string | undefined = 'nothing has been looked at';
-  while (unrest !== undefined) {
-    assert.ok(world.schedule.nowMs() < untilMs, `the healed cluster does not come to rest: ${unrest}`);
+  scheduleNext();
+  let unfinished: string | undefined = 'nothing was checked yet';
+  while (unfinished !== undefined) {
+    assert.ok(world.schedule.nowMs() < untilMs, `the cluster does not recover: ${unfinished}`);
     await step(world);
     if (!isDue) continue;
     isDue = false;
-    unrest = findUnrest(world.machines, world.agents);
+    unfinished = findUnfinished(world.machines, world.agents);
   }
 }
 
-/** Ends every service of the healed cluster, whose tasks must all leave it in order. */
+/** Removes all services, and waits until their tasks have ended in the correct order. */
 async function endServices(world: World, user: User): Promise<void> {
-  world.around.clusterCheck.expectCalm();
+  world.inputs.clusterCheck.expectCalm();
   user.removeServices();
   const untilMs = world.schedule.nowMs() + LIVENESS_MS;
   const isRunning = ({ container }: TaskRecord): boolean =>
     container !== undefined && container.exit === null;
   while (world.agents.some(({ records }) => [...records.values()].some(isRunning))) {
-    assert.ok(world.schedule.nowMs() < untilMs, 'the tasks of services that were removed end');
+    assert.ok(world.schedule.nowMs() < untilMs, 'the tasks of removed services end');
     await step(world);
   }
 }
 
-interface Cast {
+interface Participants {
   readonly clients: Clients;
   readonly user: User;
   readonly operator: Operator;
   readonly faults: Faults;
 }
 
-function reportOf(world: World, { clients, user, operator, faults }: Cast): SimulationReport {
-  const { schedule, around, machines, threads } = world;
-  const { network, consensusCheck, clusterCheck } = around;
+function reportOf(world: World, { clients, user, operator, faults }: Participants): SimulationReport {
+  const { schedule, inputs, machines, threads } = world;
+  const { network, consensusCheck, clusterCheck } = inputs;
   const digest = schedule.digest().toString(16).padStart(8, '0');
   return {
     seed: world.options.seed,

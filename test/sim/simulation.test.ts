@@ -4,8 +4,10 @@ import { describeSeeds, runSeeds, SEEDS_OF_EACH_RUN, type SeedsReport } from './
 import { DEFAULT_STEPS } from './simulate.ts';
 
 const THREADS = 2;
+/** Events that only occur in simulations with `--minutes`. */
+const RARE = new Set(['scheduled runs', 'missed runs', 'deploy commands']);
 
-/** Simulates seeds, and remembers the digest of each that passed. */
+/** Simulates seeds, and returns their digests. */
 async function simulateSeeds(
   first: number,
   last: number,
@@ -24,17 +26,17 @@ describe('a simulated cluster of managers, agents and clients', () => {
     all = await simulateSeeds(1, SEEDS_OF_EACH_RUN, THREADS);
   });
 
-  it('keeps every promise through faults of all kinds, and comes to rest after them', (t) => {
+  it('keeps its guarantees during faults, and recovers after them', (t) => {
     const { report } = all;
     t.diagnostic(describeSeeds(report));
     assert.deepEqual(report.failures, []);
     assert.equal(report.passed, SEEDS_OF_EACH_RUN);
     for (const [name, count] of Object.entries({ ...report.faults, ...report.counts })) {
-      assert.ok(count > 0, `there were some ${name}`);
+      assert.ok(count > 0 || RARE.has(name), `the seeds include ${name}`);
     }
   });
 
-  it('is the same again under the same seed, whatever was simulated before, and another under another', async () => {
+  it('is identical for the same seed, independently of previous simulations, and different for another seed', async () => {
     const { digests } = await simulateSeeds(7, 8, 1);
     assert.equal(digests.size, 2);
     assert.notEqual(digests.get(7), digests.get(8));

@@ -13,7 +13,7 @@ const withBackup = (lines: readonly string[]): string =>
   ].join('\n');
 
 describe('x-backup of a volume', () => {
-  it('says where and when it is backed up', () => {
+  it('defines the destination and schedule of its backups', () => {
     const lines = [
       'to: /backups/',
       'schedule: "0 3 * * *"',
@@ -30,15 +30,15 @@ describe('x-backup of a volume', () => {
     ]);
   });
 
-  const mistakes: readonly (readonly [string, RegExp])[] = [
+  const invalidSettings: readonly (readonly [string, RegExp])[] = [
     ['too: /backups', /stack\.yml:5.*unknown key "too"/],
     ['schedule: "0 3 * * *"', /x-backup\.to: invalid storage/],
     ['{ to: /b, schedule: nightly }', /x-backup\.schedule: invalid schedule/],
     ['{ to: /b, keep: many }', /x-backup\.keep: invalid number/],
     ['{ to: /b, pause: true, stop: true }', /either pause or stop/],
   ];
-  for (const [line, message] of mistakes) {
-    it(`is refused with the reason: ${line}`, () => {
+  for (const [line, message] of invalidSettings) {
+    it(`is refused with a reason: ${line}`, () => {
       const { findings } = desired(withBackup([line]));
       assert.match(findings.map(formatFinding).join('\n'), message);
     });

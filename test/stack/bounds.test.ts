@@ -6,13 +6,13 @@ import type { HostileReading } from './hostile-reader.ts';
 import { HOSTILE_TEXTS } from './hostile-texts.ts';
 import { findingsOf } from './reading.ts';
 
-/** Of the memory that a text of at most 256 KiB may take. */
+/** Memory for a file of at most 256 KiB. */
 const MAX_MEGABYTES = 200;
-/** Of a processor's time. */
+/** Processor time for each file. */
 const MAX_MS = 1_000;
 
-describe('a stack that would cost much', () => {
-  it('is refused by a bound, in less than a second and 200 MB', async () => {
+describe('a stack that would need many resources', () => {
+  it('is refused within one second and 200 MB', async () => {
     const worker = new Worker(new URL('./hostile-reader.js', import.meta.url), {
       resourceLimits: { maxOldGenerationSizeMb: MAX_MEGABYTES },
     });
@@ -31,7 +31,7 @@ describe('a stack that would cost much', () => {
     }
   });
 
-  it('is refused when it needs too many files', () => {
+  it('is refused if it needs too many files', () => {
     const names = Array.from({ length: 600 }, (_, index) => `f${index}`);
     const secrets = names.map((name) => `  ${name}: {file: ./${name}}\n`).join('');
     const found = findingsOf({

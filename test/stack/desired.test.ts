@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SERVICE_FIELDS } from '../../stack/compose/service-shape.ts';
+import { OLDER_LIMITS } from '../../stack/desired/deploy-rows.ts';
 import type { DesiredService } from '../../stack/desired/objects.ts';
-import { isKnownToSwarm } from '../../stack/desired/service.ts';
+import { NOT_IN_SWARM, SERVICE_ROWS } from '../../stack/desired/service.ts';
 import { formatPlace } from '../../stack/text/place.ts';
 import { desired, type Files, findingsOf } from './reading.ts';
 
@@ -17,8 +18,30 @@ function web(body: string): string {
   return `services:\n  web:\n    image: web\n${body}`;
 }
 
+/** The keys of services that have an effect or cause a warning. */
+const KNOWN_KEYS: ReadonlySet<string> = new Set([
+  ...[SERVICE_ROWS, OLDER_LIMITS, NOT_IN_SWARM].flatMap((table) => Object.keys(table)),
+  'build',
+  'image',
+  'ports',
+  'deploy',
+  'scale',
+  'networks',
+  'network_mode',
+  'secrets',
+  'configs',
+  'depends_on',
+  'env_file',
+  'label_file',
+  'x-ingress',
+  'x-schedule',
+  'x-before-deploy',
+  'x-after-deploy',
+  'x-sidecars',
+]);
+
 describe('the service of a stack', () => {
-  it('is named and labelled as with Docker', () => {
+  it('has the same name and labels as with Docker', () => {
     const { spec } = serviceOf(web('    labels: [a=b]\n    deploy: {labels: {c: d}}\n'));
     const { name, labels, task } = spec;
     assert.equal(name, 'shop_web');
@@ -30,7 +53,7 @@ describe('the service of a stack', () => {
     assert.deepEqual(task.networks, [{ target: 'shop_default', aliases: ['web'] }]);
   });
 
-  it('does what Docker drops in silence', () => {
+  it('supports options that Docker ignores without a warning', () => {
     const { spec } = serviceOf(
       web(
         [
@@ -62,7 +85,7 @@ describe('the service of a stack', () => {
     assert.deepEqual([restart.condition, restart.maxAttempts], ['on-failure', 3]);
   });
 
-  it('says what AppArmor and SELinux hold its containers to, and which folders are labelled for them', () => {
+  it('defines the AppArmor profile and SELinux labels of containers and folders', () => {
     const { container } = serviceOf(
       web(
         [
@@ -77,7 +100,7 @@ describe('the service of a stack', () => {
     assert.deepEqual(relabels, ['shared', 'private', undefined]);
   });
 
-  it('knows what it waits for, and the files that it gets', () => {
+  it('has dependencies, secrets and configs', () => {
     const { dependsOn, secrets, configs } = serviceOf(
       [
         web('    depends_on: {db: {condition: service_healthy, restart: true}}\n'),
@@ -99,7 +122,7 @@ describe('the service of a stack', () => {
     ]);
   });
 
-  it('says what becomes of running tasks when a secret changes', () => {
+  it('defines the signal that tasks get when a secret changes', () => {
     const secrets = (word: string) =>
       `${web(`    secrets: [{source: key, x-on-change: ${word}}]\n`)}secrets: {key: {external: true}}\n`;
     const [{ onChange, signal } = {}] = serviceOf(secrets('signal=HUP')).secrets;
@@ -107,7 +130,7 @@ describe('the service of a stack', () => {
     assert.match(findingsOf(secrets('reload')).join(), /secrets: invalid x-on-change "reload"/);
   });
 
-  it('knows where each value was written', () => {
+  it('has the position of each value in the file', () => {
     const text = web(
       '    environment:\n      B: 2\n      A: 1\n    ports:\n      - 80:80\n      - 81:81\n    deploy:\n      labels: {x: y}\n      replicas: 3\n',
     );
@@ -121,13 +144,13 @@ describe('the service of a stack', () => {
     );
   });
 
-  it('has no replicas when it runs on every node', () => {
+  it('cannot have a number of replicas in global mode', () => {
     assert.deepEqual(findingsOf(web('    deploy: {mode: global, replicas: 3}\n')), [
       'stack.yml:4:38: services.web.deploy.replicas: replicas cannot be used with a global service',
     ]);
   });
 
-  it('is refused at the lines that the checks of services mean', () => {
+  it('is refused with the position of each invalid value', () => {
     const text = web(
       '    user: a b\n    environment: {OK: 1}\n    volumes: ["/a:/t", "/b:/t"]\n    deploy: {placement: {constraints: [node.role=x]}}\n    stop_signal: SIGNO\n',
     );
@@ -143,22 +166,22 @@ describe('the service of a stack', () => {
   });
 });
 
-describe('what a swarm cannot do', () => {
-  it('is one warning with the line of the key', () => {
+describe('a key that a swarm does not support', () => {
+  it('causes a warning with its position and an alternative', () => {
     assert.deepEqual(findingsOf(web('    container_name: w\n    links: [db]\n')), [
       'stack.yml:4:5: services.web.container_name is not supported in a swarm (tasks are named after their service: skep ps and skep exec accept SERVICE.1)',
       'stack.yml:5:5: services.web.links is not supported in a swarm (services in the same network find each other by name)',
     ]);
   });
 
-  it('is said of every key that becomes no part of a service', () => {
+  it('is not ignored without a warning', () => {
     assert.deepEqual(
-      Object.keys(SERVICE_FIELDS).filter((key) => !isKnownToSwarm(key)),
+      Object.keys(SERVICE_FIELDS).filter((key) => !KNOWN_KEYS.has(key)),
       [],
     );
   });
 
-  it('is hinted at where labels of Traefik have no effect', () => {
+  it('causes a warning if it is a label of Traefik on containers', () => {
     assert.match(
       findingsOf(web('    labels: {traefik.enable: "true"}\n'))[0] ?? '',
       /stack.yml:4:5: services.web.labels: Traefik reads the labels of services/,
@@ -167,7 +190,7 @@ describe('what a swarm cannot do', () => {
 });
 
 describe('the other objects of a stack', () => {
-  it('are the networks that services join, and all secrets and configs', () => {
+  it('are all secrets and configs, but only the networks that services use', () => {
     const { result } = desired({
       'stack.yml': [
         web('    networks: {front: {aliases: [w]}, out: }\n'),
@@ -197,7 +220,7 @@ describe('the other objects of a stack', () => {
     );
   });
 
-  it('are refused at the line that is wrong', () => {
+  it('are refused with the position of the invalid value', () => {
     const found = findingsOf(
       web(
         '    networks: [front]\nnetworks:\n  front:\n    labels: {a: b}\n    ipam: {config: [{subnet: 10.9.0.1/24}]}\n',
@@ -206,7 +229,7 @@ describe('the other objects of a stack', () => {
     assert.match(found.join('\n'), /^stack.yml:8:30: networks.front: .*has host bits set/);
   });
 
-  it('do not wait for themselves', () => {
+  it('do not include dependency cycles', () => {
     const text =
       'services:\n  a: {image: x, depends_on: [b]}\n  b: {image: x, depends_on: [c]}\n  c: {image: x, depends_on: [a]}\n';
     const { result } = desired(text);
@@ -219,7 +242,7 @@ describe('the other objects of a stack', () => {
     );
   });
 
-  it('must be there when a service names them', () => {
+  it('must be defined if a service uses them', () => {
     const found = findingsOf(web('    networks: [frnt]\n    secrets: [none]\nnetworks: {front: {}}\n'));
     assert.deepEqual(found, [
       'stack.yml:4:16: "frnt" is not defined in networks (did you mean front?)',

@@ -11,7 +11,7 @@ import { answerWith, type DockerCase, dockerCases } from './docker-cases.ts';
 import { completeService, withoutContent } from './docker-defaults.ts';
 import { DEPLOYED, type Difference, PRINTED } from './docker-differences.ts';
 
-/** Data with the paths of Docker's answers, and single dollars. */
+/** Replaces our paths with those of Docker's output, and `$$` with `$`. */
 function withPaths(data: unknown, prefixes: DockerCase['prefixes']): unknown {
   if (typeof data === 'string') {
     return prefixes.reduce((text, [from, to]) => text.replaceAll(from, to), data).replaceAll('$$', '$');
@@ -21,11 +21,11 @@ function withPaths(data: unknown, prefixes: DockerCase['prefixes']): unknown {
   return Object.fromEntries(Object.entries(data).map(([key, value]) => [key, withPaths(value, prefixes)]));
 }
 
-/** Sees to it that each difference stands in the table, and each row of the table is one. */
-function createJudge(table: readonly Difference[]) {
+/** Reports differences that are missing in the table, and rows of the table that are unused. */
+function createDifferenceCheck(table: readonly Difference[]) {
   const used = new Set<Difference>();
   return {
-    judge(name: string, what: string, detail: string): readonly string[] {
+    check(name: string, what: string, detail: string): readonly string[] {
       const row = table.find(
         (known) => (known.name === '*' || known.name === name) && what.endsWith(known.what),
       );
@@ -37,7 +37,7 @@ function createJudge(table: readonly Difference[]) {
   };
 }
 
-type Judge = ReturnType<typeof createJudge>['judge'];
+type DifferenceCheck = ReturnType<typeof createDifferenceCheck>['check'];
 
 function errorsOf(findings: readonly Finding[]): string {
   return findings
@@ -45,23 +45,23 @@ function errorsOf(findings: readonly Finding[]): string {
     .join('\n');
 }
 
-function compare(name: string, docker: unknown, ours: unknown, judge: Judge): readonly string[] {
+function compare(name: string, docker: unknown, ours: unknown, check: DifferenceCheck): readonly string[] {
   return dataDifferences(docker, ours).flatMap(({ path, before, after }) =>
-    judge(name, path, `Docker has ${JSON.stringify(before)}, Skep ${JSON.stringify(after)}`),
+    check(name, path, `Docker has ${JSON.stringify(before)}, Skep ${JSON.stringify(after)}`),
   );
 }
 
-function comparePrinted(known: DockerCase, judge: Judge): readonly string[] {
+function comparePrinted(known: DockerCase, check: DifferenceCheck): readonly string[] {
   const { name, request, read, printed, prefixes } = known;
   const { result, findings } = answerWith((contents) => readComposed(request, contents), read);
   if (printed === undefined) {
-    // What Docker's checks of the file refuse may be for the checks of services to refuse.
-    const whole = answerWith((contents) => readStack('s', request, contents), read);
-    return whole.result === undefined ? [] : judge(name, 'accepted', 'Docker refuses');
+    // Skep may refuse the file later than Docker, when it checks the services.
+    const checked = answerWith((contents) => readStack('s', request, contents), read);
+    return checked.result === undefined ? [] : check(name, 'accepted', 'Docker refuses');
   }
-  if (result === undefined) return judge(name, 'refused', errorsOf(findings));
+  if (result === undefined) return check(name, 'refused', errorsOf(findings));
   const { version: _, ...docker } = parse(printed.replaceAll('$$', '$'));
-  return compare(name, docker, withPaths(parse(formatStack(result)), prefixes), judge);
+  return compare(name, docker, withPaths(parse(formatStack(result)), prefixes), check);
 }
 
 function fileJson({ name, labels, content }: DesiredFile): unknown {
@@ -89,46 +89,47 @@ function bodiesOf(stack: DesiredStack): ReadonlyMap<string, unknown> {
   return bodies;
 }
 
-function compareDeployed(known: DockerCase, judge: Judge): readonly string[] {
+function compareDeployed(known: DockerCase, check: DifferenceCheck): readonly string[] {
   const { name, request, read, requests, prefixes } = known;
   const { result, findings } = answerWith((contents) => readStack('s', request, contents), read);
-  if (requests === undefined) return result === undefined ? [] : judge(name, 'accepted', 'Docker refuses');
-  if (result === undefined) return judge(name, 'refused', errorsOf(findings));
+  if (requests === undefined) return result === undefined ? [] : check(name, 'accepted', 'Docker refuses');
+  if (result === undefined) return check(name, 'refused', errorsOf(findings));
   const ours = new Map(bodiesOf(result));
   const faults = requests
     .filter(({ path }) => path.endsWith('/create'))
     .flatMap(({ path, body }) => {
       const key = `${path} ${body.Name}`;
       const own = ours.get(key);
-      if (own === undefined) return judge(name, `${key} is missing`, 'Docker makes it');
+      if (own === undefined) return check(name, `${key} is missing`, 'Docker creates it');
       ours.delete(key);
       const docker = path === '/services/create' ? completeService(body) : withoutContent(body);
-      return compare(name, docker, withPaths(own, prefixes), judge).map((fault) => `${key} ${fault}`);
+      return compare(name, docker, withPaths(own, prefixes), check).map((fault) => `${key} ${fault}`);
     });
-  return [...faults, ...[...ours.keys()].map((key) => `${key}: Docker makes none`)];
+  return [...faults, ...[...ours.keys()].map((key) => `${key}: Docker does not create it`)];
 }
 
-describe("Docker's answers to stack files", () => {
+describe('a stack file that Docker has also read', () => {
   const files = dockerCases('files');
   const probes = dockerCases('probes');
   if (files === undefined || probes === undefined) {
-    it('are those of Skep', { skip: 'the folder shared/stacks is not beside this repository' });
+    it('has the same result', { skip: 'the folder shared/stacks does not exist next to this repository' });
     return;
   }
-  const printed = createJudge(PRINTED);
-  const deployed = createJudge(DEPLOYED);
+  const printed = createDifferenceCheck(PRINTED);
+  const deployed = createDifferenceCheck(DEPLOYED);
   for (const known of files) {
-    it(`${known.name} is printed and deployed alike`, () => {
+    it(`is printed and deployed as by Docker: ${known.name}`, () => {
       assert.deepEqual(
-        [...comparePrinted(known, printed.judge), ...compareDeployed(known, deployed.judge)],
+        [...comparePrinted(known, printed.check), ...compareDeployed(known, deployed.check)],
         [],
       );
     });
   }
   for (const known of probes) {
-    it(`${known.name} is read alike`, () => assert.deepEqual(comparePrinted(known, printed.judge), []));
+    it(`is printed as by Docker: ${known.name}`, () =>
+      assert.deepEqual(comparePrinted(known, printed.check), []));
   }
-  it('differ in nothing else that the table has', () => {
+  it('has all differences that the tables list', () => {
     assert.deepEqual([...printed.unused(), ...deployed.unused()], []);
   });
 });

@@ -4,24 +4,24 @@ import type { ComposeRequest } from '../../stack/compose/compose-stack.ts';
 import type { Contents, WantedFile } from '../../stack/compose/sources.ts';
 import { repositoryRoot } from '../tidy/repository.ts';
 
-/** Stack files that people run, with what Docker's own command line makes of them; they lie beside the checkout. */
+/** Published stack files with the output of Docker's command line, in a folder next to the repository. */
 const FOLDER = path.resolve(repositoryRoot(), '..', 'shared', 'stacks');
-/** Where the files lay when Docker read them; its answers have "./" in the place of it. */
+/** The folder of the files when Docker read them. It is replaced with "./" in Docker's output. */
 const HOME = '/home/somebody';
 
-/** What stood in the files that a stack names and that nobody published with it. */
+/** The content that Docker read for files that are not published with their stack. */
 const PLACEHOLDER = Buffer.from('A=placeholder\n');
 
-/** A stack as Docker was given it, and its answer. */
+/** A stack with Docker's output. */
 export interface DockerCase {
   readonly name: string;
   readonly request: ComposeRequest;
   readonly read: (path: string) => Uint8Array | null;
-  /** What `docker stack config` printed; undefined when it refused. */
+  /** The output of `docker stack config`; undefined if it refused the stack. */
   readonly printed: string | undefined;
-  /** What `docker stack deploy` asked of the API; undefined when it refused. */
+  /** The API requests of `docker stack deploy`; undefined if it refused the stack. */
   readonly requests: readonly ApiRequest[] | undefined;
-  /** What the paths of the answer begin with in the place of `./`. */
+  /** Replacements for the start of paths in Skep's output. */
   readonly prefixes: readonly (readonly [from: string, to: string])[];
 }
 
@@ -31,8 +31,8 @@ export interface ApiRequest {
 }
 
 function readRequests(name: string): readonly ApiRequest[] | undefined {
-  const said = readFileSync(path.join(FOLDER, 'api', `${name}.txt`), 'utf8');
-  if (!said.trimEnd().endsWith('rc=0')) return undefined;
+  const output = readFileSync(path.join(FOLDER, 'api', `${name}.txt`), 'utf8');
+  if (!output.trimEnd().endsWith('rc=0')) return undefined;
   return JSON.parse(readFileSync(path.join(FOLDER, 'api', `${name}.json`), 'utf8'));
 }
 
@@ -59,10 +59,10 @@ function fileCase(name: string): DockerCase {
       environment: readEnvironment(path.join(FOLDER, 'env', `${name}.env`)),
     },
     read: (wanted) => {
-      const beside = path.relative(folder, wanted);
-      const file = path.join(shared, beside === `${name}.yml` ? beside : path.join(`${name}.files`, beside));
+      const inner = path.relative(folder, wanted);
+      const file = path.join(shared, inner === `${name}.yml` ? inner : path.join(`${name}.files`, inner));
       if (existsSync(file) && statSync(file).isFile()) return readFileSync(file);
-      return isRefused || beside === '.env' ? null : PLACEHOLDER;
+      return isRefused || inner === '.env' ? null : PLACEHOLDER;
     },
     printed: isRefused ? undefined : readFileSync(path.join(FOLDER, 'golden', `${name}.out.yml`), 'utf8'),
     requests: readRequests(name),
@@ -101,7 +101,7 @@ function probeCase({ name, file, rc, stdout }: Probe): DockerCase {
   };
 }
 
-/** All cases of a kind; undefined when the folder is not there. */
+/** Returns all cases of a kind, or undefined if the folder does not exist. */
 export function dockerCases(kind: 'files' | 'probes'): readonly DockerCase[] | undefined {
   if (!existsSync(FOLDER)) return undefined;
   if (kind === 'probes') {
@@ -114,7 +114,7 @@ export function dockerCases(kind: 'files' | 'probes'): readonly DockerCase[] | u
   return names.map((name) => fileCase(name.slice(0, -'.yml'.length)));
 }
 
-/** Asks again with what was wanted, until nothing more is. */
+/** Calls `ask` with the files that it wants, until it wants no more files. */
 export function answerWith<Answer extends { readonly wanted: readonly WantedFile[] }>(
   ask: (contents: Contents) => Answer,
   read: DockerCase['read'],

@@ -35,7 +35,7 @@ function present(fields: Fields): Fields {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => !isEmpty(value)));
 }
 
-/** Volumes of Skep have neither labels nor drivers: a folder of the node is all that they are. */
+/** Removes labels and drivers, which volumes of Skep do not have. */
 function mountOf(mount: Fields): Fields {
   const { Labels: _labels, DriverConfig: _driver, ...options } = fieldsOf(mount.VolumeOptions);
   return present({ ...mount, VolumeOptions: options });
@@ -59,8 +59,8 @@ function referenceOf({ name, target, uid, gid, mode }: FileReference): Fields {
 }
 
 /**
- * The body of a request for a service with the defaults that a swarm adds, and lists in one order. Secrets and configs
- * are named, since their ids mean nothing; `given`: those that a specification does not hold itself.
+ * Adds a swarm's defaults to the body of a request for a service, sorts lists, and replaces the IDs of secrets and configs
+ * with names. `given` contains secrets and configs that are not in the body.
  */
 export function completeService(
   body: Fields,
@@ -98,7 +98,7 @@ export function completeService(
   };
 }
 
-/** The fields of a network, secret or config that say something. */
+/** Returns the fields of a network, secret or config that can be compared. */
 export function withoutContent(body: Fields): Fields {
   const { Name, Driver, Labels, Attachable, Internal, Data } = body;
   return present({ Name, Driver, Labels, Attachable, Internal, Data });

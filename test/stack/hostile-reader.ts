@@ -1,17 +1,17 @@
-// A thread of its own: its memory is bounded by whoever starts it.
+// Runs in a worker thread, whose memory is limited by the test.
 import { parentPort } from 'node:worker_threads';
 import { HOSTILE_TEXTS } from './hostile-texts.ts';
 import { findingsOf } from './reading.ts';
 
-/** What reading one text came to. */
+/** The result of reading one text. */
 export interface HostileReading {
   readonly name: string;
   readonly findings: readonly string[];
-  /** The least of a few tries, as the machine may be busy with clearing up after others. */
+  /** The minimum of several attempts, because the machine can be busy with other tests. */
   readonly processorMs: number;
 }
 
-const TRIES = 3;
+const ATTEMPTS = 3;
 
 function read(text: string): Omit<HostileReading, 'name'> {
   const start = process.cpuUsage();
@@ -22,7 +22,7 @@ function read(text: string): Omit<HostileReading, 'name'> {
 
 for (const { name, text } of HOSTILE_TEXTS) {
   let best = read(text);
-  for (let count = 1; count < TRIES && best.processorMs > 500; count++) {
+  for (let count = 1; count < ATTEMPTS && best.processorMs > 500; count++) {
     const next = read(text);
     if (next.processorMs < best.processorMs) best = next;
   }

@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of stack files look like those of templates.
 import { MAX_FILE_BYTES } from '../../stack/bounds.ts';
 
-/** A text that could cost a reader dearly, and what is said of it; undefined: nothing is wrong with it. */
+/** A text that could need much time or memory, with the expected error; undefined if the text is valid. */
 export interface HostileText {
   readonly name: string;
   readonly text: string;
@@ -10,7 +10,7 @@ export interface HostileText {
 
 const WEB = 'services:\n  web:\n    image: x\n';
 
-/** A text of nearly as many bytes as a file may have, or of `bytes`. */
+/** Repeats a piece of text up to `bytes`, by default up to the maximum size of a file. */
 function filled(
   piece: string | ((index: number) => string),
   before = '',
@@ -31,7 +31,7 @@ function keys(count: number): string {
   return Array.from({ length: count }, (_, index) => `k${index}: 1`).join(', ');
 }
 
-/** Each name ten times the one before. */
+/** Each list contains the previous one ten times. */
 function bomb(): string {
   const lines = ['a0: &a0 [x, x, x, x, x, x, x, x, x, x]'];
   for (let index = 1; index < 12; index++) {
@@ -44,7 +44,7 @@ function bomb(): string {
   return lines.join('\n');
 }
 
-const TOO_MANY_WORDS = /more than \d+ tokens/;
+const TOO_MANY_TOKENS = /more than \d+ tokens/;
 const TOO_MANY_VALUES = /the file has more than \d+ values/;
 
 export const HOSTILE_TEXTS: readonly HostileText[] = [
@@ -54,13 +54,13 @@ export const HOSTILE_TEXTS: readonly HostileText[] = [
     text: `a: &a {${keys(1_000)}}\nb: {<<: [${Array(5_000).fill('*a').join(', ')}]}`,
     refusal: TOO_MANY_VALUES,
   },
-  { name: 'brackets alone', text: filled('['), refusal: /brackets are nested more than/ },
-  { name: 'closing brackets alone', text: filled('}'), refusal: /unexpected closing bracket/ },
-  { name: 'commas', text: filled(', ', '['), refusal: TOO_MANY_WORDS },
-  { name: 'aliases', text: filled('*a\n'), refusal: TOO_MANY_WORDS },
-  { name: 'directives', text: filled('%A a\n'), refusal: TOO_MANY_WORDS },
-  { name: 'comments', text: filled('#\n'), refusal: TOO_MANY_WORDS },
-  { name: 'documents', text: filled('---\n'), refusal: TOO_MANY_WORDS },
+  { name: 'only opening brackets', text: filled('['), refusal: /brackets are nested more than/ },
+  { name: 'only closing brackets', text: filled('}'), refusal: /unexpected closing bracket/ },
+  { name: 'commas', text: filled(', ', '['), refusal: TOO_MANY_TOKENS },
+  { name: 'aliases', text: filled('*a\n'), refusal: TOO_MANY_TOKENS },
+  { name: 'directives', text: filled('%A a\n'), refusal: TOO_MANY_TOKENS },
+  { name: 'comments', text: filled('#\n'), refusal: TOO_MANY_TOKENS },
+  { name: 'documents', text: filled('---\n'), refusal: TOO_MANY_TOKENS },
   {
     name: 'deep indentation',
     text: filled((index) => `${' '.repeat(index)}a:\n`),
@@ -77,7 +77,7 @@ export const HOSTILE_TEXTS: readonly HostileText[] = [
     refusal: /specification has \d+ bytes/,
   },
   {
-    name: 'defaults within each other',
+    name: 'nested defaults',
     text: filled('${A:-', `${WEB}    user: "`, '"'),
     refusal: /is not closed/,
   },
@@ -97,7 +97,7 @@ export const HOSTILE_TEXTS: readonly HostileText[] = [
     refusal: /inherit more than \d+ values/,
   },
   {
-    name: 'services with a fault each',
+    name: 'services with one error each',
     text: filled((index) => `  s${index}: {image: x, user: a b}\n`, 'services:\n', '', 25_000),
     refusal: /user "a b"/,
   },
@@ -112,7 +112,7 @@ export const HOSTILE_TEXTS: readonly HostileText[] = [
     refusal: /more than \d+ services/,
   },
   {
-    name: 'services that are as they should be',
+    name: 'valid services',
     text: filled((index) => `  s${index}: {image: x}\n`, 'services:\n', '', 15_000),
     refusal: undefined,
   },

@@ -11,12 +11,12 @@ const withIngress = (...lines: readonly string[]): string =>
 
 function read(text: string) {
   const { result, findings } = desired(text);
-  return { spec: result?.services[0]?.spec, told: findings.map(formatFinding).join('\n') };
+  return { spec: result?.services[0]?.spec, messages: findings.map(formatFinding).join('\n') };
 }
 
 describe('x-ingress of a service', () => {
-  it('has the settings of the flags', () => {
-    const { spec, told } = read(
+  it('has the same settings as the flags', () => {
+    const { spec, messages } = read(
       withIngress(
         ...[
           'domains:',
@@ -40,7 +40,7 @@ describe('x-ingress of a service', () => {
         ],
       ),
     );
-    assert.equal(told, '');
+    assert.equal(messages, '');
     const { users = [], ...settings } = spec?.ingress ?? assert.fail();
     assert.deepEqual(settings, {
       routes: [
@@ -63,14 +63,14 @@ describe('x-ingress of a service', () => {
     assert.doesNotMatch(JSON.stringify(spec), /secret/);
   });
 
-  it('may be only a domain, and is the same every time', () => {
+  it('can be only a domain, and has the same result each time', () => {
     for (const text of ['services: {web: {image: w, x-ingress: "a.test:81"}}', withIngress('- a.test:81')])
       assert.equal(read(text).spec?.ingress?.routes[0]?.port, 81);
     const users = withIngress('domains: a.test', 'auth: ["ann:secret"]', 'headers: ["X-A: b"]');
     assert.deepEqual(read(users), read(users));
   });
 
-  it('is merged with that of a later file', () => {
+  it('is merged with the settings of a later file', () => {
     const files = {
       'stack.yml': withIngress('domains: a.test', 'headers: {X-A: a, X-B: b}', 'rate: 5'),
       'later.yml': 'services: {web: {x-ingress: {headers: {x-b: c}, rate: 7}}}',
@@ -79,7 +79,7 @@ describe('x-ingress of a service', () => {
     assert.deepEqual(ingress, { domains: ['a.test'], headers: ['X-A: a', 'X-B: b', 'x-b: c'], rate: '7' });
   });
 
-  const mistakes: readonly (readonly [lines: readonly string[], message: RegExp])[] = [
+  const invalidSettings: readonly (readonly [lines: readonly string[], message: RegExp])[] = [
     [['domain: a.test'], /stack\.yml:5:7.*unknown key "domain".*did you mean domains/],
     [['domains:', '  - a.test', '  - a b'], /stack\.yml:7:11.*"a b" is not a host name/],
     [['domains: [{path: /api}]'], /needs "host"/],
@@ -88,17 +88,17 @@ describe('x-ingress of a service', () => {
     [['rate: 5'], /the service has no domain/],
     [['domains: a.test', 'sticky: [a]'], /a boolean or the name of a cookie, not a list/],
   ];
-  for (const [lines, message] of mistakes) {
-    it(`is refused with its place: ${lines.at(-1)?.trim()}`, () => {
-      const { spec, told } = read(withIngress(...lines));
+  for (const [lines, message] of invalidSettings) {
+    it(`is refused with the position of the error: ${lines.at(-1)?.trim()}`, () => {
+      const { spec, messages } = read(withIngress(...lines));
       assert.equal(spec, undefined);
-      assert.match(told, message);
+      assert.match(messages, message);
     });
   }
 });
 
 describe("Traefik's labels in a stack", () => {
-  it('make routes when they are those of the service', () => {
+  it('create routes if they are labels of the service', () => {
     const { spec } = read(`
 services:
   web:

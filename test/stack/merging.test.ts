@@ -10,7 +10,7 @@ function web(body: string): string {
     .join('\n')}\n`;
 }
 
-function together(first: string, second: string): Readonly<Record<string, unknown>> {
+function mergedWeb(first: string, second: string): Readonly<Record<string, unknown>> {
   const { image: _, ...others } = composedWeb(
     { 'a.yml': web(first), 'b.yml': web(second) },
     { files: ['a.yml', 'b.yml'] },
@@ -19,32 +19,32 @@ function together(first: string, second: string): Readonly<Record<string, unknow
 }
 
 describe('two files of one stack', () => {
-  it('merge mappings, however they are written', () => {
-    assert.deepEqual(together('environment: {A: 1, B: 2}', 'environment: [A=3, C]').environment, {
+  it('merge mappings, also if one is written as a list', () => {
+    assert.deepEqual(mergedWeb('environment: {A: 1, B: 2}', 'environment: [A=3, C]').environment, {
       ...{ A: '3', B: '2', C: null },
     });
   });
 
   it('replace commands and health tests as a whole', () => {
-    const merged = together(
+    const merged = mergedWeb(
       'command: a b\nhealthcheck: {test: [CMD, a], retries: 2}',
       'command: [c]\nhealthcheck: {test: d}',
     );
     assert.deepEqual(merged, { command: ['c'], healthcheck: { test: ['CMD-SHELL', 'd'], retries: 2 } });
   });
 
-  it('take back what an earlier one says by an empty value', () => {
+  it('remove values of the first file with empty values', () => {
     const first = 'command: a\nentrypoint: b\nuser: "7"\nstop_grace_period: 5s\nshm_size: 1m\nhostname: x';
-    const merged = together(
+    const merged = mergedWeb(
       first,
       'command: []\nentrypoint: ""\nuser: ""\nstop_grace_period: ""\nshm_size: ""',
     );
     assert.deepEqual(merged, { command: [], entrypoint: [], hostname: 'x' });
-    assert.deepEqual(together('command: a', 'command:'), {});
+    assert.deepEqual(mergedWeb('command: a', 'command:'), {});
   });
 
-  it('say the same port, mount or secret once', () => {
-    const merged = together(
+  it('replace ports and mounts with the same target', () => {
+    const merged = mergedWeb(
       'ports: ["80:80", "443:443"]\nvolumes: ["/a:/t", "/b:/u"]',
       'ports: [{target: 80, published: 80, mode: host}]\nvolumes: ["/c:/t:ro"]',
     );
@@ -58,13 +58,13 @@ describe('two files of one stack', () => {
     ]);
   });
 
-  it('add up lists of other things', () => {
-    const merged = together('dns: 1.1.1.1\ncap_add: [A]', 'dns: [2.2.2.2]\ncap_add: [A, B]');
+  it('append the items of other lists', () => {
+    const merged = mergedWeb('dns: 1.1.1.1\ncap_add: [A]', 'dns: [2.2.2.2]\ncap_add: [A, B]');
     assert.deepEqual(merged, { dns: ['1.1.1.1', '2.2.2.2'], cap_add: ['A', 'B'] });
   });
 
-  it('take away with !reset, and begin anew with !override', () => {
-    const merged = together(
+  it('remove values with !reset, and replace them with !override', () => {
+    const merged = mergedWeb(
       'ports: ["80:80"]\nuser: "1"\nenvironment: {A: 1, B: 2}\nlabels: {a: b}',
       'ports: !override ["81:81"]\nuser: !reset null\nenvironment: {A: !reset null}\nlabels: !reset {}',
     );
@@ -76,16 +76,16 @@ describe('two files of one stack', () => {
 
   it('keep the options of a log driver only for the same driver', () => {
     const first = 'logging: {driver: json-file, options: {max-size: 1m}}';
-    assert.deepEqual(together(first, 'logging: {options: {max-file: 2}}').logging, {
+    assert.deepEqual(mergedWeb(first, 'logging: {options: {max-file: 2}}').logging, {
       driver: 'json-file',
       options: { 'max-size': '1m', 'max-file': '2' },
     });
-    assert.deepEqual(together(first, 'logging: {driver: none}').logging, { driver: 'none' });
+    assert.deepEqual(mergedWeb(first, 'logging: {driver: none}').logging, { driver: 'none' });
   });
 });
 
 describe('a service that extends another', () => {
-  it('has what that one has, and its own on top', () => {
+  it('has the values of that service, and can override them', () => {
     const files = {
       'stack.yml':
         'services:\n  web:\n    extends: {file: base/c.yml, service: app}\n    environment: {B: 2}\n',
@@ -99,7 +99,7 @@ describe('a service that extends another', () => {
     });
   });
 
-  it('is refused when it leads to itself or nowhere', () => {
+  it('is refused if it extends itself or an undefined service', () => {
     const text = 'services:\n  a: {image: x, extends: b}\n  b: {extends: a}\n  c: {image: x, extends: dd}\n';
     const found = findingsOf(text);
     assert.ok(
@@ -116,7 +116,7 @@ describe('a service that extends another', () => {
 describe('an included file', () => {
   const INCLUDED = 'services:\n  db:\n    image: db:${TAG}\n    volumes: [./d:/d]\n';
 
-  it('brings its services, read in its own folder', () => {
+  it('adds its services, with paths and variables of its folder', () => {
     const files = {
       'stack.yml': 'include: [db/c.yml]\nservices: {web: {image: x, depends_on: [db]}}\n',
       ...{ 'db/c.yml': INCLUDED, 'db/.env': 'TAG=7\n' },
@@ -128,7 +128,7 @@ describe('an included file', () => {
     });
   });
 
-  it('may not say something else of the same service', () => {
+  it('cannot define a service that already exists', () => {
     const files = { 'stack.yml': 'include: [b.yml]\nservices: {db: {image: x}}\n', 'b.yml': INCLUDED };
     const found = findingsOf(files, { environment: { TAG: '1' } });
     assert.match(
@@ -137,7 +137,7 @@ describe('an included file', () => {
     );
   });
 
-  it('is told of when it includes itself', () => {
+  it('is refused if it includes itself', () => {
     assert.match(
       findingsOf({ 'stack.yml': 'include: [stack.yml]\n' }).join('\n'),
       /includes are nested more than/,
@@ -153,13 +153,13 @@ describe('profiles', () => {
     return Object.keys(services as object);
   };
 
-  it('choose services', () => {
+  it('select services', () => {
     assert.deepEqual(names(), ['web', 'all']);
     assert.deepEqual(names(['dev']), ['web', 'debug', 'all']);
     assert.deepEqual(names(['*']), ['web', 'debug', 'all']);
   });
 
-  it('leave nobody to wait for in silence', () => {
+  it('cause a warning if a service depends on a disabled one', () => {
     assert.match(
       findingsOf(TEXT)[0] ?? '',
       /stack.yml:2:32: services.web depends on "debug", but its profile/,

@@ -6,11 +6,11 @@ import { formatFinding } from '../../stack/text/findings.ts';
 import { toData } from '../../stack/text/tree.ts';
 import { answerWith } from './docker-cases.ts';
 
-/** Files by name, in the folder that a stack lies in. */
+/** The content of files by name, in the folder of a stack. */
 export type Files = Readonly<Record<string, string | Uint8Array>>;
 
 export interface Options {
-  /** Absent = `stack.yml` alone. */
+  /** Absent = only `stack.yml`. */
   readonly files?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
   readonly environmentFiles?: readonly string[];
@@ -35,7 +35,7 @@ function filesOf(files: Files | string): Files {
   return typeof files === 'string' ? { 'stack.yml': files } : files;
 }
 
-/** What the files say as one, without places; fails with the errors when they cannot be read. */
+/** Merges the files of a stack. Throws if they contain errors. */
 export function composed(files: Files | string, options: Options = {}): Readonly<Record<string, unknown>> {
   const answer = answerWith(
     (contents) => readComposed(requestOf(options), contents),
@@ -45,18 +45,18 @@ export function composed(files: Files | string, options: Options = {}): Readonly
   return toData(answer.result.content) as Readonly<Record<string, unknown>>;
 }
 
-/** The service `web` of a stack as the files say it together. */
+/** Returns the service `web` of the merged files. */
 export function composedWeb(files: Files | string, options: Options = {}): Readonly<Record<string, unknown>> {
   const { services } = composed(files, options) as { services: { web: Readonly<Record<string, unknown>> } };
   return services.web;
 }
 
-/** The answer to the files of a stack named `shop`. */
+/** Reads the services, networks and so on of a stack named `shop`. */
 export function desired(files: Files | string, options: Options = {}): StackAnswer<DesiredStack> {
   return answerWith((contents) => readStack('shop', requestOf(options), contents), readerOf(filesOf(files)));
 }
 
-/** The services of the project `shop` as the containers of one node. */
+/** Reads the services of the project `shop` as standalone containers. */
 export function projectServices(files: Files | string, options: Options = {}): readonly ProjectService[] {
   const answer = answerWith(
     (contents) => readProject('shop', requestOf(options), contents),
@@ -66,12 +66,12 @@ export function projectServices(files: Files | string, options: Options = {}): r
   return answer.result.services;
 }
 
-/** Errors and warnings, one a line, as users see them. */
+/** Returns errors and warnings in the format for users. */
 export function findingsOf(files: Files | string, options: Options = {}): readonly string[] {
   return desired(files, options).findings.map(formatFinding);
 }
 
-/** The text of one file that says the same. */
+/** Prints the merged files as one file. */
 export function printed(files: Files | string, options: Options = {}): string | undefined {
   const { result } = answerWith(
     (contents) => readComposed(requestOf(options), contents),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { composed, composedWeb, desired, findingsOf, printed } from './reading.ts';
 
-describe('values without quotes', () => {
+describe('YAML values', () => {
   const values: readonly (readonly [written: string, environment: string | null])[] = [
     ['1.50', '1.5'],
     ['0x10', '16'],
@@ -19,37 +19,37 @@ describe('values without quotes', () => {
     ['~', null],
   ];
   for (const [written, environment] of values) {
-    it(`${written} is ${environment}`, () => {
+    it(`parse ${written} as ${environment}`, () => {
       const web = composedWeb(`services:\n  web:\n    image: x\n    environment:\n      A: ${written}\n`);
       assert.deepEqual(web.environment, { A: environment });
     });
   }
 
-  it('that lose digits are told', () => {
+  it('cause a warning if a number without quotes loses digits', () => {
     assert.deepEqual(findingsOf('services: {web: {image: x, environment: {A: 1.50}}}'), [
       'stack.yml:1:45: services.web.environment.A: 1.50 is parsed as the number 1.5 (write "1.50" in quotes to keep it)',
     ]);
   });
 });
 
-describe('a file as people save it', () => {
+describe('a stack file', () => {
   const TEXT = 'services:\n  web:\n    image: web:1 # a bee\n    labels: {a: "ü"}\n';
   const plain = composed(TEXT);
   const swapped = Buffer.from(`\ufeff${TEXT}`, 'utf16le').swap16();
-  const saved: readonly (readonly [how: string, content: string | Uint8Array])[] = [
+  const encodings: readonly (readonly [encoding: string, content: string | Uint8Array])[] = [
     ['a byte-order mark', `\ufeff${TEXT}`],
-    ['the line ends of Windows', TEXT.replaceAll('\n', '\r\n')],
-    ['the line ends of old Macs', TEXT.replaceAll('\n', '\r')],
-    ['UTF-16 with a mark', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
-    ['UTF-16 without one', Buffer.from(TEXT, 'utf16le')],
-    ['UTF-16 the other way round', swapped],
+    ['Windows line endings', TEXT.replaceAll('\n', '\r\n')],
+    ['classic Mac line endings', TEXT.replaceAll('\n', '\r')],
+    ['UTF-16 with a byte-order mark', Buffer.from(`\ufeff${TEXT}`, 'utf16le')],
+    ['UTF-16 without a byte-order mark', Buffer.from(TEXT, 'utf16le')],
+    ['big-endian UTF-16', swapped],
     ['Latin-1 in a comment', Buffer.concat([Buffer.from('# f\xfcr\n', 'latin1'), Buffer.from(TEXT)])],
   ];
-  for (const [how, content] of saved) {
-    it(`with ${how} says the same`, () => assert.deepEqual(composed({ 'stack.yml': content }), plain));
+  for (const [encoding, content] of encodings) {
+    it(`can have ${encoding}`, () => assert.deepEqual(composed({ 'stack.yml': content }), plain));
   }
 
-  it('with Latin-1 in a value is refused at that value', () => {
+  it('is refused if a value contains Latin-1', () => {
     const content = Buffer.from('services: {web: {image: x, user: f\xfcr}}', 'latin1');
     assert.equal(
       findingsOf({ 'stack.yml': content })[0],
@@ -58,7 +58,7 @@ describe('a file as people save it', () => {
   });
 });
 
-describe('errors of a file', () => {
+describe('errors in a stack file', () => {
   const refused: readonly (readonly [text: string, ...found: readonly string[]])[] = [
     ['services:\n\tweb:\n', 'stack.yml:2:1: the line starts with a tab (use spaces for indentation)'],
     [
@@ -87,7 +87,7 @@ describe('errors of a file', () => {
     ],
   ];
   for (const [text, ...found] of refused) {
-    it(`are told with their places: ${JSON.stringify(text).slice(0, 70)}`, () => {
+    it(`have positions: ${JSON.stringify(text).slice(0, 70)}`, () => {
       const { findings } = desired(text);
       const errors = findingsOf(text).filter((_, index) => findings[index]?.severity === 'error');
       assert.deepEqual(errors, found);
@@ -96,7 +96,7 @@ describe('errors of a file', () => {
 });
 
 describe('the printed file', () => {
-  it('needs no other file and no variable, and reads as the same stack', () => {
+  it('defines the same stack without other files and variables', () => {
     const files = {
       'stack.yml':
         'services:\n  web:\n    image: x:$TAG\n    command: echo $$HOME\n    env_file: a\n    labels: {on: "yes", mode: "0440"}\n',

@@ -10,10 +10,10 @@ const VARIABLES = new Map([
   ['SET', 'val'],
   ['EMPTY', ''],
 ]);
-const lookUp = (name: string): string | undefined => VARIABLES.get(name);
+const get = (name: string): string | undefined => VARIABLES.get(name);
 
-describe('a text with variables', () => {
-  const filled: readonly (readonly [text: string, becomes: string])[] = [
+describe('variable substitution', () => {
+  const cases: readonly (readonly [text: string, expected: string])[] = [
     ['$SET-x ${SET}', 'val-x val'],
     ['${UNSET:-d e:f}', 'd e:f'],
     ['${EMPTY-d}|${EMPTY:-d}', '|d'],
@@ -26,11 +26,11 @@ describe('a text with variables', () => {
     ['${UNSET:-$apr1$x}', '$apr1$x'],
     ['${UNSET}', ''],
   ];
-  for (const [text, becomes] of filled) {
-    it(`${text} becomes ${JSON.stringify(becomes)}`, () => assert.equal(substitute(text, lookUp), becomes));
+  for (const [text, expected] of cases) {
+    it(`changes ${text} to ${JSON.stringify(expected)}`, () => assert.equal(substitute(text, get), expected));
   }
 
-  const refused: readonly (readonly [text: string, why: RegExp])[] = [
+  const refused: readonly (readonly [text: string, message: RegExp])[] = [
     ['a$ b', /invalid variable "\$ b"/],
     ['s/$1/', /invalid variable/],
     ['${UNSET:?say why}', /UNSET is not set: say why/],
@@ -39,17 +39,17 @@ describe('a text with variables', () => {
     ['${SET:x}', /is not closed/],
     ['${}', /has no variable name/],
   ];
-  for (const [text, why] of refused) {
-    it(`${text} is refused`, () => {
+  for (const [text, message] of refused) {
+    it(`refuses ${text}`, () => {
       assert.throws(
-        () => substitute(text, lookUp),
-        (error) => error instanceof SubstitutionError && why.test(error.message),
+        () => substitute(text, get),
+        (error) => error instanceof SubstitutionError && message.test(error.message),
       );
     });
   }
 });
 
-describe('a file of variables', () => {
+describe('an environment file', () => {
   const TEXT = [
     '# comment',
     'A=1 # why',
@@ -67,9 +67,9 @@ describe('a file of variables', () => {
     'R="\\a\\b\\f\\v\\0101\\0777\\q \\"so\\""',
   ].join('\r\n');
 
-  it('is read by the rules of Compose', () => {
+  it('has the syntax of Compose', () => {
     const findings = createFindings();
-    const read = readEnvironmentText('.env', TEXT, lookUp, findings);
+    const read = readEnvironmentText('.env', TEXT, get, findings);
     assert.deepEqual(findings.list(), []);
     assert.deepEqual(Object.fromEntries(read.map(({ name, value }) => [name, value])), {
       ...{ A: '1', B: 'two words', C: '$A # kept', D: 'x\n1 $A', E: 'yaml', F: 'two\nlines' },
@@ -78,9 +78,9 @@ describe('a file of variables', () => {
     });
   });
 
-  it('tells the line of what it cannot read', () => {
+  it('is refused with the lines of syntax errors', () => {
     const findings = createFindings();
-    readEnvironmentText('.env', 'A=1\n=x\nB="open\n', lookUp, findings);
+    readEnvironmentText('.env', 'A=1\n=x\nB="open\n', get, findings);
     assert.deepEqual(findings.list().map(formatFinding), [
       '.env:2:1: expected KEY=value',
       '.env:3:1: unclosed quotation mark " in B',
@@ -91,7 +91,7 @@ describe('a file of variables', () => {
 describe('the variables of a stack', () => {
   const FILE = 'services:\n  web:\n    image: web:${TAG:-0}\n    environment: {OWN: , TAG: }\n';
 
-  it('come from the environment, then from .env beside the file', () => {
+  it('come from the environment, then from .env in the folder of the file', () => {
     const files = { 'stack.yml': FILE, '.env': 'TAG=1\nOWN=file\n' };
     assert.deepEqual(composedWeb(files, { environment: { OWN: 'mine' } }), {
       image: 'web:1',
@@ -99,24 +99,24 @@ describe('the variables of a stack', () => {
     });
   });
 
-  it('come from the files that were named in the place of .env', () => {
+  it('come from other environment files instead of .env', () => {
     const files = { 'stack.yml': FILE, '.env': 'TAG=1\n', a: 'TAG=2\n', b: 'TAG=3\n' };
     assert.equal(composedWeb(files, { environmentFiles: ['a', 'b'] }).image, 'web:3');
     assert.match(findingsOf(files, { environmentFiles: ['none'] })[0] ?? '', /\/project\/none: no such file/);
   });
 
-  it('that nobody set are told once, with the place', () => {
+  it('cause one warning with their position if they are not set', () => {
     assert.deepEqual(findingsOf('services:\n  web:\n    image: web\n    user: "1$NONE"\n'), [
       'stack.yml:4:11: the variable NONE is not set: using an empty string',
     ]);
   });
 
-  it('may be numbers and truths', () => {
+  it('can be numbers and booleans', () => {
     const file = 'services:\n  web:\n    image: x\n    tty: ${T:-true}\n    deploy: {replicas: "${N:-3}"}\n';
     assert.deepEqual(composedWeb(file), { image: 'x', tty: true, deploy: { replicas: 3 } });
   });
 
-  it('of a file in an older code page are refused with their line', () => {
+  it('are refused with their line if the file is not valid UTF-8', () => {
     const latin = Buffer.from('A=1\nPASSWORD=geheim-\xfc\n', 'latin1');
     const stack = 'services: {web: {image: x, env_file: a.env}}';
     assert.match(
@@ -128,7 +128,7 @@ describe('the variables of a stack', () => {
     assert.match(answer.join(), /line 2 of .*\.env is not valid UTF-8/);
   });
 
-  it('of env_file stand below those of the service, the later file winning', () => {
+  it('in env_file are overridden by later files and by environment', () => {
     const files = {
       'stack.yml':
         'services:\n  web:\n    image: x\n    env_file: [a, {path: b, required: false}, {path: none, required: false}, {path: c, format: raw}]\n    environment: [OWN=1]\n',

@@ -1,7 +1,7 @@
 import type { SourceFile } from './repository.ts';
-import { offence, type Rule } from './rule.ts';
+import { problem, type Rule } from './rule.ts';
 
-/** A page has one title. */
+/** Finds pages without exactly one title. */
 export const titleRule: Rule = (files) =>
   files
     .filter((file) => file.path.endsWith('.md'))
@@ -9,47 +9,47 @@ export const titleRule: Rule = (files) =>
       const titles = headingsOf(file).filter(({ level }) => level === 1);
       return titles.length === 1
         ? []
-        : [offence(file, titles[1]?.line ?? 1, `${titles.length} titles ("# …"), one is right`)];
+        : [problem(file, titles[1]?.line ?? 1, `${titles.length} titles ("# …"), expected one`)];
     });
 
-/** Every code of the list has a section "## CODE" with some text, and no section has another code. */
-export function errorPageOffences(codes: readonly string[], page: SourceFile): readonly string[] {
+/** Finds error codes without a section "## CODE" with text, and sections for unknown codes. */
+export function errorPageProblems(codes: readonly string[], page: SourceFile): readonly string[] {
   const sections = headingsOf(page).filter(({ level }) => level === 2);
-  const offences = codes
+  const problems = codes
     .filter((code) => !sections.some(({ text }) => text === code))
-    .map((code) => offence(page, 1, `${code} is not explained`));
+    .map((code) => problem(page, 1, `${code} is not explained`));
   for (const [place, { text, line }] of sections.entries()) {
-    if (!codes.includes(text)) offences.push(offence(page, line, `${text} is no error code`));
+    if (!codes.includes(text)) problems.push(problem(page, line, `${text} is not an error code`));
     const end = (sections[place + 1]?.line ?? page.lines.length + 1) - 1;
     if (page.lines.slice(line, end).join('').trim() === '') {
-      offences.push(offence(page, line, `${text} has no explanation`));
+      problems.push(problem(page, line, `${text} has no explanation`));
     }
     if (sections.findIndex((other) => other.text === text) !== place) {
-      offences.push(offence(page, line, `${text} is explained twice`));
+      problems.push(problem(page, line, `${text} is explained twice`));
     }
   }
-  return offences;
+  return problems;
 }
 
-// Put together here, so that this file keeps its own rule.
+// Assembled here, because the rule also applies to this file.
 const MACHINE_PATH = new RegExp(`(?:^|[\\s'"\`(=:,])/(?:${['work', 'root'].join('|')})/`);
 
-/** No path of a machine that the code was written on. */
+/** Finds paths that only exist on the machine of a developer. */
 export const machinePathRule: Rule = (files) =>
   files.flatMap((file) =>
     file.lines.flatMap((text, place) =>
-      MACHINE_PATH.test(text) ? [offence(file, place + 1, 'names a folder of one particular machine')] : [],
+      MACHINE_PATH.test(text) ? [problem(file, place + 1, 'contains a path of one machine')] : [],
     ),
   );
 
 export interface Heading {
   readonly level: number;
   readonly text: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly line: number;
 }
 
-/** The headings of a page, without what is inside code fences. */
+/** Returns the headings of a page, except in code blocks. */
 export function headingsOf(page: SourceFile): readonly Heading[] {
   const headings: Heading[] = [];
   let fence: string | undefined;

@@ -4,11 +4,11 @@ export interface FunctionSpan {
   readonly name: string;
   readonly firstLine: number;
   readonly lastLine: number;
-  /** Its lines without those of longer functions inside it. */
+  /** The number of lines without those of longer nested functions. */
   readonly ownLines: number;
 }
 
-/** A function of so few lines inside another one is a part of it, not a function in its own right. */
+/** Nested functions with fewer lines are counted as lines of the outer function. */
 const SHORT_LINES = 4;
 
 const BLOCK_WORDS = new Set(['if', 'for', 'while', 'switch', 'catch', 'with', 'await']);
@@ -28,12 +28,12 @@ const TYPE_CONTINUES = new Set([
 ]);
 
 interface OpenBrace {
-  /** Undefined for a brace that opens no function body. */
+  /** Undefined if the brace does not start a function body. */
   readonly functionName: string | undefined;
   readonly firstLine: number;
 }
 
-/** Every function with a body in braces, in the order in which they end. */
+/** Finds all functions with a body in braces, in the order of their ends. */
 export function findFunctions(tokens: readonly Token[]): readonly FunctionSpan[] {
   const code = codeOf(tokens);
   const bodies = findBodies(code);
@@ -70,7 +70,7 @@ function ownLinesOf(
   return span.lastLine - span.firstLine + 1 - inner.size;
 }
 
-/** Places of the braces that open function bodies, with the function's name and first line. */
+/** Finds the braces that start function bodies, with the name and first line of each function. */
 function findBodies(code: readonly Token[]): ReadonlyMap<number, { name: string; line: number }> {
   const bodies = new Map<number, { name: string; line: number }>();
   const parentheses: number[] = [];
@@ -85,7 +85,7 @@ function findBodies(code: readonly Token[]): ReadonlyMap<number, { name: string;
     if (opening === undefined) continue;
     const before = code[opening - 1];
     if (before?.kind !== 'word' || BLOCK_WORDS.has(before.text)) {
-      // Generic parameters stand between a name and its parenthesis.
+      // There can be type parameters between the name and the parenthesis.
       if (before?.text !== '>') continue;
     }
     const body = bodyAfter(code, at + 1);
@@ -96,7 +96,7 @@ function findBodies(code: readonly Token[]): ReadonlyMap<number, { name: string;
   return bodies;
 }
 
-/** The name that an arrow function is given: the last `name =` or `name:` before it on its line. */
+/** Finds the name of an arrow function: the last `name =` in its line or the three lines before it. */
 function arrowName(code: readonly Token[], arrow: number): string {
   const line = code[arrow]?.line;
   for (let at = arrow - 1; at > 0 && (code[at]?.line ?? 0) >= (line ?? 0) - 3; at--) {
@@ -106,7 +106,7 @@ function arrowName(code: readonly Token[], arrow: number): string {
   return '(arrow)';
 }
 
-/** Where the body begins after a parameter list, past a return type; undefined when there is none. */
+/** Finds the start of a function body after the parameter list and return type. */
 function bodyAfter(code: readonly Token[], start: number): number | undefined {
   if (code[start]?.text === '{') return start;
   if (code[start]?.text !== ':') return undefined;

@@ -4,12 +4,12 @@ import type { Token } from './source-scanner.ts';
 
 export interface Import {
   readonly specifier: string;
-  /** Path from the repository's root for a relative specifier, else undefined. */
+  /** The path from the root of the repository; undefined if the specifier is not relative. */
   readonly target: string | undefined;
   readonly line: number;
 }
 
-/** Every import and re-export of a file: static, dynamic with a plain string, type only. */
+/** Finds all imports and re-exports of a file, also of types, and dynamic imports of a string. */
 export function importsOf(file: SourceFile): readonly Import[] {
   const imports: Import[] = [];
   for (const [at, token] of file.code.entries()) {

@@ -1,21 +1,21 @@
 import type { SourceFile } from './repository.ts';
-import { isUnder, type Offence, offence, type Rule } from './rule.ts';
+import { isUnder, type Problem, problem, type Rule } from './rule.ts';
 
-/** What the keeper and the agent say to each other is numbers, which each side has in its own language. */
+/** The protocol of the keeper (C) and the agent (TypeScript) consists of numbers that both define. */
 const KEEPER_NUMBERS = 'agent/keeper/protocol/';
 const AGENT_NUMBERS = [
   'agent/executor/protocol.ts',
   'agent/executor/core/stream-frames.ts',
   'agent/executor/core/step-flags.ts',
 ];
-/** The agent's tables, by how the keeper's names of what is in them begin. */
+/** Tables of the agent, with the prefix of the corresponding names in the keeper. */
 const TABLES = [
   ['MESSAGE_KINDS', 'MESSAGE_'],
   ['STEP_KINDS', 'DO_'],
   ['FIELDS', 'FIELD_'],
   ['STEP_FIELDS', 'STEP_'],
 ] as const;
-/** Bounds of one side need no twin: the rest of the names is on both. */
+/** Limits, which only one side may define. */
 const ONE_SIDED = /^(MAX_|OLDEST_|[A-Z_]+_BYTES$)/;
 
 interface SharedNumber {
@@ -25,8 +25,8 @@ interface SharedNumber {
 }
 type Numbers = ReadonlyMap<string, SharedNumber>;
 
-/** Whole numbers, their products and shifts; undefined for anything else. */
-function wholeNumber(expression: string): bigint | undefined {
+/** Evaluates an integer, product or shift. Returns undefined for other expressions. */
+function evaluate(expression: string): bigint | undefined {
   const plain = expression.replace(/[()\s_]/g, '').replace(/(?<=[0-9a-f])(ull|u|n)(?![0-9a-z])/g, '');
   if (!/^(0x[0-9a-f]+|\d+)(\*\d+)*(<<\d+)?$/.test(plain)) return undefined;
   const [product = '', shift = '0'] = plain.split('<<');
@@ -36,12 +36,12 @@ function wholeNumber(expression: string): bigint | undefined {
 function collect(file: SourceFile, nameAndValue: (text: string) => readonly [string, string] | undefined) {
   return file.lines.flatMap((text, at) => {
     const [name, expression] = nameAndValue(text) ?? [];
-    const value = expression === undefined ? undefined : wholeNumber(expression);
+    const value = expression === undefined ? undefined : evaluate(expression);
     return name === undefined || value === undefined ? [] : [[name, { file, line: at + 1, value }] as const];
   });
 }
 
-/** `#define NAME value`, and `NAME = value,` of an enum. */
+/** Finds `#define NAME value`, and `NAME = value,` in enums. */
 function numbersOfKeeper(files: readonly SourceFile[]): Numbers {
   const headers = files.filter((file) => file.path.startsWith(KEEPER_NUMBERS) && file.path.endsWith('.h'));
   return new Map(
@@ -54,7 +54,7 @@ function numbersOfKeeper(files: readonly SourceFile[]): Numbers {
   );
 }
 
-/** `const NAME = value;`, and `name: value,` of one of the tables. */
+/** Finds `const NAME = value;`, and `name: value,` in the tables. */
 function numbersOfAgent(files: readonly SourceFile[]): Numbers {
   return new Map(
     files
@@ -75,26 +75,26 @@ function numbersOfAgent(files: readonly SourceFile[]): Numbers {
   );
 }
 
-function missing(from: Numbers, others: Numbers, side: string): readonly Offence[] {
+function missing(from: Numbers, others: Numbers, side: string): readonly Problem[] {
   return [...from]
     .filter(([name]) => !others.has(name) && !ONE_SIDED.test(name))
-    .map(([name, { file, line }]) => offence(file, line, `${side} does not know ${name}`));
+    .map(([name, { file, line }]) => problem(file, line, `${side} does not know ${name}`));
 }
 
-/** Keeper and agent mean the same by each name of their protocol, and know the same names. */
+/** Finds names of the protocol that have different values in the keeper and the agent, or that one of them lacks. */
 export const keeperNumbersRule: Rule = (files) => {
   const keeper = numbersOfKeeper(files);
   const agent = numbersOfAgent(files);
   const different = [...agent].flatMap(([name, { file, line, value }]) => {
     const other = keeper.get(name);
     if (other === undefined || other.value === value) return [];
-    return [offence(file, line, `${name} is ${value} here, and ${other.value} in ${other.file.path}`)];
+    return [problem(file, line, `${name} is ${value} here, and ${other.value} in ${other.file.path}`)];
   });
   return [...different, ...missing(agent, keeper, 'the keeper'), ...missing(keeper, agent, 'the agent')];
 };
 
 const SOURCES = 'agent/keeper/';
-/** What runs in the child knows nothing of the keeper that made it. */
+/** Code of child processes, which must not depend on the rest of the keeper. */
 const CHILD = 'agent/keeper/child/';
 const OPEN_TO_CHILD = ['child/', 'protocol/', 'scope.h'];
 
@@ -102,7 +102,7 @@ function isDefined(name: string, source: SourceFile | undefined): boolean {
   return source?.lines.some((text) => /^[a-z]/.test(text) && text.includes(`${name}(`)) === true;
 }
 
-/** A header of the keeper declares the functions of the source beside it and no others. */
+/** Finds functions in headers of the keeper that the source with the same name does not define. */
 export const keeperHeaderRule: Rule = (files) => {
   const sources = new Map(files.map((file) => [file.path, file]));
   return files
@@ -111,13 +111,13 @@ export const keeperHeaderRule: Rule = (files) => {
       file.lines.flatMap((text, at) => {
         const include = /^#include "(.+)"$/.exec(text)?.[1];
         if (include !== undefined && file.path.startsWith(CHILD) && !isUnder(include, OPEN_TO_CHILD))
-          return [offence(file, at + 1, `a child knows nothing of ${include}`)];
+          return [problem(file, at + 1, `code of child processes cannot include ${include}`)];
         const name = /^(?!static\b|struct \w+ \{)[a-z][\w\s*]*?\b(\w+)\([^{]*$/.exec(text)?.[1];
         if (name === undefined || !file.path.endsWith('.h')) return [];
         const source = `${file.path.slice(0, -1)}c`;
         return isDefined(name, sources.get(source))
           ? []
-          : [offence(file, at + 1, `${name} is not in ${source}`)];
+          : [problem(file, at + 1, `${name} is not in ${source}`)];
       }),
     );
 };

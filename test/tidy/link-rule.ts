@@ -1,16 +1,16 @@
 import path from 'node:path/posix';
 import { headingsOf } from './document-rule.ts';
 import type { SourceFile } from './repository.ts';
-import { type Offence, offence } from './rule.ts';
+import { type Problem, problem } from './rule.ts';
 
 interface Link {
-  /** As written: `traffic.md#ready`. */
+  /** For example, `traffic.md#ready`. */
   readonly target: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly line: number;
 }
 
-/** The addresses of a page's headings, as forges make them. */
+/** Returns the anchors of a page's headings, in the format of GitHub and GitLab. */
 function anchorsOf(page: SourceFile): ReadonlySet<string> {
   const anchors = new Set<string>();
   for (const { text } of headingsOf(page)) {
@@ -23,7 +23,7 @@ function anchorsOf(page: SourceFile): ReadonlySet<string> {
   return anchors;
 }
 
-/** The links of a page that lead to no other server; not those in examples of code. */
+/** Returns the relative links of a page, except in code. */
 function linksOf(page: SourceFile): readonly Link[] {
   let isFenced = false;
   return page.lines.flatMap((text, place) => {
@@ -36,30 +36,30 @@ function linksOf(page: SourceFile): readonly Link[] {
   });
 }
 
-/** Links of pages to files and headings that are not there; `paths` are all files of the repository. */
-export function brokenLinks(files: readonly SourceFile[], paths: readonly string[]): readonly Offence[] {
+/** Finds links to missing files and headings. `paths` are all files of the repository. */
+export function brokenLinks(files: readonly SourceFile[], paths: readonly string[]): readonly Problem[] {
   const pages = new Map(files.filter((file) => file.path.endsWith('.md')).map((page) => [page.path, page]));
-  const isThere = (target: string) =>
+  const exists = (target: string) =>
     paths.some((known) => known === target || known.startsWith(`${target.replace(/\/$/, '')}/`));
   return [...pages.values()].flatMap((page) =>
     linksOf(page).flatMap(({ target, line }) => {
       const [file = '', anchor] = target.split('#');
       const found = file === '' ? page.path : path.join(path.dirname(page.path), file);
-      if (!isThere(found)) return [offence(page, line, `links to ${target}, which is not there`)];
+      if (!exists(found)) return [problem(page, line, `links to ${target}, which does not exist`)];
       const other = pages.get(found);
       if (anchor === undefined || other === undefined || anchorsOf(other).has(anchor)) return [];
-      return [offence(page, line, `links to ${target}, and ${found} has no such heading`)];
+      return [problem(page, line, `links to ${target}, and ${found} has no such heading`)];
     }),
   );
 }
 
-/** Pages of a folder that its README.md does not link to. */
-export function strayPages(files: readonly SourceFile[], folder: string): readonly Offence[] {
+/** Finds pages of a folder without a link in its README.md. */
+export function strayPages(files: readonly SourceFile[], folder: string): readonly Problem[] {
   const entry = files.find((file) => file.path === `${folder}/README.md`);
   if (entry === undefined) return [`${folder}/README.md:1: is missing`];
   const linked = new Set(linksOf(entry).map(({ target }) => path.join(folder, target.split('#')[0] ?? '')));
   return files
     .filter((file) => path.dirname(file.path) === folder && file.path.endsWith('.md') && file !== entry)
     .filter((file) => !linked.has(file.path))
-    .map((file) => offence(entry, 1, `does not lead to ${file.path}`));
+    .map((file) => problem(entry, 1, `does not link to ${file.path}`));
 }

@@ -1,6 +1,6 @@
 /**
- * Files, and folders with a slash at the end, whose code must be pure. Everything in a folder `core/` is pure too: beside it
- * stands the code that touches the machine.
+ * Files and folders (with a slash at the end) whose code must be pure: without access to files, clocks and so on. Code in
+ * folders named `core/` must also be pure.
  */
 export const PURE_PATHS: readonly string[] = [
   'agent/dockerfile/',
@@ -25,10 +25,10 @@ export const PURE_PATHS: readonly string[] = [
   'test/sim/linearizability/register.ts',
 ];
 
-/** Folders inside them that hold connections, or wait for what the node answers. */
+/** Folders in them that have connections, or wait for responses of the node. */
 export const PURE_EXCEPTIONS: readonly string[] = ['docker-api/server/', 'docker-api/endpoints/'];
 
-/** `file module`: functions of Node that only compute. */
+/** Modules of Node.js that a pure file uses only for computations: `file module`. */
 export const PURE_NODE_IMPORTS: readonly string[] = [
   'agent/build/core/file-name.ts node:buffer',
   'agent/dockerfile/cache-key.ts node:crypto',

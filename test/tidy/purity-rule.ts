@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import { importsOf } from './imports.ts';
 import { PURE_EXCEPTIONS, PURE_NODE_IMPORTS, PURE_PATHS } from './pure-paths.ts';
 import type { SourceFile } from './repository.ts';
-import { isUnder, offence, PRODUCT_FOLDERS, type Rule, typescriptOf } from './rule.ts';
+import { isUnder, PRODUCT_FOLDERS, problem, type Rule, typescriptOf } from './rule.ts';
 import type { Token } from './source-scanner.ts';
 
 const IMPURE_WORDS = new Set([
@@ -20,14 +20,14 @@ const IMPURE_WORDS = new Set([
   'fetch',
 ]);
 
-/** True for a use of the global of that name: not a property, a key, or a type member. */
+/** True if the token is a global name, not a property, a key, or a type member. */
 function isGlobalUse(code: readonly Token[], at: number): boolean {
   const before = code[at - 1]?.text;
   const after = code[at + 1]?.text;
   return before !== '.' && before !== '?.' && after !== ':' && !(after === '?' && code[at + 2]?.text === ':');
 }
 
-/** `new Date(number)` and `Date.parse(text)` read no clock; `new Date()` and `Date.now()` do. */
+/** True for `new Date(number)` and `Date.parse(text)`, which do not read the clock. */
 function isPureDate(code: readonly Token[], at: number): boolean {
   const [word, next, afterNext] = code.slice(at, at + 3).map(({ text }) => text);
   if (word !== 'Date') return false;
@@ -39,48 +39,48 @@ function isPureFile({ path }: SourceFile): boolean {
   return isUnder(path, PURE_PATHS) || (isUnder(path, PRODUCT_FOLDERS) && path.includes('/core/'));
 }
 
-/** Decisions know no clock, no chance, no disk, no network and no waiting: all of that comes in as arguments. */
+/** Finds clocks, random numbers, disks, networks and waiting in pure files, which get such values as arguments. */
 export const purityRule: Rule = (files) =>
   typescriptOf(files)
     .filter(isPureFile)
     .flatMap((file) => {
-      const offences = importsOf(file)
+      const problems = importsOf(file)
         .filter(
           ({ specifier, target }) =>
             specifier.startsWith('node:') || (target?.startsWith('platform/') && !target.includes('/core/')),
         )
         .filter(({ specifier }) => !PURE_NODE_IMPORTS.includes(`${file.path} ${specifier}`))
-        .map(({ line, specifier }) => offence(file, line, `a pure file imports ${specifier}`));
+        .map(({ line, specifier }) => problem(file, line, `a pure file imports ${specifier}`));
       for (const [at, token] of file.code.entries()) {
         if (token.kind !== 'word') continue;
         const isRandom = token.text === 'Math' && file.code[at + 2]?.text === 'random';
-        if (isRandom) offences.push(offence(file, token.line, 'a pure file uses Math.random'));
+        if (isRandom) problems.push(problem(file, token.line, 'a pure file uses Math.random'));
         if (IMPURE_WORDS.has(token.text) && !isPureDate(file.code, at) && isGlobalUse(file.code, at)) {
-          offences.push(offence(file, token.line, `a pure file uses ${token.text}`));
+          problems.push(problem(file, token.line, `a pure file uses ${token.text}`));
         }
       }
-      return offences;
+      return problems;
     });
 
-/** Every entry of the lists of pure-paths.ts stands for some file; otherwise a renamed file escapes the rule. */
+/** Finds entries of pure-paths.ts without a file, because a renamed file would no longer be checked. */
 export const pureListRule: Rule = (files) =>
   [...PURE_PATHS, ...PURE_EXCEPTIONS]
     .filter((entry) => !files.some((file) => isUnder(file.path, [entry])))
-    .map((entry) => `test/tidy/pure-paths.ts:1: no file is at ${entry}`);
+    .map((entry) => `test/tidy/pure-paths.ts:1: ${entry} does not exist`);
 
 const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/'];
-/** What runs in threads that nobody else waits for, or before the daemon does anything. */
-const NOBODY_WAITS = ['agent/container/held-files.ts', 'agent/container/usage-thread.ts'];
+/** Code that runs in separate threads, or before the daemon starts. */
+const NOT_BLOCKING = ['agent/container/held-files.ts', 'agent/container/usage-thread.ts'];
 const SYNC_CALLS = new Set(
   [...Object.keys(fs), ...Object.keys(childProcess)].filter((name) => name.endsWith('Sync')),
 );
 
-/** Nothing that a daemon runs waits for a disk or a process while everything else stands still. */
+/** Finds synchronous calls, during which a daemon cannot do anything else. */
 export const synchronousCallRule: Rule = (files) =>
   typescriptOf(files)
-    .filter((file) => isUnder(file.path, DAEMON_PATHS) && !isUnder(file.path, NOBODY_WAITS))
+    .filter((file) => isUnder(file.path, DAEMON_PATHS) && !isUnder(file.path, NOT_BLOCKING))
     .flatMap((file) =>
       file.code
         .filter((token) => token.kind === 'word' && SYNC_CALLS.has(token.text))
-        .map((token) => offence(file, token.line, `uses ${token.text} on a daemon path`)),
+        .map((token) => problem(file, token.line, `uses ${token.text} in a daemon`)),
     );

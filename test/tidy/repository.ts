@@ -2,9 +2,9 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { codeOf, scanSource, type Token } from './source-scanner.ts';
 
-/** Never looked into, at any depth. */
+/** Folders that are skipped everywhere. */
 const SKIPPED_FOLDERS = new Set(['node_modules', 'dist', '.git', 'coverage']);
-/** Written by programs. */
+/** Folders with generated files. */
 const SKIPPED_PATHS = new Set(['proto/generated', 'lib/domain/generated', 'build']);
 const TEXT_SUFFIXES = new Set([
   '.ts',
@@ -23,17 +23,17 @@ const TEXT_SUFFIXES = new Set([
 ]);
 
 export interface SourceFile {
-  /** From the repository's root, with slashes. */
+  /** Relative to the root of the repository, with slashes. */
   readonly path: string;
   readonly text: string;
   readonly lines: readonly string[];
-  /** With comments; empty for what is not TypeScript. */
+  /** Includes comments; empty for other languages than TypeScript. */
   readonly tokens: readonly Token[];
-  /** Without comments. */
+  /** The tokens without comments. */
   readonly code: readonly Token[];
 }
 
-/** The nearest folder above this file with a package.json: the same from the sources and from the build. */
+/** Finds the folder with package.json above this file, which can be a source or a built file. */
 export function repositoryRoot(): string {
   let folder = import.meta.dirname;
   while (!existsSync(path.join(folder, 'package.json'))) {
@@ -44,7 +44,7 @@ export function repositoryRoot(): string {
   return folder;
 }
 
-/** Paths of all files below the root that people wrote, sorted. */
+/** Lists all files that are not generated. */
 export function listFiles(root: string): readonly string[] {
   const found: string[] = [];
   const walk = (folder: string): void => {
@@ -59,7 +59,7 @@ export function listFiles(root: string): readonly string[] {
   return found.sort();
 }
 
-/** A file as the rules look at it. */
+/** Creates the input of rules for a file. */
 export function sourceFile(filePath: string, text: string): SourceFile {
   const tokens = /\.tsx?$/.test(filePath) ? scanSource(text) : [];
   return { path: filePath, text, lines: text.split('\n'), tokens, code: codeOf(tokens) };

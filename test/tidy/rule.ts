@@ -1,6 +1,6 @@
 import type { SourceFile } from './repository.ts';
 
-/** What a user runs, by its folders. */
+/** Folders with code of the product, not of tests and so on. */
 export const PRODUCT_FOLDERS = [
   'lib/',
   'platform/',
@@ -18,14 +18,13 @@ export const PRODUCT_FOLDERS = [
   'dashboard/',
 ];
 
-/** `path:line: what is wrong`. */
-export type Offence = string;
+/** Has the format `path:line: description`. */
+export type Problem = string;
 
-/** Looks at all files; says nothing when they keep the rule. */
-export type Rule = (files: readonly SourceFile[]) => readonly Offence[];
+/** Checks all files, and returns the problems that it finds. */
+export type Rule = (files: readonly SourceFile[]) => readonly Problem[];
 
-/** One offence, at a line of a file. */
-export function offence(file: SourceFile, line: number, text: string): Offence {
+export function problem(file: SourceFile, line: number, text: string): Problem {
   return `${file.path}:${line}: ${text}`;
 }
 
@@ -34,7 +33,6 @@ export function isUnder(filePath: string, entries: readonly string[]): boolean {
   return entries.some((entry) => (entry.endsWith('/') ? filePath.startsWith(entry) : filePath === entry));
 }
 
-/** The TypeScript files. */
 export function typescriptOf(files: readonly SourceFile[]): readonly SourceFile[] {
   return files.filter((file) => /\.tsx?$/.test(file.path));
 }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { arrowRule, cycleRule } from './arrow-rule.ts';
-import { errorPageOffences, machinePathRule, titleRule } from './document-rule.ts';
+import { errorPageProblems, machinePathRule, titleRule } from './document-rule.ts';
+import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
 import { brokenLinks, strayPages } from './link-rule.ts';
 import { purityRule, synchronousCallRule } from './purity-rule.ts';
@@ -10,56 +10,57 @@ import type { Rule } from './rule.ts';
 import { closureSizeRule, fileSizeRule, longFunctions } from './size-rule.ts';
 import { badNames, bannedRule } from './wording-rule.ts';
 
-/** The places that a rule finds fault with, in one file. */
-function places(rule: Rule, path: string, text: string): string[] {
-  return rule([sourceFile(path, text)]).map((offence) => offence.split(': ')[0] ?? '');
+/** Applies a rule to one file, and returns the positions of all problems. */
+function check(rule: Rule, path: string, text: string): string[] {
+  return rule([sourceFile(path, text)]).map((problem) => problem.split(': ')[0] ?? '');
 }
 
-function importing(path: string, specifier: string): number {
-  return arrowRule([sourceFile(path, `import { a } from '${specifier}';`)]).length;
+function countProblems(path: string, specifier: string): number {
+  return importRule([sourceFile(path, `import { a } from '${specifier}';`)]).length;
 }
 
-// Marks that the rules look for are put together here, so that this file keeps the rules itself.
+// These words are assembled here, because the rules also apply to this file.
 const MARK = ['TO', 'DO'].join('');
 const IGNORE = ['@ts', 'ignore'].join('-');
 
-describe('the rule of arrows', () => {
-  it('lets each part import what the architecture allows', () => {
-    assert.equal(importing('lib/a.ts', './b.ts'), 0);
-    assert.equal(importing('manager/scheduler/a.ts', '../store/store.ts'), 0);
-    assert.equal(importing('manager/raft/a.ts', '../store/store.ts'), 0);
-    assert.equal(importing('manager/run.ts', './scheduler/a.ts'), 0);
-    assert.equal(importing('daemon/a.ts', '../agent/b.ts'), 0);
-    assert.equal(importing('test/a.ts', '../daemon/b.ts'), 0);
-    assert.equal(importing('agent/a.ts', 'node:fs'), 0);
+describe('import rules', () => {
+  it('allow the imports of the architecture', () => {
+    assert.equal(countProblems('lib/a.ts', './b.ts'), 0);
+    assert.equal(countProblems('manager/scheduler/a.ts', '../store/store.ts'), 0);
+    assert.equal(countProblems('manager/raft/a.ts', '../store/store.ts'), 0);
+    assert.equal(countProblems('manager/run.ts', './scheduler/a.ts'), 0);
+    assert.equal(countProblems('daemon/a.ts', '../agent/b.ts'), 0);
+    assert.equal(countProblems('test/a.ts', '../daemon/b.ts'), 0);
+    assert.equal(countProblems('agent/a.ts', 'node:fs'), 0);
     for (const folder of ['agent/x', 'manager/store', 'registry', 'runtime', 'daemon', 'cli']) {
       assert.equal(
-        importing(`${folder}/a.ts`, `${folder.includes('/') ? '../' : ''}../platform/b.ts`),
+        countProblems(`${folder}/a.ts`, `${folder.includes('/') ? '../' : ''}../platform/b.ts`),
         0,
         folder,
       );
     }
-    assert.equal(importing('platform/a.ts', '../lib/b.ts'), 0);
+    assert.equal(countProblems('platform/a.ts', '../lib/b.ts'), 0);
   });
 
-  it('refuses everything else, types and dynamic imports included', () => {
-    assert.equal(importing('lib/a.ts', '../proto/b.ts'), 1);
-    assert.equal(importing('agent/x/a.ts', '../../manager/b.ts'), 1);
-    assert.equal(importing('manager/store/a.ts', '../raft/b.ts'), 1);
-    assert.equal(importing('manager/scheduler/a.ts', '../allocator/b.ts'), 1);
-    assert.equal(importing('manager/api/a.ts', '../run.ts'), 1);
-    assert.equal(importing('cli/a.ts', '../daemon/b.ts'), 1);
-    assert.equal(importing('lib/a.ts', '../platform/b.ts'), 1);
-    assert.equal(importing('proto/a.ts', '../platform/b.ts'), 1);
-    assert.equal(importing('platform/a.ts', '../proto/b.ts'), 1);
-    assert.equal(importing('lib/a.ts', '../../elsewhere/b.ts'), 1);
-    assert.deepEqual(places(arrowRule, 'lib/a.ts', "\nimport type { B } from '../agent/b.ts';"), [
+  it('find all other imports, also of types and dynamic ones', () => {
+    assert.equal(countProblems('lib/a.ts', '../proto/b.ts'), 1);
+    assert.equal(countProblems('agent/x/a.ts', '../../manager/b.ts'), 1);
+    assert.equal(countProblems('manager/store/a.ts', '../raft/b.ts'), 1);
+    assert.equal(countProblems('manager/scheduler/a.ts', '../allocator/b.ts'), 1);
+    assert.equal(countProblems('manager/api/a.ts', '../run.ts'), 1);
+    assert.equal(countProblems('cli/a.ts', '../daemon/b.ts'), 1);
+    assert.equal(countProblems('lib/a.ts', '../platform/b.ts'), 1);
+    assert.equal(countProblems('proto/a.ts', '../platform/b.ts'), 1);
+    assert.equal(countProblems('platform/a.ts', '../proto/b.ts'), 1);
+    assert.equal(countProblems('lib/a.ts', '../../elsewhere/b.ts'), 1);
+    assert.deepEqual(check(importRule, 'lib/a.ts', "\nimport type { B } from '../agent/b.ts';"), [
       'lib/a.ts:2',
     ]);
-    assert.deepEqual(places(arrowRule, 'lib/a.ts', "await import('../agent/b.ts');"), ['lib/a.ts:1']);
+    assert.deepEqual(check(importRule, 'lib/a.ts', "await import('../agent/b.ts');"), ['lib/a.ts:1']);
+    assert.deepEqual(check(importRule, 'test/a.ts', "import { b } from '../cli/main.ts';"), ['test/a.ts:1']);
   });
 
-  it('finds a cycle and shows its way', () => {
+  it('find a cycle and list its files', () => {
     const cycle = [
       sourceFile('lib/a.ts', "import './b.ts';"),
       sourceFile('lib/b.ts', "export type { C } from './c.ts';"),
@@ -73,8 +74,8 @@ describe('the rule of arrows', () => {
   });
 });
 
-describe('the rule of purity', () => {
-  it('finds clocks, chance, waiting and the outside world', () => {
+describe('rules for pure files', () => {
+  it('find clocks, random numbers, waiting, and access to the system', () => {
     const bad = [
       "import fs from 'node:fs';",
       "import { pause } from '../platform/pause.ts';",
@@ -85,29 +86,29 @@ describe('the rule of purity', () => {
       'process.exit();',
     ];
     assert.deepEqual(
-      places(purityRule, 'lib/a.ts', bad.join('\n')),
+      check(purityRule, 'lib/a.ts', bad.join('\n')),
       bad.map((_, place) => `lib/a.ts:${place + 1}`),
     );
   });
 
-  it('lets names, comments and strings alone, and files that are not pure', () => {
+  it('ignore names, comments, strings, and files that are not pure', () => {
     const good =
       'const a = task.process; // await Date\nconst b = { process: 1, note: "await" };\nMath.max(1);\nDate.parse(text);\nnew Date(5);';
-    assert.deepEqual(places(purityRule, 'lib/a.ts', good), []);
-    assert.deepEqual(places(purityRule, 'agent/a.ts', 'await Date.now();'), []);
+    assert.deepEqual(check(purityRule, 'lib/a.ts', good), []);
+    assert.deepEqual(check(purityRule, 'agent/a.ts', 'await Date.now();'), []);
   });
 
-  it('finds synchronous calls where a daemon runs', () => {
+  it('find synchronous calls in code of a daemon', () => {
     const text = "import { readFileSync } from 'node:fs';\nhkdfSync();\nspawnSync('a');";
-    assert.deepEqual(places(synchronousCallRule, 'agent/a.ts', text), ['agent/a.ts:1', 'agent/a.ts:3']);
-    assert.deepEqual(places(synchronousCallRule, 'cli/a.ts', text), []);
+    assert.deepEqual(check(synchronousCallRule, 'agent/a.ts', text), ['agent/a.ts:1', 'agent/a.ts:3']);
+    assert.deepEqual(check(synchronousCallRule, 'cli/a.ts', text), []);
   });
 });
 
-describe('the rules of size', () => {
+describe('size rules', () => {
   it('count the lines of a file', () => {
-    assert.deepEqual(places(fileSizeRule, 'lib/a.ts', 'x\n'.repeat(499)), []);
-    assert.deepEqual(places(fileSizeRule, 'agent/a.c', 'x\n'.repeat(500)), ['agent/a.c:500']);
+    assert.deepEqual(check(fileSizeRule, 'lib/a.ts', 'x\n'.repeat(499)), []);
+    assert.deepEqual(check(fileSizeRule, 'agent/a.c', 'x\n'.repeat(500)), ['agent/a.c:500']);
   });
 
   it('count the lines of a function, in TypeScript and in C', () => {
@@ -117,19 +118,19 @@ describe('the rules of size', () => {
     assert.equal(longFunctions([typescript], 10).length, 1);
     const c = sourceFile('agent/a.c', `static int a(int b)\n{\n${body}}\n`);
     assert.equal(longFunctions([c], 12).length, 0);
-    assert.deepEqual(longFunctions([c], 11), ['agent/a.c:1: a has 11 lines of its own']);
+    assert.deepEqual(longFunctions([c], 11), ['agent/a.c:1: a has 11 lines']);
   });
 
-  it('count the functions inside a function too', () => {
+  it('also count the lines of nested functions', () => {
     const inner = `const b = () => {\n${'x;\n'.repeat(72)}};\n`;
     const closure = (rest: string): string => `function a() {\n${inner}${inner}${rest}}\n`;
-    assert.deepEqual(places(closureSizeRule, 'lib/a.ts', closure('')), ['lib/a.ts:1']);
-    assert.deepEqual(places(closureSizeRule, 'lib/a.ts', `function a() {\n${inner}}\n${inner}`), []);
+    assert.deepEqual(check(closureSizeRule, 'lib/a.ts', closure('')), ['lib/a.ts:1']);
+    assert.deepEqual(check(closureSizeRule, 'lib/a.ts', `function a() {\n${inner}}\n${inner}`), []);
   });
 });
 
-describe('the rules of wording', () => {
-  it('find what is banned', () => {
+describe('rules for constructs and names', () => {
+  it('find banned constructs', () => {
     const bad = [
       "export * from './b.ts';",
       'let a: any;',
@@ -143,18 +144,18 @@ describe('the rules of wording', () => {
       `/* ${MARK}: later */`,
     ];
     assert.deepEqual(
-      places(bannedRule, 'lib/a.ts', bad.join('\n')),
+      check(bannedRule, 'lib/a.ts', bad.join('\n')),
       bad.map((_, place) => `lib/a.ts:${place + 1}`),
     );
-    assert.deepEqual(places(bannedRule, 'agent/a.c', `// ${MARK}`), ['agent/a.c:1']);
+    assert.deepEqual(check(bannedRule, 'agent/a.c', `// ${MARK}`), ['agent/a.c:1']);
   });
 
-  it('let the same words alone where they mean something else', () => {
+  it('ignore the same words with another meaning', () => {
     const good = `const any = "export * ${MARK}"; f(any); { any } // any enumeration\nconst enumerate = a.any;`;
-    assert.deepEqual(places(bannedRule, 'lib/a.ts', good), []);
+    assert.deepEqual(check(bannedRule, 'lib/a.ts', good), []);
   });
 
-  it('find names that say nothing', () => {
+  it('find names without a meaning', () => {
     const bad = [
       'lib/utils.ts',
       'lib/helpers/a.ts',
@@ -168,29 +169,29 @@ describe('the rules of wording', () => {
   });
 });
 
-describe('the rules of documents', () => {
-  it('want one title', () => {
-    assert.deepEqual(places(titleRule, 'a.md', '# One\n\n```sh\n# a comment\n```\n## Two\n'), []);
-    assert.deepEqual(places(titleRule, 'a.md', '# One\n# Two\n'), ['a.md:2']);
-    assert.deepEqual(places(titleRule, 'a.md', 'text\n'), ['a.md:1']);
+describe('rules for pages', () => {
+  it('require one title', () => {
+    assert.deepEqual(check(titleRule, 'a.md', '# One\n\n```sh\n# a comment\n```\n## Two\n'), []);
+    assert.deepEqual(check(titleRule, 'a.md', '# One\n# Two\n'), ['a.md:2']);
+    assert.deepEqual(check(titleRule, 'a.md', 'text\n'), ['a.md:1']);
   });
 
-  it('want every error code explained once, and no other', () => {
+  it('require one section for each error code', () => {
     const page = (text: string) => sourceFile('docs/errors.md', text);
-    assert.deepEqual(errorPageOffences(['A', 'B'], page('# T\n## A\ntext\n## B\ntext\n')), []);
-    assert.equal(errorPageOffences(['A', 'B'], page('# T\n## A\ntext\n')).length, 1);
-    assert.equal(errorPageOffences(['A'], page('# T\n## A\ntext\n## C\ntext\n')).length, 1);
-    assert.equal(errorPageOffences(['A'], page('# T\n## A\n\n')).length, 1);
-    assert.equal(errorPageOffences(['A'], page('# T\n## A\nx\n## A\nx\n')).length, 1);
+    assert.deepEqual(errorPageProblems(['A', 'B'], page('# T\n## A\ntext\n## B\ntext\n')), []);
+    assert.equal(errorPageProblems(['A', 'B'], page('# T\n## A\ntext\n')).length, 1);
+    assert.equal(errorPageProblems(['A'], page('# T\n## A\ntext\n## C\ntext\n')).length, 1);
+    assert.equal(errorPageProblems(['A'], page('# T\n## A\n\n')).length, 1);
+    assert.equal(errorPageProblems(['A'], page('# T\n## A\nx\n## A\nx\n')).length, 1);
   });
 
-  it('find the folders of one machine', () => {
+  it('find paths that only exist on one machine', () => {
     const folder = ['', 'work', 'main'].join('/');
-    assert.deepEqual(places(machinePathRule, 'a.md', `see\n${folder}`), ['a.md:2']);
-    assert.deepEqual(places(machinePathRule, 'a.md', '/net/work/a and data-root/b'), []);
+    assert.deepEqual(check(machinePathRule, 'a.md', `see\n${folder}`), ['a.md:2']);
+    assert.deepEqual(check(machinePathRule, 'a.md', '/net/work/a and data-root/b'), []);
   });
 
-  it('find links that lead nowhere, and pages that nothing leads to', () => {
+  it('find broken links, and pages without a link to them', () => {
     const page = sourceFile('docs/a.md', '# A\n## The `b` of it\n## Twice\n## Twice\n');
     const broken = (text: string) => {
       const entry = sourceFile('docs/README.md', `# R\n${text}`);
@@ -216,14 +217,14 @@ describe('the rules of documents', () => {
   });
 });
 
-describe('the rules of the keeper', () => {
+describe('rules for the keeper', () => {
   const numbers = (header: string, table: string): readonly string[] =>
     keeperNumbersRule([
       sourceFile('agent/keeper/protocol/a.h', header),
       sourceFile('agent/executor/protocol.ts', table),
     ]);
 
-  it('find a number that keeper and agent do not share', () => {
+  it('find numbers that differ between the keeper and the agent', () => {
     const header = '#define SIZE (1ull << 32)\nenum a {\n  DO_READ_ONLY = 31,\n};\n';
     const table = (size: string, name: string, value: number) =>
       `export const SIZE = ${size};\nexport const STEP_KINDS = {\n  ${name}: ${value},\n} as const;\n`;
@@ -238,7 +239,7 @@ describe('the rules of the keeper', () => {
     ]);
   });
 
-  it('find what a header declares for another source', () => {
+  it('find functions that are declared in the header of another source', () => {
     const source = sourceFile('agent/keeper/server/a.c', 'int first(void) { return 1; }\n');
     const header = 'struct a;\nint first(void);\n/* b.c */\nconst char *second(struct a *a,\n  int b);\n';
     assert.deepEqual(keeperHeaderRule([source, sourceFile('agent/keeper/server/a.h', header)]), [
@@ -246,9 +247,9 @@ describe('the rules of the keeper', () => {
     ]);
   });
 
-  it('find a child that knows its keeper', () => {
+  it('find child processes that include headers of the server', () => {
     const text = '#include "child/b.h"\n#include "protocol/b.h"\n#include "server/b.h"\n';
-    assert.deepEqual(places(keeperHeaderRule, 'agent/keeper/child/a.c', text), ['agent/keeper/child/a.c:3']);
-    assert.deepEqual(places(keeperHeaderRule, 'agent/keeper/container/a.c', text), []);
+    assert.deepEqual(check(keeperHeaderRule, 'agent/keeper/child/a.c', text), ['agent/keeper/child/a.c:3']);
+    assert.deepEqual(check(keeperHeaderRule, 'agent/keeper/container/a.c', text), []);
   });
 });

@@ -1,45 +1,44 @@
 import path from 'node:path/posix';
 import { findFunctions } from './function-length.ts';
 import type { SourceFile } from './repository.ts';
-import { isUnder, offence, PRODUCT_FOLDERS, type Rule } from './rule.ts';
+import { isUnder, PRODUCT_FOLDERS, problem, type Rule } from './rule.ts';
 
-/** A file has fewer lines. */
+/** Files must have fewer lines. */
 export const FILE_LINES = 500;
-/** A function has fewer lines of its own; above this it is only named. */
+/** Functions with this number of lines cause a warning. */
 export const FUNCTION_LINES_GOAL = 70;
-/** … and from here on the test fails. */
+/** Functions must have fewer lines, without nested functions. */
 export const FUNCTION_LINES = 100;
-/** With the functions inside it, a function has fewer lines: what is longer hides its parts in a closure. */
+/** Functions must have fewer lines, with nested functions. */
 export const FUNCTION_LINES_IN_ALL = 150;
-/** `file function`: longer closures that are still to show their parts. */
+/** Functions that may be longer: `file function`. */
 const LONG_CLOSURES: ReadonlySet<string> = new Set(['manager/store/memory-store.ts createStore']);
 
-/** Files of code, of any language. */
 const CODE_SUFFIXES = new Set(['.ts', '.tsx', '.css', '.c', '.h']);
-/** Folders whose functions are counted: a test suite is one long function by nature. */
+/** Folders with limited functions. Tests are not limited, because a suite is one long function. */
 const COUNTED = [...PRODUCT_FOLDERS, 'bench/', 'packaging/', 'scripts/'];
 
-/** No file is too long to be read in one go. */
+/** Finds files that are too long. */
 export const fileSizeRule: Rule = (files) =>
   files.flatMap((file) => {
     if (!CODE_SUFFIXES.has(path.extname(file.path))) return [];
     const lines = file.text.endsWith('\n') ? file.lines.length - 1 : file.lines.length;
-    return lines < FILE_LINES ? [] : [offence(file, lines, `${lines} lines, ${FILE_LINES - 1} are the most`)];
+    return lines < FILE_LINES ? [] : [problem(file, lines, `${lines} lines, the limit is ${FILE_LINES - 1}`)];
   });
 
-/** Functions with at least `limit` lines of their own. */
+/** Finds functions with at least `limit` lines, without nested functions. */
 export function longFunctions(files: readonly SourceFile[], limit: number): readonly string[] {
-  return offencesOf(files, ({ name, ownLines }) =>
-    ownLines < limit ? undefined : `${name} has ${ownLines} lines of its own`,
+  return problemsOf(files, ({ name, ownLines }) =>
+    ownLines < limit ? undefined : `${name} has ${ownLines} lines`,
   );
 }
 
-/** No function holds so many others that a reader cannot see the parts. */
+/** Finds functions that are too long with their nested functions. */
 export const closureSizeRule: Rule = (files) =>
-  offencesOf(files, ({ name, allLines }, { path: file }) =>
+  problemsOf(files, ({ name, allLines }, { path: file }) =>
     allLines < FUNCTION_LINES_IN_ALL || LONG_CLOSURES.has(`${file} ${name}`)
       ? undefined
-      : `${name} has ${allLines} lines with the functions inside it, ${FUNCTION_LINES_IN_ALL - 1} are the most`,
+      : `${name} has ${allLines} lines with nested functions, the limit is ${FUNCTION_LINES_IN_ALL - 1}`,
   );
 
 interface CountedFunction {
@@ -49,16 +48,16 @@ interface CountedFunction {
   readonly allLines: number;
 }
 
-function offencesOf(
+function problemsOf(
   files: readonly SourceFile[],
-  faultOf: (counted: CountedFunction, file: SourceFile) => string | undefined,
+  describe: (counted: CountedFunction, file: SourceFile) => string | undefined,
 ): readonly string[] {
   return files
     .filter((file) => isUnder(file.path, COUNTED))
     .flatMap((file) =>
       functionsOf(file).flatMap((counted) => {
-        const fault = faultOf(counted, file);
-        return fault === undefined ? [] : [offence(file, counted.line, fault)];
+        const description = describe(counted, file);
+        return description === undefined ? [] : [problem(file, counted.line, description)];
       }),
     );
 }
@@ -75,7 +74,7 @@ function functionsOf(file: SourceFile): readonly CountedFunction[] {
   return file.path.endsWith('.c') ? functionsOfC(file) : [];
 }
 
-/** In C a function's body begins with `{` and ends with `}` in the first column, or begins at a line's end. */
+/** Finds functions in C, which end with `}` in the first column. */
 function functionsOfC(file: SourceFile): readonly CountedFunction[] {
   const found: CountedFunction[] = [];
   let start: { name: string; line: number } | undefined;

@@ -11,13 +11,13 @@ function texts(source: string, kind?: string): string[] {
 }
 
 describe('the scanner', () => {
-  it('tells code from strings and comments', () => {
+  it('distinguishes code from strings and comments', () => {
     assert.deepEqual(texts(`a("await // no") // await\n/* b */ c`, 'word'), ['a', 'c']);
     assert.deepEqual(texts(`a // one\n/* two */`, 'comment'), ['// one', '/* two */']);
     assert.deepEqual(texts(`'it\\'s' + "a \\" b"`, 'string'), [`'it\\'s'`, `"a \\" b"`]);
   });
 
-  it('reads code inside templates, and templates inside that', () => {
+  it('finds code in templates, and nested templates', () => {
     assert.deepEqual(texts('`x $' + '{a + `y $' + '{b} } $' + '{ {c: d}.c }` } z` + e', 'word'), [
       'a',
       'b',
@@ -29,7 +29,7 @@ describe('the scanner', () => {
     assert.deepEqual(texts('`\\` \\$' + '{a} $ {b}`', 'word'), []);
   });
 
-  it('tells a regular expression from a division', () => {
+  it('distinguishes a regular expression from a division', () => {
     assert.deepEqual(texts('a / b / c', 'regex'), []);
     assert.deepEqual(texts('(a) / b / c', 'regex'), []);
     assert.deepEqual(texts(`x = /['"]\\/[/]/g.test(y)`, 'regex'), [`/['"]\\/[/]/g`]);
@@ -37,7 +37,7 @@ describe('the scanner', () => {
     assert.deepEqual(texts('<b>{a}</b>; <i c={d} />; e / f', 'regex'), []);
   });
 
-  it('counts lines through everything', () => {
+  it('counts lines in comments and templates', () => {
     const tokens = scanSource('a\n/* x\n y */ b `\n$' + '{c}\n` d');
     assert.deepEqual(
       tokens.filter((token) => token.kind === 'word').map((token) => [token.text, token.line]),
@@ -50,7 +50,7 @@ describe('the scanner', () => {
     );
   });
 
-  it('takes any text whole', () => {
+  it('returns all characters of random text', () => {
     fc.assert(
       fc.property(
         fc.string({ unit: fc.constantFrom('`', '$', '{', '}', "'", '"', '/', '*', '\\', '\n', 'a', ' ') }),
@@ -71,7 +71,7 @@ describe('the length of functions', () => {
       ownLines,
     ]);
 
-  it('is found for declarations, methods and arrows, whatever their return type', () => {
+  it('is counted for declarations, methods and arrow functions, with any return type', () => {
     assert.deepEqual(spans('function a(x: { y: 1 }): { z: 2 } {\n}\n'), [['a', 1, 2, 2]]);
     assert.deepEqual(spans('const a = async (): Promise<Map<string, { b: 1 }>> => {\n\n};'), [
       ['a', 1, 3, 3],
@@ -83,7 +83,7 @@ describe('the length of functions', () => {
     assert.deepEqual(spans('function* a<T>(b: T): Generator<T> {\n}'), [['>', 1, 2, 2]]);
   });
 
-  it('leaves blocks, literals and types alone', () => {
+  it('is not counted for blocks, literals and types', () => {
     assert.deepEqual(spans('if (a) {\n}\nfor (;;) {\n}\nwhile (b) {\n}\nswitch (c) {\n}'), []);
     assert.deepEqual(
       spans('const a = b ? c(d) : { e };\nconst f = { g: h(i) };\ninterface J { k(): void }'),
@@ -91,7 +91,7 @@ describe('the length of functions', () => {
     );
   });
 
-  it('does not count longer functions inside', () => {
+  it('does not include longer nested functions', () => {
     const inner = 'const b = () => {\n1;\n2;\n3;\n};\n';
     assert.deepEqual(spans(`function a() {\n${inner}}\n`), [
       ['b', 2, 6, 5],

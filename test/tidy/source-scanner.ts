@@ -1,9 +1,9 @@
-/** One piece of a TypeScript source. White space is left out. */
+/** A token of a TypeScript source, except white space. */
 export interface Token {
   readonly kind: 'word' | 'number' | 'string' | 'template' | 'regex' | 'comment' | 'punctuation';
-  /** As written; of a template, each stretch between its `${…}` is a token of its own. */
+  /** The source text. The parts of a template between its `${…}` are separate tokens. */
   readonly text: string;
-  /** Of its first and last character, from 1. */
+  /** The line of the first character, starting at 1. */
   readonly line: number;
   readonly lastLine: number;
 }
@@ -17,7 +17,7 @@ const TEMPLATE_PART = /(?:[^`\\$]|\\[\s\S]|\$(?!\{))*/y;
 const PUNCTUATION = /=>|\.\.\.|\?\.|\?\?=?|===?|!==?|[\s\S]/y;
 const SPACE = /\s+/y;
 
-/** After these words a slash begins a regular expression, after any other word it divides. */
+/** A slash after one of these words starts a regular expression, but is a division after other words. */
 const WORDS_BEFORE_EXPRESSION = new Set([
   'return',
   'typeof',
@@ -36,14 +36,14 @@ const WORDS_BEFORE_EXPRESSION = new Set([
 ]);
 
 /**
- * Cuts a TypeScript source into tokens, well enough to tell code from comments, strings, templates and regular
- * expressions. It knows no grammar, so it takes any text and never fails.
+ * Splits a TypeScript source into tokens, to distinguish code from comments, strings, templates and regular expressions.
+ * It does not check the syntax, and accepts any text.
  */
 export function scanSource(source: string): readonly Token[] {
   const tokens: Token[] = [];
   let offset = 0;
   let line = 1;
-  /** For each template that is open, how many braces are open inside its present `${`. */
+  /** The number of open braces in the current `${` of each open template. */
   const templateDepths: number[] = [];
   let previous: Token | undefined;
 
@@ -91,7 +91,7 @@ export function scanSource(source: string): readonly Token[] {
   return tokens;
 }
 
-/** The tokens without comments. */
+/** Removes comments. */
 export function codeOf(tokens: readonly Token[]): readonly Token[] {
   return tokens.filter((token) => token.kind !== 'comment');
 }
@@ -113,12 +113,12 @@ function nextToken(
   return ['punctuation', match(PUNCTUATION) ?? ' '];
 }
 
-/** Whether an operand, not an operator, comes after this token. */
+/** True if an operand follows this token, not an operator. */
 function beginsExpression(previous: Token | undefined): boolean {
   if (previous === undefined) return true;
   if (previous.kind === 'word') return WORDS_BEFORE_EXPRESSION.has(previous.text);
   if (previous.kind === 'template') return previous.text.endsWith('${');
-  // Behind `<` stands the slash of a closing tag.
+  // A slash after `<` belongs to a closing tag.
   return previous.kind === 'punctuation' && ![')', ']', '}', '<'].includes(previous.text);
 }
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { ERROR_CODES } from '../../lib/errors.ts';
-import { arrowRule, cycleRule } from './arrow-rule.ts';
-import { errorPageOffences, machinePathRule, titleRule } from './document-rule.ts';
+import { errorPageProblems, machinePathRule, titleRule } from './document-rule.ts';
+import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
 import { brokenLinks, strayPages } from './link-rule.ts';
 import { pureListRule, purityRule, synchronousCallRule } from './purity-rule.ts';
@@ -21,42 +21,42 @@ import { badNames, bannedRule } from './wording-rule.ts';
 const root = repositoryRoot();
 const files = readSources(root);
 
-function mustHold(offences: readonly string[]): void {
-  assert.equal(offences.length, 0, `${offences.length} offences:\n  ${offences.join('\n  ')}`);
+function requireNone(problems: readonly string[]): void {
+  assert.equal(problems.length, 0, `${problems.length} problems:\n  ${problems.join('\n  ')}`);
 }
 
 const RULES: readonly (readonly [string, Rule])[] = [
-  ['imports follow the arrows of the architecture', arrowRule],
-  ['no file imports itself by way of others', cycleRule],
-  ['decisions are pure', purityRule],
-  ['the list of pure files names files that exist', pureListRule],
-  ['a daemon makes no synchronous file or process call', synchronousCallRule],
-  ['no file has 500 lines', fileSizeRule],
-  [`no function has ${FUNCTION_LINES_IN_ALL} lines with those inside it`, closureSizeRule],
-  ['banned constructs and marks are nowhere', bannedRule],
+  ['imports follow the architecture', importRule],
+  ['there are no import cycles', cycleRule],
+  ['pure files do not use clocks, files and so on', purityRule],
+  ['all entries in the list of pure files exist', pureListRule],
+  ['a daemon does not wait for files or processes synchronously', synchronousCallRule],
+  ['each file has fewer than 500 lines', fileSizeRule],
+  [`each function has fewer than ${FUNCTION_LINES_IN_ALL} lines, with nested functions`, closureSizeRule],
+  ['there are no banned constructs and comments', bannedRule],
   ['every page has exactly one title', titleRule],
-  ['no path of a particular machine is named', machinePathRule],
-  ['the numbers of keeper and agent are the same', keeperNumbersRule],
-  ['each header of the keeper is that of one source', keeperHeaderRule],
+  ['there are no paths that only exist on one machine', machinePathRule],
+  ['the keeper and the agent use the same numbers in their protocol', keeperNumbersRule],
+  ['each header of the keeper only declares functions of its source', keeperHeaderRule],
 ];
 
 describe('the repository', () => {
-  for (const [title, rule] of RULES) it(title, () => mustHold(rule(files)));
+  for (const [title, rule] of RULES) it(title, () => requireNone(rule(files)));
 
-  it(`no function has ${FUNCTION_LINES} lines of its own, and those above ${FUNCTION_LINES_GOAL} are named`, (t) => {
+  it(`each function has fewer than ${FUNCTION_LINES} lines, and a warning from ${FUNCTION_LINES_GOAL} lines`, (t) => {
     for (const warning of longFunctions(files, FUNCTION_LINES_GOAL)) t.diagnostic(warning);
-    mustHold(longFunctions(files, FUNCTION_LINES));
+    requireNone(longFunctions(files, FUNCTION_LINES));
   });
 
-  it('files and folders have telling names', () => mustHold(badNames(listFiles(root))));
+  it('files and folders have meaningful names', () => requireNone(badNames(listFiles(root))));
 
-  it('every error code is explained in docs/errors.md, and nothing else is', () => {
+  it('docs/errors.md has one section for each error code', () => {
     const page = files.find((file) => file.path === 'docs/errors.md');
     assert.ok(page !== undefined, 'docs/errors.md exists');
-    mustHold(errorPageOffences(ERROR_CODES, page));
+    requireNone(errorPageProblems(ERROR_CODES, page));
   });
 
-  it('links between pages lead somewhere', () => mustHold(brokenLinks(files, listFiles(root))));
+  it('links between pages are not broken', () => requireNone(brokenLinks(files, listFiles(root))));
 
-  it('docs/README.md leads to every page of the manual', () => mustHold(strayPages(files, 'docs')));
+  it('docs/README.md links to every page of the manual', () => requireNone(strayPages(files, 'docs')));
 });

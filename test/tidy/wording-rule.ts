@@ -1,20 +1,20 @@
 import path from 'node:path/posix';
 import type { SourceFile } from './repository.ts';
-import { offence, type Rule, typescriptOf } from './rule.ts';
+import { problem, type Rule, typescriptOf } from './rule.ts';
 import type { Token } from './source-scanner.ts';
 
-/** Says what is wrong at that token, if anything is. */
+/** Describes the problem at a token, or returns undefined. */
 type TokenCheck = (code: readonly Token[], at: number) => string | undefined;
 
 const BANNED: readonly TokenCheck[] = [
   (code, at) =>
-    isSequence(code, at, ['export', '*']) ? 'export * hides what a file gives away: name it' : undefined,
+    isSequence(code, at, ['export', '*']) ? 'export * hides the exported names: list them' : undefined,
   (code, at) =>
-    code[at]?.text === 'any' && isTypePlace(code, at) ? 'any switches the types off: use unknown' : undefined,
-  (code, at) => (isSequence(code, at, ['.', 'only', '(']) ? '.only( leaves the other tests out' : undefined),
+    code[at]?.text === 'any' && isTypePlace(code, at) ? 'any disables type checks: use unknown' : undefined,
+  (code, at) => (isSequence(code, at, ['.', 'only', '(']) ? '.only( skips all other tests' : undefined),
   (code, at) =>
     isSequence(code, at, ['export', 'default']) || isSequence(code, at, ['as', 'default'])
-      ? 'a default export has another name at every import'
+      ? 'a default export can have a different name in every import'
       : undefined,
   (code, at) =>
     ['enum', 'namespace'].includes(code[at]?.text ?? '') &&
@@ -25,28 +25,28 @@ const BANNED: readonly TokenCheck[] = [
 ];
 
 const BANNED_IN_COMMENTS: readonly (readonly [RegExp, string])[] = [
-  [/@ts-(?:ignore|nocheck|expect-error)\b/, 'switches the type check off'],
-  [/\b(?:TODO|FIXME|XXX)\b/, 'left for later: do it, or write an issue'],
+  [/@ts-(?:ignore|nocheck|expect-error)\b/, 'disables type checks'],
+  [/\b(?:TODO|FIXME|XXX)\b/, 'marks unfinished work: complete it, or open an issue'],
 ];
 
-/** Constructs that the house does without. */
+/** Finds constructs and comments that this project does not use. */
 export const bannedRule: Rule = (files) => [
   ...typescriptOf(files).flatMap((file) =>
     file.code.flatMap((token, at) =>
       BANNED.flatMap((check) => {
-        const fault = check(file.code, at);
-        return fault === undefined ? [] : [offence(file, token.line, fault)];
+        const description = check(file.code, at);
+        return description === undefined ? [] : [problem(file, token.line, description)];
       }),
     ),
   ),
-  ...files.flatMap(commentOffences),
+  ...files.flatMap(commentProblems),
 ];
 
-function commentOffences(file: SourceFile): readonly string[] {
+function commentProblems(file: SourceFile): readonly string[] {
   const comments = /\.tsx?$/.test(file.path) ? commentsOf(file.tokens) : plainLines(file);
   return comments.flatMap(({ line, text }) =>
     BANNED_IN_COMMENTS.filter(([pattern]) => pattern.test(text)).map(([pattern, reason]) =>
-      offence(file, line, `"${pattern.exec(text)?.[0]}" ${reason}`),
+      problem(file, line, `"${pattern.exec(text)?.[0]}" ${reason}`),
     ),
   );
 }
@@ -57,7 +57,7 @@ function commentsOf(tokens: readonly Token[]): readonly { line: number; text: st
     .flatMap((token) => token.text.split('\n').map((text, place) => ({ line: token.line + place, text })));
 }
 
-/** Languages without a scanner here are looked at as a whole. */
+/** Returns all lines of a file in another language, because the scanner only finds comments in TypeScript. */
 function plainLines(file: SourceFile): readonly { line: number; text: string }[] {
   return file.lines.map((text, place) => ({ line: place + 1, text }));
 }
@@ -66,7 +66,7 @@ function isSequence(code: readonly Token[], at: number, texts: readonly string[]
   return texts.every((text, place) => code[at + place]?.text === text);
 }
 
-/** After `:`, `as`, `<`, `|` and so on, or in `any[]`: where `any` is the type and no name. */
+/** True if `any` is a type: after `:`, `as`, `<`, `|` and so on, or in `any[]`. */
 function isTypePlace(code: readonly Token[], at: number): boolean {
   const before = code[at - 1]?.text ?? '';
   if (code[at]?.kind !== 'word') return false;
@@ -77,7 +77,7 @@ function isTypePlace(code: readonly Token[], at: number): boolean {
 
 const BANNED_NAME = /(?:^|[-_.])(?:utils?|helpers?|misc|common|manager2)(?:[-_.]|$)/i;
 
-/** A name says what a thing is. `paths` are files from the root; every folder in them counts too. */
+/** Finds names of files and folders that do not describe their content. */
 export function badNames(paths: readonly string[]): readonly string[] {
   return paths.flatMap((filePath) => {
     const bad = filePath.split('/').find((part) => BANNED_NAME.test(path.parse(part).name));

@@ -10,30 +10,30 @@ import { refusal } from '../harness/refusal.ts';
 import { skep } from './command-line.ts';
 
 const PROFILES = '/sys/kernel/security/apparmor/profiles';
-/** The list of tests of an emulated machine: on any other, containers of others would lose their profile here. */
+/** True on an emulated test machine. Elsewhere, these tests would remove the profile of other containers. */
 const isTestMachine = existsSync('/etc/skep-tests') && existsSync(PROFILES);
 const skip = skipReason || (isTestMachine ? false : 'needs the test machine with AppArmor');
 const OWN = 'skep-default (enforce)\n';
 const LABEL = ['cat', '/proc/self/attr/current'];
-const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
+const options = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
-/** Hands the text of a profile to the kernel, as an administrator does. */
-function parse(word: '--replace' | '--remove', profile: string): void {
-  execFileSync('apparmor_parser', [word, '--skip-cache', '--quiet'], { input: profile, stdio: 'pipe' });
+/** Loads a profile into the kernel, or removes it. */
+function changeProfile(action: '--replace' | '--remove', profile: string): void {
+  execFileSync('apparmor_parser', [action, '--skip-cache', '--quiet'], { input: profile, stdio: 'pipe' });
 }
 
 describe('a container on a node with AppArmor', { skip }, () => {
   const node = duringSuite(startTestNode);
 
-  it('runs under Skep’s profile, and so does what enters it', async () => {
+  it('runs with the default profile of Skep, as do commands of `skep exec`', async () => {
     await node.executor.start(node.request('own', ['sleep', '1000'], { init: true }));
     const pid = (await node.executor.list()).find(({ id }) => id === 'own')?.pid;
     assert.equal(readFileSync(`/proc/${pid}/attr/current`, 'utf8'), OWN);
-    assert.equal((await node.executor.exec('own', LABEL, inside)).output, OWN);
+    assert.equal((await node.executor.exec('own', LABEL, options)).output, OWN);
     await node.end('own');
   });
 
-  it('changes nothing of the node, whatever else it is allowed to', async () => {
+  it('cannot mount or change settings of the kernel with the default profile, even if it is privileged', async () => {
     const capabilities = applyCapabilities(['SYS_ADMIN'], []);
     const rights = { capabilities, seccompProfile: 'unconfined' };
     const mount = 'mount -t tmpfs tmpfs /tmp && echo mounted';
@@ -41,11 +41,11 @@ describe('a container on a node with AppArmor', { skip }, () => {
     const free = { ...rights, apparmorProfile: 'unconfined' };
     assert.equal((await node.run('free', mount, free)).output, 'mounted\n');
 
-    // Nothing is masked there; `h` only has the kernel list what else could be asked.
-    const ask = 'echo h > /proc/sysrq-trigger && echo asked';
+    // A privileged container can write this file. `h` only makes the kernel print its help.
+    const requestHelp = 'echo h > /proc/sysrq-trigger && echo accepted';
     const open = { privileged: true, apparmorProfile: 'skep-default' };
-    assert.match((await node.run('held', ask, open)).output, /Permission denied/);
-    assert.equal((await node.run('privileged', ask, { privileged: true })).output, 'asked\n');
+    assert.match((await node.run('held', requestHelp, open)).output, /Permission denied/);
+    assert.equal((await node.run('privileged', requestHelp, { privileged: true })).output, 'accepted\n');
     const write =
       'echo 1 > /proc/sys/vm/overcommit_memory || echo 64 > /proc/sys/kernel/shmmni && echo shared';
     assert.match(
@@ -54,7 +54,7 @@ describe('a container on a node with AppArmor', { skip }, () => {
     );
   });
 
-  it('keeps its profile with users of its own, and without new privileges', async () => {
+  it('keeps the profile with a user namespace, and with no-new-privileges', async () => {
     const ids = [{ inside: 0, outside: 100_000, count: 65_536 }];
     const mapped = { idMap: { users: ids, groups: ids } };
     for (const [id, more] of [
@@ -64,8 +64,8 @@ describe('a container on a node with AppArmor', { skip }, () => {
       assert.equal((await node.run(id, LABEL.join(' '), more)).output, OWN, id);
   });
 
-  it('gets its profile back when somebody took it away, and a user’s only when it is there', async () => {
-    parse('--remove', 'profile skep-default {}');
+  it('reloads the default profile if it was removed, and refuses a custom profile that is not loaded', async () => {
+    changeProfile('--remove', 'profile skep-default {}');
     assert.doesNotMatch(readFileSync(PROFILES, 'utf8'), /skep-default/);
     assert.equal((await node.run('again', LABEL.join(' '))).output, OWN);
     const strict = { apparmorProfile: 'strict' };
@@ -73,17 +73,17 @@ describe('a container on a node with AppArmor', { skip }, () => {
       node.run('strict', 'true', strict),
       refusal('FAILED_PRECONDITION', /"strict" is not loaded on this node/),
     );
-    parse('--replace', 'profile strict flags=(attach_disconnected) { file, deny /etc/passwd r, }');
+    changeProfile('--replace', 'profile strict flags=(attach_disconnected) { file, deny /etc/passwd r, }');
     const { output } = await node.run('strict', 'cat /proc/self/attr/current /etc/passwd', strict);
     assert.match(output, /^strict \(enforce\)\n.*Permission denied/);
-    parse('--remove', 'profile strict {}');
+    changeProfile('--remove', 'profile strict {}');
   });
 });
 
 describe('skep on a node with AppArmor', { skip }, () => {
   const node = duringSuite(startLocalNode);
 
-  it('runs containers under the profile, and shows it', async () => {
+  it('runs containers with the default profile, and `skep inspect` shows it', async () => {
     const run = (...words: readonly string[]) => skep(node, 'run', '--network', 'none', ...words);
     assert.equal(await run('--rm', 'box', ...LABEL), OWN);
     assert.equal(await run('--rm', '--security-opt', 'apparmor=unconfined', 'box', ...LABEL), 'unconfined\n');

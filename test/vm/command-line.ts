@@ -3,7 +3,7 @@ import { requireCommand } from '../../cli/playground/command.ts';
 import { projectRoot } from '../../cli/project.ts';
 import type { LocalNode } from '../daemon/local-node.ts';
 
-/** What a command line says to the daemon of this node; throws with its errors when it fails. */
+/** Runs `skep` with the daemon of this node and returns its output. Throws if the command fails. */
 export function skep(node: LocalNode, ...words: readonly string[]): Promise<string> {
   const host = `SKEP_HOST=unix://${join(node.folder, 'run/skep.sock')}`;
   return requireCommand(['env', host, join(projectRoot(), 'bin/skep'), ...words]);

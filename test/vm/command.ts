@@ -1,6 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 
-/** Output of a command beyond this is a mistake. */
 const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 
 export interface CommandOptions {
@@ -19,7 +18,7 @@ function spawnOptions(options: CommandOptions) {
   } as const;
 }
 
-/** Runs a command to its end: its output, or undefined when it is not there or fails. */
+/** Runs a command and returns its output, or undefined if it is not installed or fails. */
 export function attempt(
   program: string,
   argv: readonly string[],
@@ -29,12 +28,12 @@ export function attempt(
   return status === 0 ? stdout : undefined;
 }
 
-/** Runs a command that must succeed: its output. Throws with what it said. */
+/** Runs a command and returns its output. Throws if it fails. */
 export function command(program: string, argv: readonly string[], options: CommandOptions = {}): string {
   return execFileSync(program, [...argv], { ...spawnOptions(options), stdio: 'pipe' });
 }
 
-/** Where a program is, by PATH and the folders of the administrator; undefined when it is nowhere. */
+/** Finds a program in PATH and the system folders. */
 export function findProgram(name: string): string | undefined {
   const path = `${process.env.PATH ?? ''}:/usr/sbin:/sbin:/usr/bin:/bin`;
   const found = spawnSync('sh', ['-c', 'command -v -- "$1"', 'sh', name], {

@@ -1,6 +1,5 @@
 #!/bin/sh
-# In the test machine in place of gcc: the programs that tests compile were compiled outside already, from the same
-# sources.
+# Replaces gcc in the test machine: copies the program that run.ts has already compiled from the same source.
 while [ $# -gt 0 ]; do
   case $1 in
   -o) output=$2 ;;

@@ -16,7 +16,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
   const groupOf = (id: string): string => node.cgroups(id)[0] ?? assert.fail(`${id} has no group`);
   const read = (id: string, file: string): string => readFileSync(join(groupOf(id), file), 'utf8').trim();
 
-  it('has its limits in the kernel, and as much swap as memory', async () => {
+  it('gets its limits, and as much swap as memory', async () => {
     const limits = { nanoCpus: 1_500_000_000, memoryBytes: 64 * MEBIBYTE, pids: 17 };
     await node.executor.start(node.request('limited', ['sleep', '1000'], limits));
     assert.equal(read('limited', 'cpu.max'), '150000 100000');
@@ -26,7 +26,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     await node.executor.kill('limited');
   });
 
-  it('without limits has none, and its processes are counted all the same', async () => {
+  it('is still measured if it has no limits', async () => {
     const state = await node.executor.start(node.request('free', ['sleep', '1000']));
     for (const file of ['memory.max', 'pids.max']) assert.equal(read('free', file), 'max');
     assert.equal(read('free', 'pids.current'), '1');
@@ -35,7 +35,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     await node.executor.kill('free');
   });
 
-  it('takes programs that are run in it into its group and its limits', async () => {
+  it('limits the memory of commands of `skep exec` too', async () => {
     await node.executor.start(node.request('entered', ['sleep', '1000'], { memoryBytes: 24 * MEBIBYTE }));
     const big = ['dd', 'if=/dev/zero', 'of=/dev/null', 'bs=200M', 'count=1'];
     const options = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
@@ -45,7 +45,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     await node.executor.kill('entered');
   });
 
-  it('leaves the options of the whole machine as they were', async () => {
+  it('does not change the mount options of the control groups of the machine', async () => {
     const optionsOf = (): string | undefined =>
       /- cgroup2 \S+ (\S+)/.exec(readFileSync('/proc/self/mountinfo', 'utf8'))?.[1];
     const before = optionsOf();
@@ -58,7 +58,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     assert.equal(optionsOf(), before);
   });
 
-  it('is removed whole when it made groups of its own', async () => {
+  it('is removed with the groups that it created', async () => {
     const capabilities = applyCapabilities(['SYS_ADMIN'], []);
     const script =
       'mount -o remount,rw /sys/fs/cgroup; mkdir -p /sys/fs/cgroup/a/b /sys/fs/cgroup/c; ' +
@@ -71,7 +71,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     assert.equal(existsSync(group), false);
   });
 
-  it('cannot undo its filter of devices in a group below its own', async () => {
+  it('cannot escape the device filter in a group that it creates', async () => {
     const script =
       'mount -o remount,rw /sys/fs/cgroup; mkdir /sys/fs/cgroup/a; echo 0 > /sys/fs/cgroup/a/cgroup.procs; ' +
       'cat /proc/self/cgroup; mknod /tmp/kmsg c 1 11; (: < /tmp/kmsg) 2>&1';
@@ -81,7 +81,7 @@ describe('a container on a node with control groups of version 2 only', { skip }
     await node.executor.remove('climber');
   });
 
-  it('that its keeper lost is ended and removed with the groups below it', async () => {
+  it('is stopped and removed with its groups if its keeper lost it', async () => {
     const group = join('/sys/fs/cgroup', node.cgroupParent, 'orphan');
     await node.run('first', 'true');
     mkdirSync(join(group, 'below'), { recursive: true });

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The first process of the test machine: mounts what systemd mounts on a Debian 12 node, runs the tests in a
-# service's group, says their exit code, and powers off.
+# The first process of the test machine: mounts the file systems that systemd mounts on Debian 12, runs the tests in
+# the control group of a service, prints their exit code, and powers off.
 export PATH=/usr/local/bin:/usr/bin:/usr/sbin HOME=/root LANG=C.UTF-8 TERM=dumb
 mount -t proc -o nosuid,nodev,noexec proc /proc
 mount -t sysfs -o nosuid,nodev,noexec sysfs /sys
@@ -10,7 +10,7 @@ mount -t devpts -o gid=5,mode=620,ptmxmode=666 devpts /dev/pts
 mount -t tmpfs -o nosuid,nodev tmpfs /dev/shm
 mount -t tmpfs -o nosuid,nodev,mode=755 tmpfs /run
 ln -sf /proc/self/fd /dev/fd
-# systemd's own options; a mount without them would switch them off for the whole machine.
+# The options of systemd. A mount without them would disable them for the whole machine.
 mount -t cgroup2 -o nosuid,nodev,noexec,nsdelegate,memory_recursiveprot cgroup2 /sys/fs/cgroup
 mount --make-rshared /
 mkdir -p /run/lock /run/netns /sys/fs/cgroup/init.scope /sys/fs/cgroup/system.slice/skep-test.service
@@ -18,11 +18,11 @@ echo $$ >/sys/fs/cgroup/init.scope/cgroup.procs
 for group in /sys/fs/cgroup /sys/fs/cgroup/system.slice; do
   echo '+cpu +memory +pids' >$group/cgroup.subtree_control
 done
-# Only where the machine was started for one of them: elsewhere nobody finds the kernel's security modules.
+# Only tests of a security module may find this file system.
 grep -q security= /proc/cmdline && mount -t securityfs securityfs /sys/kernel/security
 if grep -q security=selinux /proc/cmdline; then
   mount -t selinuxfs selinuxfs /sys/fs/selinux
-  # The kernel takes a policy in one piece.
+  # The kernel accepts a policy only in a single write.
   dd if=/etc/selinux/test/policy of=/sys/fs/selinux/load bs=1M 2>/dev/null
   echo 1 >/sys/fs/selinux/enforce
 fi
@@ -31,7 +31,7 @@ ip link set lo up
 echo 1 >/proc/sys/net/ipv4/ip_forward
 for module in overlay veth bridge vxlan wireguard sctp nf_tables nf_conntrack br_netfilter; do modprobe $module; done
 
-# An emulated processor is some twenty times slower, and the time of a test file is bounded.
+# An emulated processor is about twenty times slower, and each test file has a timeout.
 export SKEP_LEAK_STARTS=100 SKEP_RACE_ROUNDS=40 SKEP_FUZZ_RUNS=40 SKEP_TEST_PATIENCE=4
 
 echo "machine: $(uname -r), control groups of version 2: $(cat /sys/fs/cgroup/cgroup.controllers)"

@@ -13,10 +13,10 @@ import { attempt, command, findProgram } from './command.ts';
 import { makeInitramfs } from './initramfs.ts';
 import type { Kernel } from './kernel.ts';
 
-/** Where the project is inside the machine. */
+/** The folder of the project inside the machine. */
 export const GUEST_PROJECT = '/skep';
 
-/** Programs that Skep and its tests call; busybox is what the machine has of everything else. */
+/** Programs that Skep and its tests call. Busybox provides all others. */
 const PROGRAMS = [
   ...[
     'sh',
@@ -35,11 +35,11 @@ const PROGRAMS = [
   ],
   ...['setpriv', 'dig', 'curl', 'ps', 'busybox'],
 ];
-/** What of the project is not needed inside: built anew outside, or larger than everything else. */
-const LEFT_OUT = ['node_modules', '.git', 'build', 'docs'];
-/** Of what is built: for other tests, and larger than what these need. */
-const LEFT_OUT_BUILDS = ['vm', 'package', 'packages', 'docker-clients'];
-const LEFT_OUT_MODULES = [
+/** Large folders of the project that are copied separately or not needed. */
+const EXCLUDED_FOLDERS = ['node_modules', '.git', 'build', 'docs'];
+/** Large folders in `build/` that only other tests need. */
+const EXCLUDED_BUILDS = ['vm', 'package', 'packages', 'docker-clients'];
+const EXCLUDED_MODULES = [
   '@biomejs',
   '@typescript',
   'typescript',
@@ -62,12 +62,12 @@ export interface ImageRequest {
   readonly project: string;
   /** The script that the machine runs as its first process. */
   readonly initPath: string;
-  /** Further programs: path here, path inside. */
+  /** Additional programs: their paths on this machine, and inside the test machine. */
   readonly files: Readonly<Record<string, string>>;
   readonly filters: readonly string[];
 }
 
-/** Debian's merged folders: /lib is /usr/lib. */
+/** Resolves the links of Debian: /lib is /usr/lib. */
 function merged(path: string): string {
   return /^\/(bin|sbin|lib|lib64)\//.test(path) ? `/usr${path}` : path;
 }
@@ -80,7 +80,7 @@ function copyInto(root: string, source: string, target: string): void {
   chmodSync(path, 0o755);
 }
 
-/** A program and the shared libraries that the loader names for it. */
+/** Copies a program and its shared libraries. */
 function copyProgram(root: string, source: string, target: string): void {
   copyInto(root, source, target);
   const libraries = attempt('ldd', [source], {}) ?? '';
@@ -117,7 +117,7 @@ function makeFolders(root: string): void {
   writeFileSync(join(root, 'etc/group'), 'root:x:0:\nnogroup:x:65534:\n');
   writeFileSync(join(root, 'etc/hosts'), '127.0.0.1 localhost vm\n');
   writeFileSync(join(root, 'etc/resolv.conf'), '');
-  // nft names protocols by /etc/protocols, as a Debian node has it.
+  // nft reads the names of protocols from /etc/protocols.
   for (const name of ['nsswitch.conf', 'protocols']) {
     if (existsSync(join('/etc', name))) copyFileSync(join('/etc', name), join(root, 'etc', name));
   }
@@ -133,7 +133,7 @@ function addPrograms(root: string): void {
     const path = join(root, 'usr/bin', name);
     if (!existsSync(path)) symlinkSync('busybox', path);
   }
-  // The kernel calls modprobe by this name; Skep's tests look for nft and others here.
+  // The kernel calls modprobe by this path, and tests look for the others there.
   for (const name of ['modprobe', 'nft', 'ip', 'conntrack'])
     symlinkSync(`../bin/${name}`, join(root, 'usr/sbin', name));
 }
@@ -143,20 +143,20 @@ function addProject(root: string, project: string): void {
   cpSync(project, target, {
     recursive: true,
     preserveTimestamps: true,
-    filter: (path) => dirname(path) !== project || !LEFT_OUT.includes(basename(path)),
+    filter: (path) => dirname(path) !== project || !EXCLUDED_FOLDERS.includes(basename(path)),
   });
   const built = join(project, 'build');
   cpSync(built, join(target, 'build'), {
     recursive: true,
     preserveTimestamps: true,
-    filter: (path) => dirname(path) !== built || !LEFT_OUT_BUILDS.includes(basename(path)),
+    filter: (path) => dirname(path) !== built || !EXCLUDED_BUILDS.includes(basename(path)),
   });
-  // It is there by now; what it is linked with is not.
+  // Adds the shared libraries of a program that is already copied.
   copyProgram(root, join(project, 'build', 'skep-unpack'), join(GUEST_PROJECT, 'build', 'skep-unpack'));
   const modules = realpathSync(join(project, 'node_modules'));
   cpSync(modules, join(target, 'node_modules'), {
     recursive: true,
-    filter: (path) => dirname(path) !== modules || !LEFT_OUT_MODULES.includes(basename(path)),
+    filter: (path) => dirname(path) !== modules || !EXCLUDED_MODULES.includes(basename(path)),
   });
 }
 
@@ -166,7 +166,7 @@ function addModules(root: string, kernel: Kernel): void {
   command('busybox', ['depmod', '-b', root, kernel.release]);
 }
 
-/** Builds disk and first file system of a machine from the programs of this one, below `folder`. */
+/** Builds the disk and the initramfs of a machine in `folder`, from the programs of this machine. */
 export function buildImage(request: ImageRequest): Image {
   const { folder, kernel } = request;
   const root = join(folder, 'root');

@@ -3,12 +3,12 @@ import { basename, join } from 'node:path';
 import { command } from './command.ts';
 import type { Kernel } from './kernel.ts';
 
-/** Drivers that the first file system needs before it can be mounted. */
+/** Drivers that the machine needs to mount its disk. */
 const DISK_DRIVERS = ['virtio_pci', 'virtio_blk'];
 
 /**
- * The module files that drivers need, in the order to load them. `dependencies` is the text of modules.dep, `builtin` that of
- * modules.builtin: what the kernel has in itself.
+ * Lists the module files of drivers in the order to load them. `dependencies` and `builtin` are the texts of modules.dep
+ * and modules.builtin, which names the drivers that need no file.
  */
 export function loadOrder(
   dependencies: string,
@@ -29,8 +29,8 @@ export function loadOrder(
 }
 
 /**
- * A first file system that does nothing but find the disk and go on from there. `root` has the modules of the kernel,
- * and `busybox` is static.
+ * Makes an initramfs that mounts the disk and starts its init. `root` contains the modules of the kernel, and `busybox`
+ * must be static.
  */
 export function makeInitramfs(folder: string, root: string, kernel: Kernel, busybox: string): string {
   const stage = join(folder, 'initramfs');
@@ -44,7 +44,7 @@ export function makeInitramfs(folder: string, root: string, kernel: Kernel, busy
   );
   const order = loadOrder(dependencies, builtin, DISK_DRIVERS);
   for (const path of order) copyFileSync(join(modules, path), join(stage, 'modules', basename(path)));
-  // Newer releases compress them.
+  // Newer releases of Debian compress modules.
   command('sh', [
     '-c',
     'for file in "$0"/*.xz; do [ ! -e "$file" ] || xz -d "$file"; done',

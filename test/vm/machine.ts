@@ -2,21 +2,20 @@ import { spawn } from 'node:child_process';
 import type { Image } from './image.ts';
 import type { Kernel } from './kernel.ts';
 
-/** Before the line with the exit code of the tests, on the console. */
+/** Begins the line with the exit code of the tests on the console. */
 const RESULT_MARK = 'SKEP-VM-RESULT';
 const MEMORY_MIB = 2048;
-/** What is kept of a line that never ends. */
 const MAX_LINE_LENGTH = 65_536;
 
 export interface MachineResult {
-  /** Exit code of the tests; undefined when the machine stopped before it said one. */
+  /** The exit code of the tests; undefined if the machine stopped before it printed one. */
   readonly exitCode: number | undefined;
-  /** The last line that counts tests. */
+  /** The last line with numbers of passed and failed tests. */
   readonly counts: string | undefined;
   readonly timedOut: boolean;
 }
 
-/** What a line of the console says about the result; empty for most. */
+/** Parses a line of the console. The result is empty if the line has neither an exit code nor counts. */
 export function readConsoleLine(line: string): { readonly exitCode?: number; readonly counts?: string } {
   const result = new RegExp(`^${RESULT_MARK} (\\d+)$`).exec(line);
   if (result !== null) return { exitCode: Number(result[1]) };
@@ -24,8 +23,8 @@ export function readConsoleLine(line: string): { readonly exitCode?: number; rea
 }
 
 /**
- * Boots the machine in plain emulation, shows its console, and waits until it powers off. It has no network and no
- * disk but a throw-away one. `parameters` are further ones of the kernel. After `timeoutMs` it is killed.
+ * Boots a machine in an emulator without KVM, shows its console, and waits until it powers off. The machine has no
+ * network. `parameters` are additional parameters of the kernel.
  */
 export function runMachine(
   kernel: Kernel,

@@ -9,35 +9,35 @@ import { versionFinding } from '../../lib/host-check/kernel-check.ts';
 
 const isOld = versionFinding(release()).state === 'fails';
 const skip = isOld ? false : 'needs a kernel that is too old: npm run test:vm -- vm/old-kernel';
-const PATIENCE_MS = 300_000;
-/** What a start could leave on a machine. */
-const LOOK = `ip -oneline address; ip rule; nft list ruleset; cut -d ' ' -f 5 /proc/self/mountinfo
+const TIMEOUT_MS = 300_000;
+/** Lists everything that a start of Skep could leave on a machine. */
+const LIST_SYSTEM_STATE = `ip -oneline address; ip rule; nft list ruleset; cut -d ' ' -f 5 /proc/self/mountinfo
 find /var /run /etc /sys/fs/cgroup ! -path '/run/skep-test*' | sort`;
 
 function run(program: string, ...words: readonly string[]) {
-  const { status, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8', timeout: PATIENCE_MS });
+  const { status, stdout, stderr } = spawnSync(program, words, { encoding: 'utf8', timeout: TIMEOUT_MS });
   return { status, stdout, stderr };
 }
 
 const skepProgram = (name: 'skep' | 'skepd') => join(projectRoot(), 'bin', name);
 
-describe('on a kernel that is too old', { skip }, () => {
-  it('the daemon says so in one sentence, and changes nothing', () => {
-    const before = run('sh', '-c', LOOK);
+describe('a kernel that is too old', { skip }, () => {
+  it('stops the daemon with an error, before it changes anything', () => {
+    const before = run('sh', '-c', LIST_SYSTEM_STATE);
     const { status, stdout, stderr } = run(skepProgram('skepd'));
     assert.equal(status, 1);
     assert.match(stderr, /^skepd: the kernel 5\.\S+ is older than 5\.12, and cannot mount .*Debian 12.*\n$/);
     assert.equal(stdout, '');
-    assert.deepEqual(run('sh', '-c', LOOK), before);
+    assert.deepEqual(run('sh', '-c', LIST_SYSTEM_STATE), before);
     assert.equal(existsSync('/var/lib/skep'), false);
   });
 
-  it('the check of the machine says what that costs and what helps, beside all else', () => {
-    const before = run('sh', '-c', LOOK);
+  it('is reported by `skep system check`, with the consequences and a solution', () => {
+    const before = run('sh', '-c', LIST_SYSTEM_STATE);
     const { status, stdout } = run(skepProgram('skep'), 'system', 'check');
     assert.equal(status, 1);
     assert.match(stdout, /^fails +kernel +5\.\S+ is older than 5\.12, and cannot mount .*\n +→ upgrade to /m);
     assert.match(stdout, /^fine +overlay +the kernel has it$/m);
-    assert.deepEqual(run('sh', '-c', LOOK), before);
+    assert.deepEqual(run('sh', '-c', LIST_SYSTEM_STATE), before);
   });
 });

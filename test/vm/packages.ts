@@ -4,14 +4,14 @@ import { attempt } from './command.ts';
 
 const DOWNLOAD_TIMEOUT_MS = 120_000;
 
-/** Why something cannot be had here. */
+/** The reason why a package or kernel is not available. */
 export interface Lacking {
   readonly why: string;
 }
 
 /**
- * The words by which `apt-get` and `apt-cache` look at another release of Debian alone. Its list of packages is fetched from
- * where this machine has its own, and lies below `cache`, an absolute path.
+ * Returns the options with which `apt-get` and `apt-cache` use another release of Debian. Downloads its package lists to
+ * `cache`, an absolute path, from the mirror of this machine.
  */
 export function aptOptionsOf(cache: string, release: string): readonly string[] | Lacking {
   const folder = join(cache, `apt-${release}`);
@@ -34,8 +34,8 @@ export function aptOptionsOf(cache: string, release: string): readonly string[] 
 }
 
 /**
- * The folder with what a Debian package holds: downloaded and unpacked below `cache` the first time, never installed.
- * `name` is its folder there; `aptOptions` are of another release.
+ * Returns the folder with the files of a Debian package, which is downloaded and unpacked the first time, but not
+ * installed. `name` is the name of the folder in `cache`; `aptOptions` select another release.
  */
 export function obtainPackage(
   cache: string,
@@ -56,7 +56,7 @@ export function obtainPackage(
     const unpacked = join(download, 'unpacked');
     if (file === undefined || attempt('dpkg', ['-x', join(download, file), unpacked], {}) === undefined)
       return { why: `${packageName} cannot be unpacked` };
-    // A whole package or none: an interrupted download must not look like one.
+    // An interrupted download must not look like a complete package.
     renameSync(unpacked, folder);
     return folder;
   } finally {

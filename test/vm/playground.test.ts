@@ -9,7 +9,7 @@ import { buildLayer } from '../agent/executor/test-node.ts';
 import { makeFolder } from '../harness/folder.ts';
 import { skip } from './version-2.ts';
 
-/** Everything takes twenty times as long in an emulator. */
+/** An emulator is about twenty times slower. */
 const WAIT_TIMEOUT_MS = 120_000;
 const WAIT_POLL_MS = 250;
 const WORKER = 'h2';
@@ -47,7 +47,7 @@ describe('a playground on a machine with control groups of version 2 only', { sk
     await down(name);
   });
 
-  it('has its daemons in a group beside the containers', () => {
+  it('runs daemons in a separate group from containers', () => {
     for (const host of ['h1', WORKER]) {
       assert.ok(read(join(groupOf(host), 'init'), 'cgroup.procs').split('\n').length >= 2);
       assert.equal(read(groupOf(host), 'cgroup.procs'), '');
@@ -55,14 +55,14 @@ describe('a playground on a machine with control groups of version 2 only', { sk
     }
   });
 
-  it('has keys for encrypted networks on every node, since its kernel has WireGuard', async () => {
+  it('creates WireGuard devices for encrypted networks on every node', async () => {
     for (const host of ['h1', WORKER]) {
       const { stdout } = await execInHost(name, host, ['ip', 'link'], { timeoutMs: WAIT_TIMEOUT_MS });
       assert.match(stdout, /skep-wg0: .*UP[\s\S]*skep-wg1: .*UP/);
     }
   });
 
-  it('runs a service with limits, in a group that has them', async () => {
+  it('runs a service in a group with its limits', async () => {
     const limits = ['--limit-memory', '32M', '--limit-cpu', '0.5', '--limit-pids', '20'];
     const place = ['--constraint', `node.hostname==${WORKER}`, '--detach'];
     await skep('h1', 'service', 'create', '--name', 'limited', ...limits, ...place, 'busybox:test');
@@ -77,49 +77,49 @@ describe('a playground on a machine with control groups of version 2 only', { sk
     assert.equal(read(group, 'pids.max'), '20');
     await skep('h1', 'service', 'rm', 'limited');
     while (containersOf(WORKER).length > 0) {
-      assert.ok(Date.now() < deadlineMs, 'the group of the removed service is still there');
+      assert.ok(Date.now() < deadlineMs, 'the group of the removed service still exists');
       await new Promise((resolve) => setTimeout(resolve, WAIT_POLL_MS));
     }
   });
 
-  it('encrypts what tasks of an encrypted network say to each other over two nodes', async () => {
+  it('encrypts traffic between tasks of an encrypted network on two nodes', async () => {
     await skep('h1', 'network', 'create', '--driver', 'overlay', '--opt', 'encrypted', 'secret');
     const server = ['httpd', '-f', '-p', '80', '-h', '/etc'];
     for (const [service, host, command] of [
-      ['answers', 'h1', server],
-      ['asks', WORKER, ['sleep', '100000']],
+      ['server', 'h1', server],
+      ['client', WORKER, ['sleep', '100000']],
     ] as const) {
       const place = ['--network', 'secret', '--constraint', `node.hostname==${host}`, '--detach'];
       await skep('h1', 'service', 'create', '--name', service, ...place, 'busybox:test', ...command);
     }
-    const secured = async (): Promise<number> => {
+    const sentBytes = async (): Promise<number> => {
       const argv = ['ip', '-json', '-statistics', 'link', 'show'];
       const { stdout } = await execInHost(name, WORKER, argv, { timeoutMs: WAIT_TIMEOUT_MS });
       const links: { ifname: string; stats64: { tx: { bytes: number } } }[] = JSON.parse(stdout);
       const devices = links.filter(({ ifname }) => ifname.startsWith('skep-wg'));
       return devices.reduce((sum, { stats64 }) => sum + stats64.tx.bytes, 0);
     };
-    const question = ['exec', 'asks.1', 'wget', '-q', '-O', '-', 'http://answers/passwd'];
+    const request = ['exec', 'client.1', 'wget', '-q', '-O', '-', 'http://server/passwd'];
     const deadlineMs = Date.now() + WAIT_TIMEOUT_MS;
     for (;;) {
-      const before = await secured();
-      const { stdout, stderr } = await execInHost(name, 'h1', ['skep', ...question], {
+      const before = await sentBytes();
+      const { stdout, stderr } = await execInHost(name, 'h1', ['skep', ...request], {
         timeoutMs: WAIT_TIMEOUT_MS,
       });
       if (stdout.includes('root:')) {
-        assert.ok((await secured()) > before, 'nothing went through WireGuard');
+        assert.ok((await sentBytes()) > before, 'no bytes were sent through WireGuard');
         break;
       }
       assert.ok(
         Date.now() < deadlineMs,
-        `${stderr}${await skep('h1', 'service', 'ps', '--no-trunc', 'answers', 'asks')}`,
+        `${stderr}${await skep('h1', 'service', 'ps', '--no-trunc', 'server', 'client')}`,
       );
       await new Promise((resolve) => setTimeout(resolve, WAIT_POLL_MS));
     }
-    await skep('h1', 'service', 'rm', 'answers', 'asks');
+    await skep('h1', 'service', 'rm', 'server', 'client');
   });
 
-  it('leaves no group behind when it is taken down', async () => {
+  it('leaves no group behind after `down`', async () => {
     await down(name);
     assert.equal(existsSync(join('/sys/fs/cgroup', CGROUP_ROOT, name)), false);
   });

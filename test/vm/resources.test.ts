@@ -10,25 +10,24 @@ import { controlGroup } from '../samples/container.ts';
 import { skip } from './version-2.ts';
 
 const MEBIBYTE = 1024 * 1024;
-/** The disk that the machine runs from. */
 const DISK = '/dev/vda';
 
-describe('the settings of a version 2 control group', { skip }, () => {
+describe('limits of a container with control groups of version 2', { skip }, () => {
   const node = duringSuite(startTestNode);
 
-  async function hold(
+  async function startWith(
     id: string,
     settings: Partial<ControlGroupSettings>,
     more: Partial<ContainerRequest> = {},
   ): Promise<(file: string) => string> {
-    const asked = { controlGroup: controlGroup(settings), ...more };
-    await node.executor.start(node.request(id, ['sleep', '1000'], asked));
+    const limits = { controlGroup: controlGroup(settings), ...more };
+    await node.executor.start(node.request(id, ['sleep', '1000'], limits));
     const folder = node.cgroups(id)[0] ?? assert.fail(`${id} has no group`);
     return (file) => readFileSync(join(folder, file), 'utf8').trim();
   }
 
-  it('are in the kernel, in its own scales', async () => {
-    const file = await hold(
+  it('are written to the files of its group, in the units of the kernel', async () => {
+    const file = await startWith(
       'settings',
       { cpuShares: 512, cpuQuotaUs: 20_000, cpuPeriodUs: 50_000, cpusetCpus: '0', cpusetMems: '0' },
       { memoryBytes: 64 * MEBIBYTE, memoryReservationBytes: 32 * MEBIBYTE },
@@ -40,10 +39,10 @@ describe('the settings of a version 2 control group', { skip }, () => {
     assert.equal(file('memory.low'), String(32 * MEBIBYTE));
   });
 
-  it('count swap beside memory', async () => {
+  it('convert the sum of memory and swap to swap only', async () => {
     const memoryBytes = 64 * MEBIBYTE;
     const swapOf = async (id: string, memorySwapBytes: number) =>
-      (await hold(id, { memorySwapBytes }, { memoryBytes }))('memory.swap.max');
+      (await startWith(id, { memorySwapBytes }, { memoryBytes }))('memory.swap.max');
     assert.equal(await swapOf('none', memoryBytes), '0');
     assert.equal(await swapOf('some', memoryBytes + 8 * MEBIBYTE), String(8 * MEBIBYTE));
     assert.equal(await swapOf('any', -1), 'max');
@@ -51,21 +50,21 @@ describe('the settings of a version 2 control group', { skip }, () => {
 
   it('limit the rates of a disk', { skip: existsSync(DISK) ? false : `no ${DISK}` }, async () => {
     const rate = (number: number) => [{ path: DISK, rate: number }];
-    const file = await hold('rates', {
+    const file = await startWith('rates', {
       readBytesPerSecond: rate(1_048_576),
       writeBytesPerSecond: rate(2_097_152),
       readOperationsPerSecond: rate(100),
       writeOperationsPerSecond: rate(200),
     });
     assert.match(file('io.max'), /^\d+:\d+ rbps=1048576 wbps=2097152 riops=100 wiops=200$/);
-    const weight = await hold('weight', { blockWeight: 500 }).catch((error: unknown) => String(error));
+    const weight = await startWith('weight', { blockWeight: 500 }).catch((error: unknown) => String(error));
     if (typeof weight === 'string') assert.match(weight, /cannot hold this limit: its kernel has no io\./);
   });
 
-  it('are refused where version 2 has none', async () => {
-    await assert.rejects(hold('swappy', { memorySwappiness: 1 }), /cannot set --memory-swappiness/);
-    await assert.rejects(hold('undying', { oomKillDisable: true }), /cannot set --oom-kill-disable/);
-    await assert.rejects(hold('nocpu', { cpusetCpus: '4000' }), /--cpuset-cpus to 4000/);
+  it('are refused if version 2 or the machine does not support them', async () => {
+    await assert.rejects(startWith('swappy', { memorySwappiness: 1 }), /cannot set --memory-swappiness/);
+    await assert.rejects(startWith('undying', { oomKillDisable: true }), /cannot set --oom-kill-disable/);
+    await assert.rejects(startWith('nocpu', { cpusetCpus: '4000' }), /--cpuset-cpus to 4000/);
     for (const id of ['swappy', 'undying', 'nocpu']) assert.deepEqual(node.cgroups(id), []);
   });
 });

@@ -1,7 +1,7 @@
-// Runs compiled tests on a machine with control groups of version 2 only, in an emulator: `node dist/test/vm/run.js
-// [part of a path …]`. Most Debian 12 nodes are such machines; the one that develops may be another. `vm/apparmor` and
-// `vm/selinux` boot one whose kernel has that module on, `vm/old-kernel` one with a kernel that is too old. Without a path all
-// of these run; then, and with the word `systems` alone, tests follow that boot whole systems with systemd.
+// Runs compiled tests in an emulated machine with control groups of version 2 only, like most Debian 12 nodes:
+// `node dist/test/vm/run.js [part of a path …]`. `vm/apparmor` and `vm/selinux` boot a kernel with this security module,
+// `vm/old-kernel` boots a kernel that is too old, and `systems` runs tests that boot complete systems with systemd.
+// Without arguments, all of these run.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { runMachine } from './machine.ts';
 import { filesOfModule, isModule, SECURITY_MODULES, type SecurityModule } from './security-module.ts';
 import { WHOLE_SYSTEMS } from './systems/skip.ts';
 
-/** Bound on everything that happens inside the machine: twenty times what its tests take elsewhere, and some more. */
+/** More than twenty times the duration of the tests outside an emulator. */
 const MACHINE_TIMEOUT_MS = 180 * 60_000;
 const DEFAULT_FILTERS = [
   'agent/executor',
@@ -24,11 +24,11 @@ const DEFAULT_FILTERS = [
   'runtime/bundles',
   'vm/',
 ];
-/** Its tests, and the release of Debian that has such a kernel. */
+/** The tests that need an old kernel, and the release of Debian that contains it. */
 const OLD_KERNEL = { filter: 'vm/old-kernel', release: 'bullseye' } as const;
 const NEEDED_PROGRAMS = ['qemu-system-x86_64', 'mke2fs', 'busybox', 'ldd', 'apt-get', 'dpkg'];
 
-function whyNot(): string | undefined {
+function missingRequirement(): string | undefined {
   if (process.platform !== 'linux' || process.arch !== 'x64') return 'needs Linux on x86-64';
   const missing = NEEDED_PROGRAMS.filter((name) => findProgram(name) === undefined);
   if (missing.length > 0) return `${missing.join(', ')} missing (apt-get install qemu-system-x86)`;
@@ -36,16 +36,16 @@ function whyNot(): string | undefined {
   return undefined;
 }
 
-/** Small programs that tests compile. Compiled here instead, they need not be compiled in slow motion. */
+/** Programs that tests compile. They are compiled here, because the emulator is slow. */
 const COMPILED: readonly (readonly [source: string, flags: readonly string[]])[] = [
   ['test/agent/network/netlink-sender.c', []],
   ['test/agent/network/wire.c', []],
-  ['test/agent/network/sctp-asker.c', []],
+  ['test/agent/network/sctp-client.c', []],
   ['test/agent/executor/escapes/attacker.c', ['-static']],
   ['test/agent/executor/seccomp/syscall-probe.c', ['-static', '-D_GNU_SOURCE']],
 ];
 
-function compiled(folder: string, project: string): Readonly<Record<string, string>> {
+function compilePrograms(folder: string, project: string): Readonly<Record<string, string>> {
   if (findProgram('gcc') === undefined) return {};
   const programs = COMPILED.map(([source, flags]): [string, string] => {
     const name = basename(source, '.c');
@@ -55,11 +55,11 @@ function compiled(folder: string, project: string): Readonly<Record<string, stri
   return { ...Object.fromEntries(programs), [join(project, 'test/vm/compiler.sh')]: '/usr/bin/gcc' };
 }
 
-/** Runs tests that boot complete systems, which take longer than a file of `npm test` may. */
-function runOnSystems(words: readonly string[]): number {
+/** Runs the tests that boot complete systems. */
+function runOnSystems(filters: readonly string[]): number {
   const folder = join(import.meta.dirname, 'systems');
   const files = readdirSync(folder).filter(
-    (name) => name.endsWith('.test.js') && words.some((word) => `systems/${name}`.startsWith(word)),
+    (name) => name.endsWith('.test.js') && filters.some((filter) => `systems/${name}`.startsWith(filter)),
   );
   const environment = { ...process.env, [WHOLE_SYSTEMS]: '1' };
   const argv = ['--test', ...files.map((name) => join(folder, name))];
@@ -67,9 +67,9 @@ function runOnSystems(words: readonly string[]): number {
 }
 
 interface KernelChoice {
-  /** The security module that the kernel has on; absent = none that Skep could use. */
+  /** The enabled security module; absent = none. */
   readonly module?: SecurityModule;
-  /** Of Debian, whose kernel it is; absent = that of this machine. */
+  /** The release of Debian with the kernel; absent = the release of this machine. */
   readonly release?: string;
 }
 
@@ -77,17 +77,17 @@ async function runInMachine(
   filters: readonly string[],
   { module, release }: KernelChoice = {},
 ): Promise<number> {
-  const reason = whyNot();
+  const reason = missingRequirement();
   const cache = join(projectRoot(), 'build/vm');
   const kernel = reason === undefined ? obtainKernel(cache, release) : { why: reason };
-  const more = module === undefined ? {} : filesOfModule(cache, module);
-  if ('why' in kernel || 'why' in more) {
-    console.log(`skipped: ${'why' in kernel ? kernel.why : more.why}`);
+  const moduleFiles = module === undefined ? {} : filesOfModule(cache, module);
+  if ('why' in kernel || 'why' in moduleFiles) {
+    console.log(`skipped: ${'why' in kernel ? kernel.why : moduleFiles.why}`);
     return 0;
   }
   const folder = mkdtempSync(join(tmpdir(), 'skep-vm-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
-  // A second signal must not cut the clearing short.
+  // A second signal must not interrupt the removal of the folder.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(130));
   const project = projectRoot();
   const image = buildImage({
@@ -95,39 +95,39 @@ async function runInMachine(
     kernel,
     project,
     initPath: join(project, 'test/vm/guest-init.sh'),
-    files: { ...compiled(folder, project), ...more },
+    files: { ...compilePrograms(folder, project), ...moduleFiles },
     filters,
   });
   const parameters = module === undefined ? [] : [`security=${module}`, `${module}=1`];
   const show = (text: string) => process.stdout.write(text);
   const result = await runMachine(kernel, image, parameters, MACHINE_TIMEOUT_MS, show);
-  if (result.timedOut) console.log(`the machine did not end within ${MACHINE_TIMEOUT_MS / 60_000} minutes`);
+  if (result.timedOut) console.log(`the machine did not stop within ${MACHINE_TIMEOUT_MS / 60_000} minutes`);
   else if (result.exitCode === undefined) console.log('the machine stopped before the tests ended');
   console.log(result.counts ?? '0 passed, 1 failed, 0 skipped');
   return result.exitCode === 0 && !result.timedOut ? 0 : 1;
 }
 
-function isSystems(word: string): boolean {
-  return word.startsWith('systems');
+function isSystems(filter: string): boolean {
+  return filter.startsWith('systems');
 }
 
-const asked = process.argv.slice(2);
-const isWhole = asked.length === 0;
-const usual = asked.filter(
-  (word) =>
-    !isSystems(word) &&
-    word !== OLD_KERNEL.filter &&
-    !SECURITY_MODULES.some((module) => isModule(word, module)),
+const requested = process.argv.slice(2);
+const runsAll = requested.length === 0;
+const filters = requested.filter(
+  (filter) =>
+    !isSystems(filter) &&
+    filter !== OLD_KERNEL.filter &&
+    !SECURITY_MODULES.some((module) => isModule(filter, module)),
 );
 const codes: number[] = [];
-if (isWhole || usual.length > 0) codes.push(await runInMachine(isWhole ? DEFAULT_FILTERS : usual));
+if (runsAll || filters.length > 0) codes.push(await runInMachine(runsAll ? DEFAULT_FILTERS : filters));
 for (const module of SECURITY_MODULES) {
-  if (isWhole || asked.some((word) => isModule(word, module)))
+  if (runsAll || requested.some((filter) => isModule(filter, module)))
     codes.push(await runInMachine([`vm/${module}`], { module }));
 }
-if (isWhole || asked.includes(OLD_KERNEL.filter)) {
+if (runsAll || requested.includes(OLD_KERNEL.filter)) {
   codes.push(await runInMachine([OLD_KERNEL.filter], { release: OLD_KERNEL.release }));
 }
-const systems = isWhole ? ['systems'] : asked.filter(isSystems);
+const systems = runsAll ? ['systems'] : requested.filter(isSystems);
 if (systems.length > 0) codes.push(runOnSystems(systems));
 process.exitCode = Math.max(...codes);

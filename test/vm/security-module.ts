@@ -4,26 +4,26 @@ import { command } from './command.ts';
 import { type Lacking, obtainPackage } from './packages.ts';
 import { policyText } from './selinux-policy.ts';
 
-/** Security modules of the kernel that machines are started with. */
+/** Security modules of the kernel with their own tests. */
 export const SECURITY_MODULES = ['apparmor', 'selinux'] as const;
 export type SecurityModule = (typeof SECURITY_MODULES)[number];
-/** Files of the machine by their paths here, with their paths there. */
+/** Maps paths on this machine to paths in the test machine. */
 type Files = Readonly<Record<string, string>>;
 
-/** True for a part of a path that means the tests of this module. */
-export function isModule(word: string, module: SecurityModule): boolean {
-  return word.replace(/\.test$/, '') === `vm/${module}`;
+/** True if `filter`, a part of a path, selects the tests of this module. */
+export function isModule(filter: string, module: SecurityModule): boolean {
+  return filter.replace(/\.test$/, '') === `vm/${module}`;
 }
 
-/** The newest format of policies that kernels of Debian 12 read. */
+/** The newest policy format that kernels of Debian 12 support. */
 const POLICY_VERSION = '33';
-/** What distributions write there: the kernel's own labels for containers, and which policy it is. */
+/** The file in which distributions define the labels of containers. */
 const CONTEXTS = `process = "system_u:system_r:container_t:s0"
 file = "system_u:object_r:container_file_t:s0"
 ro_file = "system_u:object_r:container_ro_file_t:s0"
 `;
 
-/** A policy of our own: Debian's would have the whole system labelled, as `systems/` does. */
+/** Compiles a small policy. Debian's policy would need labels on all files, as in `systems/`. */
 function compilePolicy(cache: string): Files | Lacking {
   const compiler = obtainPackage(cache, 'secilc');
   if (typeof compiler !== 'string') return compiler;
@@ -40,7 +40,7 @@ function compilePolicy(cache: string): Files | Lacking {
   };
 }
 
-/** What the machine needs to use the module. */
+/** Returns the files that the test machine needs for the module. */
 export function filesOfModule(cache: string, module: SecurityModule): Files | Lacking {
   if (module === 'selinux') return compilePolicy(cache);
   const folder = obtainPackage(cache, module);

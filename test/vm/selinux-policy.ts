@@ -1,9 +1,9 @@
-// A policy of SELinux for the test machine, in the language that `secilc` compiles: everybody may do everything, but for
-// containers, which may use their own files and what the kernel shows. Permissions that it does not name are everybody's.
+// An SELinux policy for the test machine, in the language of `secilc`. It only restricts containers: they can use their
+// own files and read those of the kernel. Every process has the permissions that the policy does not mention.
 
 const CATEGORIES = 1_024;
 
-/** Initial identifiers of the kernel, by their numbers. */
+/** The initial security identifiers of the kernel, in the order of their numbers. */
 const SIDS = [
   ...['kernel', 'security', 'unlabeled', 'fs', 'file', 'file_labels', 'init', 'any_socket', 'port', 'netif'],
   ...['netmsg', 'node', 'igmp_packet', 'icmp_socket', 'tcp_socket', 'sysctl_modprobe', 'sysctl', 'sysctl_fs'],
@@ -22,16 +22,18 @@ const CLASSES: Readonly<Record<string, string>> = {
   fifo_file: FILE,
 };
 
-/** Types, with the file systems that have them: by their own attributes, by who makes a file, or as a whole. */
-const KEPT = { node_file_t: ['ext4', 'overlay'] };
-const MADE = { tmpfs_t: ['tmpfs', 'devtmpfs', 'devpts', 'mqueue', 'hugetlbfs'] };
-const WHOLE = {
+/** Types of files on file systems that store labels. */
+const STORED = { node_file_t: ['ext4', 'overlay'] };
+/** Types of files whose label depends on the process that creates them. */
+const CREATED = { tmpfs_t: ['tmpfs', 'devtmpfs', 'devpts', 'mqueue', 'hugetlbfs'] };
+/** Types of all files of a file system. */
+const FIXED = {
   kernel_file_t: ['proc', 'sysfs', 'cgroup', 'cgroup2', 'nsfs', 'selinuxfs', 'securityfs', 'bpf'],
 };
 
 const RANGE = '((s0) (s0))';
 const FILE_CONTEXT = (type: string): string => `(system_u object_r ${type} ${RANGE})`;
-/** The highest level is that of whoever starts containers, and has all categories. */
+/** The process that starts containers has the highest level, with all categories. */
 const KERNEL_CONTEXT = '(system_u system_r kernel_t ((s0) (s0 (range c0 c1023))))';
 
 function fileSystems(): readonly string[] {
@@ -40,14 +42,13 @@ function fileSystems(): readonly string[] {
       own.map((name) => `(fsuse ${kind} ${name} ${FILE_CONTEXT(type)})`),
     );
   return [
-    ...use('xattr', KEPT),
-    ...use('trans', MADE),
+    ...use('xattr', STORED),
+    ...use('trans', CREATED),
     ...['pipefs', 'sockfs'].map((name) => `(fsuse task ${name} ${FILE_CONTEXT('kernel_file_t')})`),
-    ...WHOLE.kernel_file_t.map((name) => `(genfscon ${name} "/" ${FILE_CONTEXT('kernel_file_t')})`),
+    ...FIXED.kernel_file_t.map((name) => `(genfscon ${name} "/" ${FILE_CONTEXT('kernel_file_t')})`),
   ];
 }
 
-/** The text of the policy. */
 export function policyText(): string {
   const categories = Array.from({ length: CATEGORIES }, (_, number) => `c${number}`);
   const types = [
@@ -65,7 +66,7 @@ export function policyText(): string {
   const layers = ['file', 'dir', 'lnk_file'].map(
     (name) => `(allow container_t container_ro_file_t (${name} (read open execute entrypoint)))`,
   );
-  const seen = ['file', 'dir', 'lnk_file'].map(
+  const kernelFiles = ['file', 'dir', 'lnk_file'].map(
     (name) => `(allow container_t kernel_file_t (${name} (read open search)))`,
   );
   return [
@@ -100,12 +101,12 @@ export function policyText(): string {
     ...allow('container_t', 'container_t'),
     ...layers,
     ...allow('container_t', 'kernel_t', ['fd', 'fifo_file']),
-    ...seen.map((rule) => (rule.includes('(dir ') ? rule : rule.replace(' search', ''))),
-    // A level has what lies at it, or below it.
+    ...kernelFiles.map((rule) => (rule.includes('(dir ') ? rule : rule.replace(' search', ''))),
+    // A process can access files with its own level or a lower one.
     ...['file', 'dir', 'lnk_file'].map(
       (name) => `(mlsconstrain (${name} (read write open)) (or (dom h1 h2) (eq t1 kernel_t)))`,
     ),
-    // What is made in a folder has the level of that folder.
+    // A new file gets the level of its folder.
     ...['file', 'dir', 'lnk_file'].map((name) => `(defaultrange ${name} target low)`),
     '',
   ].join('\n');

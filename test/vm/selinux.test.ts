@@ -13,13 +13,13 @@ const skip =
   skipReason || (existsSync('/sys/fs/selinux/enforce') ? false : 'needs SELinux; the test machine has it');
 const LABEL = ['cat', '/proc/self/attr/current'];
 const OWN = /^system_u:system_r:container_t:s0:c\d+,c\d+$/;
-const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
+const options = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 };
 
-describe('a container on a node where SELinux enforces', { skip }, () => {
+describe('a container on a node with SELinux in enforcing mode', { skip }, () => {
   const node = duringSuite(startTestNode);
 
   const labelOf = async (id: string): Promise<string> =>
-    (await node.executor.exec(id, LABEL, inside)).output.replace(/\0$/, '');
+    (await node.executor.exec(id, LABEL, options)).output.replace(/\0$/, '');
 
   function bindOf(name: string, more: Partial<ContainerBind> = {}): Pick<ContainerRequest, 'binds'> {
     const source = join(node.folder, name);
@@ -29,7 +29,7 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
   }
   const READ = 'cat /data/below/file';
 
-  it('has a level that no other has, and so do the programs that enter it', async () => {
+  it('has a unique level, which commands of `skep exec` share', async () => {
     const ids = ['one', 'two', 'three'];
     const starts = ids.map((id) => node.executor.start(node.request(id, ['sleep', '1000'])));
     const states = await Promise.all(starts);
@@ -42,11 +42,11 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
     await node.end(...ids);
   });
 
-  it('reads a folder of the node once that is labelled for it, and nobody else does', async () => {
+  it('can only read a folder of the node that is labelled for it', async () => {
     assert.match((await node.run('foreign', READ, bindOf('plain'))).output, /Permission denied/);
     const own = bindOf('own', { relabel: 'private' });
     await node.executor.start(node.request('owner', ['sleep', '1000'], own));
-    const read = await node.executor.exec('owner', ['sh', '-c', `echo more >> /data/new; ${READ}`], inside);
+    const read = await node.executor.exec('owner', ['sh', '-c', `echo more >> /data/new; ${READ}`], options);
     assert.equal(read.output, 'read\n');
     assert.match((await node.run('thief', READ, bindOf('own'))).output, /Permission denied/);
     await node.end('owner');
@@ -55,7 +55,7 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
     symlinkSync(elsewhere, join(node.folder, 'shared/link'));
     assert.equal((await node.run('first', READ, shared)).output, 'read\n');
     assert.equal((await node.run('second', READ, bindOf('shared'))).output, 'read\n');
-    // The link in the folder was not followed.
+    // Labelling the folder does not label the target of its link.
     const linked = bindOf('plain', { source: elsewhere });
     assert.match((await node.run('linked', 'cat /data', linked)).output, /Permission denied/);
     const whole = { binds: [{ ...own.binds[0], source: '/etc', relabel: 'shared' } as ContainerBind] };
@@ -65,12 +65,12 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
     );
   });
 
-  it('uses everything that the node gives it', async () => {
+  it('can use its volumes, files, devices and temporary file systems', async () => {
     const script =
       `echo x > /dev/shm/x; echo x > /dev/null; echo x > /tmpfs/x; ls /dev/mqueue /sys/firmware; ` +
       `${READ}; cat /etc/hosts; ls -d /dev/pts; echo x > /x; cat /x`;
     const given: Partial<ContainerRequest> = {
-      ...bindOf('volume', { ofNode: true }),
+      ...bindOf('volume', { isManaged: true }),
       files: [{ target: '/etc/hosts', content: 'hosts\n' }],
       tmpfs: [{ target: '/tmpfs', readOnly: false, sizeBytes: null, mode: 0o1777 }],
     };
@@ -85,7 +85,7 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
     }
   });
 
-  it('has the label that is asked for, or none', async () => {
+  it('has the requested label, or no restrictions if labels are disabled', async () => {
     const labelWith = async (id: string, more: Partial<ContainerRequest>) =>
       (await node.run(id, LABEL.join(' '), more)).output.replace(/\0$/, '');
     assert.match(await labelWith('disabled', { selinux: { disabled: true } }), /:kernel_t:/);
@@ -99,18 +99,18 @@ describe('a container on a node where SELinux enforces', { skip }, () => {
   });
 });
 
-describe('skep on a node where SELinux enforces', { skip }, () => {
+describe('skep on a node with SELinux in enforcing mode', { skip }, () => {
   const node = duringSuite(startLocalNode);
 
-  it('labels a folder for a container, and shows what that has', async () => {
+  it('labels a folder for a container, and `skep inspect` shows the labels', async () => {
     const folder = join(node.folder, 'site');
     mkdirSync(folder);
     writeFileSync(join(folder, 'page'), 'read\n');
     const run = ['run', '--network', 'none', '--name', 'web', '--detach'];
     await skep(node, ...run, '--volume', `${folder}:/site:Z`, 'box', 'sleep', '1000');
     assert.equal(await skep(node, 'exec', 'web', 'cat', '/site/page'), 'read\n');
-    const shown = await skep(node, 'inspect', '--format', '{{.ProcessLabel}} {{.MountLabel}}', 'web');
-    const [program = '', file = ''] = shown.trim().split(' ');
+    const labels = await skep(node, 'inspect', '--format', '{{.ProcessLabel}} {{.MountLabel}}', 'web');
+    const [program = '', file = ''] = labels.trim().split(' ');
     assert.match(program, OWN);
     assert.equal(file, program.replace('system_r:container_t', 'object_r:container_file_t'));
     await skep(node, 'rm', '--force', 'web');

@@ -1,10 +1,5 @@
 import { parseRecord } from '../../../lib/text/json-fields.ts';
 
-/** Limit of the layers of all builds. */
-export const MAX_CACHE_BYTES = 10 * 2 ** 30;
-export const MAX_CACHE_AGE_MS = 14 * 24 * 3_600_000;
-export const MAX_CACHE_RECORDS = 20_000;
-
 export interface CacheRecord {
   /** Digest of everything that the step depends on. */
   readonly key: string;
@@ -18,15 +13,16 @@ export interface CacheRecord {
 }
 
 export interface CacheLimits {
+  /** The limit for the layers of all builds together. */
   readonly maxBytes: number;
   readonly maxAgeMs: number;
   readonly maxRecords: number;
 }
 
 export const CACHE_LIMITS: CacheLimits = {
-  maxBytes: MAX_CACHE_BYTES,
-  maxAgeMs: MAX_CACHE_AGE_MS,
-  maxRecords: MAX_CACHE_RECORDS,
+  maxBytes: 10 * 2 ** 30,
+  maxAgeMs: 14 * 24 * 3_600_000,
+  maxRecords: 20_000,
 };
 
 /** Returns the records to remove: the expired ones, then the longest unused until the limits are met. */
@@ -36,14 +32,14 @@ export function recordsToDrop(
   nowMs: number,
 ): readonly CacheRecord[] {
   const newestFirst = [...records].sort(
-    (one, other) => other.lastUsedAtMs - one.lastUsedAtMs || (one.key < other.key ? -1 : 1),
+    (left, right) => right.lastUsedAtMs - left.lastUsedAtMs || (left.key < right.key ? -1 : 1),
   );
   let bytes = 0;
-  let full = false;
-  return newestFirst.filter((record, place) => {
+  let isFull = false;
+  return newestFirst.filter((record, index) => {
     bytes += record.sizeBytes;
-    full ||= bytes > limits.maxBytes || place >= limits.maxRecords;
-    return full || nowMs - record.lastUsedAtMs > limits.maxAgeMs;
+    isFull ||= bytes > limits.maxBytes || index >= limits.maxRecords;
+    return isFull || nowMs - record.lastUsedAtMs > limits.maxAgeMs;
   });
 }
 
@@ -51,7 +47,6 @@ function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0;
 }
 
-/** Parses a stored record; null when it is invalid. */
 export function parseCacheRecord(text: string): CacheRecord | null {
   const record = parseRecord(text);
   if (record === null) return null;

@@ -32,8 +32,8 @@ export interface CopySettings {
 export type CopyFilter = Pick<CopySettings, 'keepsParents' | 'exclude'>;
 
 function joined(folder: string, path: string): string {
-  const whole = path === '' ? folder : `${folder}/${path}`;
-  const plain = whole.replace(/\/+/g, '/');
+  const fullPath = path === '' ? folder : `${folder}/${path}`;
+  const plain = fullPath.replace(/\/+/g, '/');
   return plain.length > 1 && plain.endsWith('/') ? plain.slice(0, -1) : plain;
 }
 
@@ -80,24 +80,22 @@ function batchWithParents(match: SourceMatch, settings: CopySettings): readonly 
   return entries.length === 0 ? [] : [{ folder: joined(settings.destination, ''), entries }];
 }
 
-function fileBatch(match: SourceMatch, settings: CopySettings, isAlone: boolean): readonly CopyBatch[] {
+function fileBatch(match: SourceMatch, settings: CopySettings, isOnlySource: boolean): readonly CopyBatch[] {
   const { destination, isFolder } = settings;
   const [source] = match.entries;
   if (source === undefined || isExcluded(match, match.path, settings)) return [];
-  const place = { source, follows: true };
-  if (destination.endsWith('/') || isFolder || !isAlone) {
-    return [{ folder: joined(destination, ''), entries: [{ ...place, name: lastName(match.path) }] }];
-  }
   const target = joined(destination, '');
-  return [{ folder: folderOf(target) || '/', entries: [{ ...place, name: lastName(target) }] }];
+  if (destination.endsWith('/') || isFolder || !isOnlySource)
+    return [{ folder: target, entries: [{ source, name: lastName(match.path), follows: true }] }];
+  return [{ folder: folderOf(target) || '/', entries: [{ source, name: lastName(target), follows: true }] }];
 }
 
-function batchOf(match: SourceMatch, settings: CopySettings, isAlone: boolean): readonly CopyBatch[] {
+function batchesOf(match: SourceMatch, settings: CopySettings, isOnlySource: boolean): readonly CopyBatch[] {
   if (match.entries[0]?.kind === 'other' && match.entries[0].path === match.path) {
-    throw new SkepError('FAILED_PRECONDITION', `${match.path} is not a file, folder or link`);
+    throw new SkepError('FAILED_PRECONDITION', `cannot copy ${match.path}: it is not a file, folder or link`);
   }
   if (settings.keepsParents) return batchWithParents(match, settings);
-  return isFolderMatch(match) ? folderBatch(match, settings) : fileBatch(match, settings, isAlone);
+  return isFolderMatch(match) ? folderBatch(match, settings) : fileBatch(match, settings, isOnlySource);
 }
 
 /** Returns a batch for each resulting mode, because a mode applies to a whole archive. */
@@ -110,7 +108,7 @@ function byMode({ folder, entries }: CopyBatch, change: ModeChange): readonly Co
     modes.set(mode, known);
   }
   if (modes.size === 0) return [{ folder, entries }];
-  return [...modes].map(([mode, own]) => ({ folder, entries: own, mode }));
+  return [...modes].map(([mode, entriesOfMode]) => ({ folder, entries: entriesOfMode, mode }));
 }
 
 /**
@@ -121,15 +119,15 @@ function byMode({ folder, entries }: CopyBatch, change: ModeChange): readonly Co
 export function planCopy(matches: readonly SourceMatch[], settings: CopySettings): readonly CopyBatch[] {
   const byFolder = new Map<string, GatheredEntry[]>();
   for (const match of matches) {
-    for (const { folder, entries } of batchOf(match, settings, matches.length === 1)) {
+    for (const { folder, entries } of batchesOf(match, settings, matches.length === 1)) {
       const known = byFolder.get(folder) ?? [];
       for (const entry of entries) known.push(entry);
       byFolder.set(folder, known);
     }
   }
-  const whole = [...byFolder].map(([folder, entries]) => ({ folder, entries }));
+  const batches = [...byFolder].map(([folder, entries]) => ({ folder, entries }));
   const { modeChange } = settings;
-  return modeChange === undefined ? whole : whole.flatMap((batch) => byMode(batch, modeChange));
+  return modeChange === undefined ? batches : batches.flatMap((batch) => byMode(batch, modeChange));
 }
 
 /** Returns the native helper's list of entries (pack.h). */

@@ -1,11 +1,14 @@
 import { isUtf8 } from 'node:buffer';
 
-/** Lone surrogates, which valid text never contains: each represents a byte from 0x80. */
-const ODD_BYTE = 0xdc00;
-const ODD_BYTES = /([\udc80-\udcff])/u;
+/**
+ * Bytes that are not UTF-8 become lone surrogates, which valid text never contains: FIRST_SURROGATE plus the byte, from
+ * 0x80.
+ */
+const FIRST_SURROGATE = 0xdc00;
+const SURROGATES = /([\udc80-\udcff])/u;
 const LONGEST_CHARACTER_BYTES = 4;
 
-function decodeOdd(bytes: Buffer): string {
+function decodeInvalid(bytes: Buffer): string {
   let text = '';
   for (let at = 0; at < bytes.length; ) {
     let length = 1;
@@ -13,7 +16,7 @@ function decodeOdd(bytes: Buffer): string {
     const isCharacter = length <= LONGEST_CHARACTER_BYTES && at + length <= bytes.length;
     text += isCharacter
       ? bytes.toString('utf8', at, at + length)
-      : String.fromCharCode(ODD_BYTE + (bytes[at] ?? 0));
+      : String.fromCharCode(FIRST_SURROGATE + (bytes[at] ?? 0));
     at += isCharacter ? length : 1;
   }
   return text;
@@ -27,19 +30,20 @@ export function decodeNames(bytes: Buffer): string {
     const found = bytes.indexOf(0, start);
     const end = found === -1 ? bytes.length : found;
     const name = bytes.subarray(start, end);
-    names.push(isUtf8(name) ? name.toString('utf8') : decodeOdd(name));
+    names.push(isUtf8(name) ? name.toString('utf8') : decodeInvalid(name));
     start = end + 1;
   }
   return names.join('\0');
 }
 
-/** Returns the original bytes of `decodeNames`. */
 export function encodeNames(text: string): Buffer {
-  if (!ODD_BYTES.test(text)) return Buffer.from(text);
+  if (!SURROGATES.test(text)) return Buffer.from(text);
   return Buffer.concat(
     text
-      .split(ODD_BYTES)
-      .map((part, place) => (place % 2 === 0 ? Buffer.from(part) : Buffer.of(part.charCodeAt(0) - ODD_BYTE))),
+      .split(SURROGATES)
+      .map((part, index) =>
+        index % 2 === 0 ? Buffer.from(part) : Buffer.of(part.charCodeAt(0) - FIRST_SURROGATE),
+      ),
   );
 }
 
@@ -47,6 +51,6 @@ export function encodeNames(text: string): Buffer {
 export function pathArgument(path: string): string {
   return path.replace(/%|[\udc80-\udcff]/gu, (character) => {
     const code = character.charCodeAt(0);
-    return `%${(code === 0x25 ? code : code - ODD_BYTE).toString(16).padStart(2, '0')}`;
+    return `%${(code === 0x25 ? code : code - FIRST_SURROGATE).toString(16).padStart(2, '0')}`;
   });
 }

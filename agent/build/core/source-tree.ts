@@ -17,18 +17,21 @@ export interface SourceEntry {
 }
 
 const KINDS: Readonly<Record<string, SourceEntry['kind']>> = { f: 'file', d: 'folder', l: 'link' };
-const WORDS_PER_ENTRY = 3;
+const FIELDS_PER_ENTRY = 3;
 /** The kernel's limit for the links in one path. */
 const MAX_LINKS = 40;
 
 /** Parses the native helper's list of files (build.h), sorted by path. Throws INTERNAL for invalid data. */
 export function parseListing(bytes: Buffer): readonly SourceEntry[] {
-  const words = decodeNames(bytes).split('\0');
+  const fields = decodeNames(bytes).split('\0');
   const entries: SourceEntry[] = [];
-  for (let at = 0; at + WORDS_PER_ENTRY <= words.length; at += WORDS_PER_ENTRY) {
-    const [facts = '', path = '', target = ''] = words.slice(at, at + WORDS_PER_ENTRY);
+  for (let at = 0; at + FIELDS_PER_ENTRY <= fields.length; at += FIELDS_PER_ENTRY) {
+    const [facts = '', path = '', target = ''] = fields.slice(at, at + FIELDS_PER_ENTRY);
     const [type = '', mode = '', uid = '', gid = '', size = ''] = facts.split(' ');
-    if (!path.startsWith('/')) throw new SkepError('INTERNAL', 'cannot read the list of files');
+    if (!path.startsWith('/')) {
+      const shown = JSON.stringify(path.slice(0, 100));
+      throw new SkepError('INTERNAL', `invalid path ${shown} in the native helper's list of files`);
+    }
     entries.push({
       path: path.slice(1),
       realPath: path.slice(1),
@@ -43,9 +46,9 @@ export function parseListing(bytes: Buffer): readonly SourceEntry[] {
   return entries.sort(byPath);
 }
 
-/** Sorts by path, independent of the locale. */
-export function byPath(one: { readonly path: string }, other: { readonly path: string }): number {
-  return one.path < other.path ? -1 : one.path > other.path ? 1 : 0;
+export function byPath(left: { readonly path: string }, right: { readonly path: string }): number {
+  if (left.path === right.path) return 0;
+  return left.path < right.path ? -1 : 1;
 }
 
 function namesOf(path: string): string[] {

@@ -1,7 +1,7 @@
 import { folderOf } from '../../../lib/text/plain-path.ts';
 import type { FileChange } from '../../../proto/messages.ts';
 
-/** A change reported by the native helper; its changes.h describes the letters. */
+/** A change reported by the native helper; `list_changes` in unpack/look.c describes the letters. */
 interface ReportedChange {
   readonly letter: string;
   readonly path: string;
@@ -46,9 +46,10 @@ export function readChanges(bytes: Uint8Array, mountPoints: readonly string[]): 
   for (const { path } of ownChanges) for (const folder of foldersAbove(path)) kinds.set(folder, 'changed');
   for (const change of parsed) {
     const { letter, path } = change;
+    // A path that a start may have created counts only if the container changed something below it.
     if (!mayBeFromStart(change) || kinds.has(path)) kinds.set(path, KINDS[letter] ?? 'changed');
   }
   return [...kinds]
     .map(([path, kind]) => ({ kind, path }))
-    .sort((one, other) => (one.path < other.path ? -1 : 1));
+    .sort((left, right) => (left.path < right.path ? -1 : 1));
 }

@@ -15,7 +15,6 @@ import {
 /** `cycled`: the container stops and starts again, for a restart by the user. */
 export type ContainerGoal = 'created' | 'running' | 'stopped' | 'cycled' | 'removed';
 
-/** A named network of a container, running or not. */
 export interface JoinedNetwork {
   readonly networkId: string;
   readonly name: string;
@@ -28,7 +27,7 @@ export interface JoinedNetwork {
   readonly wantedAddress6?: string;
   readonly links?: readonly string[];
   readonly driverOpts?: Labels;
-  /** Empty before the first start. In a network of this node it is kept until the container is removed or leaves. */
+  /** Empty before the first start. In a network of this node, the address is kept until the container leaves. */
   readonly address: string;
   readonly address6?: string;
 }
@@ -40,29 +39,27 @@ export interface StoredContainer {
   readonly imageId: string;
   readonly createdAtMs: number;
   readonly goal: ContainerGoal;
-  /** With the goal `removed`: also removes anonymous volumes. */
+  /** True when the removal of the container also deletes its anonymous volumes. */
   readonly removesVolumes: boolean;
-  /** The keeper instance of the current run; empty without one. */
+  /** The keeper instance of the current run; empty when the container is not running. */
   readonly runBy: string;
-  /** The keeper instance at the time of writing. */
+  /** The keeper instance at the time of writing, by which the next daemon notices a boot of the node. */
   readonly seenBy: string;
-  /** In the current run. */
+  /** The main address and the published ports in the current run. */
   readonly address: string;
   readonly ports: readonly PortBinding[];
-  /** In the current run, on the default bridge; absent = not on it. */
+  /** The address on the default bridge in the current run; absent when the container is not on it. */
   readonly bridgeAddress?: string;
-  /** Absent or empty = none. */
   readonly joined?: readonly JoinedNetwork[];
-  /** Of the current or last run; null before the first. */
+  /** The times of the current or last run; null before the first. */
   readonly startedAtMs: number | null;
   readonly finishedAtMs: number | null;
   readonly exitCode: number;
   readonly oomKilled: boolean;
   /** The error of the last start; empty when it succeeded. */
   readonly error: string;
-  /** Restarts by the restart policy since a user started it. */
+  /** Restarts by the restart policy since a user started the container. */
   readonly restartCount: number;
-  /** The delay of the next start after the last end. */
   readonly restartDelayMs: number;
 }
 
@@ -70,7 +67,7 @@ export interface EndedRun extends Omit<ContainerExit, 'signal'> {
   readonly startedAtMs: number;
 }
 
-/** The exit code of a lost run, as in Docker. */
+/** The exit code of a run that ended while no keeper observed it, as in Docker. */
 const EXIT_CODE_UNKNOWN = 255;
 const FIRST_RESTART_DELAY_MS = 100;
 const MAX_RESTART_DELAY_MS = 60_000;
@@ -78,10 +75,10 @@ const MAX_RESTART_DELAY_MS = 60_000;
 const STEADY_RUN_MS = 10_000;
 
 export function newContainer(
-  made: Pick<StoredContainer, 'id' | 'spec' | 'imageId' | 'createdAtMs' | 'seenBy' | 'joined'>,
+  settings: Pick<StoredContainer, 'id' | 'spec' | 'imageId' | 'createdAtMs' | 'seenBy' | 'joined'>,
 ): StoredContainer {
   return {
-    ...made,
+    ...settings,
     goal: 'created',
     removesVolumes: false,
     runBy: '',
@@ -106,12 +103,13 @@ export function beginRun(
   stored: StoredContainer,
   run: Pick<StoredContainer, 'address' | 'ports' | 'bridgeAddress'> & { readonly keeper: string },
 ): StoredContainer {
-  const { keeper, ...held } = run;
-  const { bridgeAddress: _last, ...others } = stored;
-  return { ...others, ...held, runBy: keeper, seenBy: keeper, error: '' };
+  const { keeper, ...addresses } = run;
+  const { bridgeAddress: _previous, ...others } = stored;
+  return { ...others, ...addresses, runBy: keeper, seenBy: keeper, error: '' };
 }
 
-function withoutRun(stored: StoredContainer): StoredContainer {
+/** Removes the data of the current run, also for a start that never reached the keeper. */
+export function withoutRun(stored: StoredContainer): StoredContainer {
   const { bridgeAddress: _ended, ...others } = stored;
   return { ...others, runBy: '', address: '', ports: [] };
 }
@@ -149,13 +147,13 @@ export function afterExit(stored: StoredContainer, run: EndedRun): StoredContain
   return withoutRestart(ended);
 }
 
-/** Applies an end that no restart follows. */
+/** Applies the end of a run without a restart. */
 function withoutRestart(stored: StoredContainer): StoredContainer {
   if (stored.spec.autoRemove) return { ...stored, goal: 'removed', removesVolumes: true };
   return { ...stored, goal: stored.startedAtMs === null ? 'created' : 'stopped', restartDelayMs: 0 };
 }
 
-/** Applies a failed start: it counts as a failed run, unless a user waits for it, who gets the error. */
+/** Applies a failed start. It counts as a failed run, unless a user waits for the start and gets the error. */
 export function afterFailedStart(
   stored: StoredContainer,
   failure: {
@@ -169,13 +167,11 @@ export function afterFailedStart(
   if (byUser && stored.goal !== 'removed') {
     return withoutRestart({ ...withoutRun(stored), exitCode, oomKilled: false, error });
   }
-  const run = { startedAtMs: stored.startedAtMs ?? nowMs, finishedAtMs: nowMs, exitCode, oomKilled: false };
-  // The run has no length, although its start was requested some time ago.
-  const ended = afterExit({ ...stored, startedAtMs: nowMs }, { ...run, startedAtMs: nowMs });
-  return { ...ended, startedAtMs: stored.startedAtMs, error };
+  const run = { startedAtMs: nowMs, finishedAtMs: nowMs, exitCode, oomKilled: false };
+  return { ...afterExit(stored, run), startedAtMs: stored.startedAtMs, error };
 }
 
-/** Applies the loss of the keeper, and with it the container and its exit code. */
+/** Applies the end of a container whose keeper ended too, so that its exit code is unknown. */
 export function afterLostRun(stored: StoredContainer, nowMs: number): StoredContainer {
   const startedAtMs = stored.startedAtMs ?? nowMs;
   return afterExit(stored, {
@@ -186,14 +182,9 @@ export function afterLostRun(stored: StoredContainer, nowMs: number): StoredCont
   });
 }
 
-/** Applies a start that never reached the keeper. */
-export function afterNoStart(stored: StoredContainer): StoredContainer {
-  return withoutRun(stored);
-}
-
 /**
- * Applies the start of the daemon. After a boot, `always` restarts even a container that its user stopped (as in
- * Docker), and one that would be removed at its end does not come back.
+ * Applies the start of the daemon. After a boot, the restart policy `always` also starts containers that a user
+ * stopped, as in Docker, and containers with `autoRemove` are removed.
  */
 export function afterLoad(stored: StoredContainer, keeper: string): StoredContainer {
   if (stored.seenBy === keeper) return stored;
@@ -216,14 +207,13 @@ export function shownState(
 
 /** The length of Docker's IDs. */
 export const CONTAINER_ID_BYTES = 32;
-const PATTERN = /^[0-9a-f]{64}$/;
+const ID_PATTERN = /^[0-9a-f]{64}$/;
 
-/** Reports whether a container is local. Task IDs have another length, because both share a keeper. */
+/** Reports whether a container of the keeper is a local container; task IDs have another length. */
 export function isLocalContainerId(id: string): boolean {
-  return PATTERN.test(id);
+  return ID_PATTERN.test(id);
 }
 
-/** The known facts about a container at one moment. */
 export interface ContainerObservation {
   readonly stored: StoredContainer;
   /** The keeper's entry; undefined when it has none. */
@@ -237,16 +227,19 @@ export type ContainerStep =
   | { readonly kind: 'start' }
   | { readonly kind: 'beginStop' }
   | StopStep
-  /** Record the end of the run and decide what follows. */
+  /** Saves the end of the run and the next goal. */
   | { readonly kind: 'noteExit' }
-  /** The keeper of the run is gone. */
+  /** Saves the loss of the run, whose keeper no longer exists. */
   | { readonly kind: 'noteLoss' }
+  /** Saves that the start never reached the keeper. */
   | { readonly kind: 'noteNoStart' }
-  /** The end was recorded: the keeper may forget the container. */
+  /** Removes the ended container from the keeper, after its end was saved. */
   | { readonly kind: 'clear' }
+  /** Removes the container with all its data. */
   | { readonly kind: 'forget' };
 
 const WAIT: ContainerStep = { kind: 'wait', untilMs: null };
+
 function stepRunning({ stored, stop, nowMs }: ContainerObservation): ContainerStep {
   switch (stored.goal) {
     case 'running':
@@ -256,7 +249,7 @@ function stepRunning({ stored, stop, nowMs }: ContainerObservation): ContainerSt
     case 'cycled':
       return stop === null ? { kind: 'beginStop' } : nextStopStep(stop, nowMs);
     case 'removed':
-      // Nobody waits for its end any more, however that began.
+      // A removal kills the container, also when an earlier stop still waits for the grace period.
       return stop === null ? { kind: 'beginStop' } : nextStopStep({ ...stop, signal: SIGNAL_KILL }, nowMs);
   }
 }

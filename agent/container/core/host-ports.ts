@@ -18,11 +18,11 @@ export interface HeldPort {
 type HostPort = Pick<HeldPort, 'protocol' | 'hostAddress' | 'hostPort'>;
 
 /** Reports whether the same packet could match both. */
-function collide(one: HostPort, other: HostPort): boolean {
+function collide(left: HostPort, right: HostPort): boolean {
   return (
-    one.protocol === other.protocol &&
-    one.hostPort === other.hostPort &&
-    (one.hostAddress === '' || other.hostAddress === '' || one.hostAddress === other.hostAddress)
+    left.protocol === right.protocol &&
+    left.hostPort === right.hostPort &&
+    (left.hostAddress === '' || right.hostAddress === '' || left.hostAddress === right.hostAddress)
   );
 }
 
@@ -33,20 +33,20 @@ export function normalizeBinding(binding: PortBinding): PortBinding {
 
 /** Returns the requested bindings, and with `publishAll` one for each exposed port of the image. */
 export function wantedBindings(
-  asked: readonly PortBinding[],
+  requested: readonly PortBinding[],
   publishAll: boolean,
   exposed: readonly string[],
 ): readonly PortBinding[] {
-  const bindings = asked.map(normalizeBinding);
+  const bindings = requested.map(normalizeBinding);
   if (!publishAll) return bindings;
   for (const text of exposed) {
     const [number = '', name = 'tcp'] = text.split('/');
     const containerPort = Number(number);
     const protocol = name === 'udp' || name === 'sctp' ? name : 'tcp';
-    const isThere = bindings.some(
+    const isPublished = bindings.some(
       (binding) => binding.containerPort === containerPort && binding.protocol === protocol,
     );
-    if (!isThere && Number.isInteger(containerPort) && containerPort > 0)
+    if (!isPublished && Number.isInteger(containerPort) && containerPort > 0)
       bindings.push({ protocol, hostAddress: '', hostPort: 0, containerPort });
   }
   return bindings;
@@ -65,7 +65,7 @@ export function portInUseError({ hostAddress, hostPort, protocol }: HostPort, ho
   });
 }
 
-/** Returns the first free port from `start` (0…1 of the range) on; null without any. */
+/** Returns the first free port, searching from `start`, a fraction of the range; null when all are in use. */
 export function freePort(
   wanted: Pick<HostPort, 'protocol' | 'hostAddress'>,
   held: readonly HeldPort[],

@@ -1,4 +1,4 @@
-import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
+import type { LocalContainerSpec, LocalNetworkSpec } from '../../../lib/domain/local-container.ts';
 import type { TaskAttachment } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { namedNetworks } from '../../../lib/validation/local-container.ts';
@@ -14,26 +14,24 @@ export interface JoinableNetwork {
   readonly internal: boolean;
 }
 
-const WITHOUT_LINK = /^(?:host|none|container:.*)$/;
+const WITHOUT_OWN_ADDRESS = /^(?:host|none|container:.*)$/;
 
 /** Reports whether a container is on the default bridge, which has no name service. */
 export function isOnBridge({ network }: Pick<LocalContainerSpec, 'network'>): boolean {
   return network === '' || network === 'bridge';
 }
 
-/** Reports whether a container has its own address for published ports. */
 export function hasOwnAddress({ network }: Pick<LocalContainerSpec, 'network'>): boolean {
-  return !WITHOUT_LINK.test(network);
+  return !WITHOUT_OWN_ADDRESS.test(network);
 }
 
-/** Reports whether a container's network is a device on one of the node's, which bypasses the node's rules. */
+/** Reports whether a container has a macvlan device, whose packets bypass the node's rules. */
 export function isOnMacvlan({ joined = [] }: Pick<StoredContainer, 'joined'>): boolean {
   return joined.some(({ kind }) => kind === 'macvlan');
 }
 
 /** Throws unless these networks can be combined. A container with a macvlan device can have no other network. */
 export function requireCompatible(
-  name: string,
   spec: Pick<LocalContainerSpec, 'network'>,
   joined: readonly JoinedNetwork[],
 ): void {
@@ -41,11 +39,27 @@ export function requireCompatible(
   if (macvlan === undefined || (joined.length === 1 && !isOnBridge(spec))) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `container ${name} cannot combine network ${macvlan.name} with another network`,
-    {
-      help: 'a macvlan network must be the only network of a container: skep run --network NAME',
-    },
+    `a container cannot combine network ${macvlan.name} with another network`,
+    { help: 'a macvlan network must be the only network of a container: skep run --network NAME' },
   );
+}
+
+/** Returns the entry of `network` in a container's record, without an address yet. */
+export function joinedNetwork(settings: LocalNetworkSpec, network: JoinableNetwork): JoinedNetwork {
+  const { aliases, address, address6, links = [], driverOpts = {} } = settings;
+  const { id, name, kind, internal } = network;
+  return {
+    networkId: id,
+    name,
+    kind,
+    internal,
+    aliases,
+    ...(address === undefined ? {} : { wantedAddress: address }),
+    ...(address6 === undefined ? {} : { wantedAddress6: address6 }),
+    ...(links.length === 0 ? {} : { links }),
+    ...(Object.keys(driverOpts).length === 0 ? {} : { driverOpts }),
+    address: '',
+  };
 }
 
 /** Returns the networks of a new container, without addresses yet. Throws the errors of `find`. */
@@ -53,27 +67,15 @@ export function networksOfSpec(
   spec: LocalContainerSpec,
   find: (reference: string) => JoinableNetwork,
 ): readonly JoinedNetwork[] {
-  const joined = namedNetworks(spec).map((asked): JoinedNetwork => {
-    const { network, aliases, address, address6, links = [], driverOpts = {} } = asked;
-    const { id, name, kind, internal } = find(network);
-    return {
-      networkId: id,
-      name,
-      kind,
-      internal,
-      aliases,
-      ...(address === undefined ? {} : { wantedAddress: address }),
-      ...(address6 === undefined ? {} : { wantedAddress6: address6 }),
-      ...(links.length === 0 ? {} : { links }),
-      ...(Object.keys(driverOpts).length === 0 ? {} : { driverOpts }),
-      address: '',
-    };
-  });
-  const twice = joined.find(
-    (one, place) => joined.findIndex((other) => other.networkId === one.networkId) !== place,
-  );
-  if (twice !== undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `container ${spec.name}: duplicate network ${twice.name}`);
+  const joined = namedNetworks(spec).map((settings) => joinedNetwork(settings, find(settings.network)));
+  const ids = joined.map(({ networkId }) => networkId);
+  const duplicate = joined.find(({ networkId }, index) => ids.indexOf(networkId) !== index);
+  if (duplicate !== undefined) {
+    throw new SkepError(
+      'INVALID_ARGUMENT',
+      `container ${spec.name} lists network ${duplicate.name} more than once`,
+      { help: 'a container can join a network only once; add further names as aliases' },
+    );
   }
   return joined;
 }
@@ -90,19 +92,19 @@ export function attachmentsOf({ joined = [] }: Pick<StoredContainer, 'joined'>):
     }));
 }
 
-/** Returns all names that a container has for others, as `NAME:ALIAS`. */
+/** Returns the links of a container to other containers, as `NAME:ALIAS`. */
 export function linksOf({ spec, joined = [] }: Pick<StoredContainer, 'spec' | 'joined'>): readonly string[] {
   return [...(spec.links ?? []), ...joined.flatMap(({ links = [] }) => links)];
 }
 
 /**
- * Returns the container's networks for other containers, with the address on the default bridge last, so that its DNS
- * queries are attributed to it. A container only on that bridge is visible only if it `isLinked`.
+ * Returns the container's attachments for the network state, with the address on the default bridge, because DNS
+ * queries come from it. A container only on that bridge is omitted unless it `isLinked` or has a fixed MAC address.
  */
 export function shownAttachments(stored: StoredContainer, isLinked: boolean): readonly TaskAttachment[] {
   const attachments = attachmentsOf(stored);
-  const isSeen = attachments.length > 0 || isLinked || stored.spec.macAddress !== undefined;
-  if (!isSeen || !isOnBridge(stored.spec) || stored.bridgeAddress === undefined) return attachments;
+  const isIncluded = attachments.length > 0 || isLinked || stored.spec.macAddress !== undefined;
+  if (!isIncluded || !isOnBridge(stored.spec) || stored.bridgeAddress === undefined) return attachments;
   return [...attachments, { networkId: BRIDGE_ID, address: stored.bridgeAddress, aliases: [] }];
 }
 

@@ -45,16 +45,17 @@ interface Process {
   readonly residentBytes: number;
 }
 
-/** Parses proc_pid_stat(5). Returns null for invalid text, because the process ended meanwhile. */
+/** Parses proc_pid_stat(5). Returns null for invalid text, which means that the process has ended. */
 function parseProcess(facts: ProcessFacts, { bootedAtMs }: ProcessInputs): Process | null {
   const open = facts.stat.indexOf('(');
-  // A name may contain parentheses and blanks; the last one closes it.
+  // The name is in parentheses, and may itself contain parentheses and blanks.
   const close = facts.stat.lastIndexOf(')');
   if (open < 0 || close < open) return null;
   const fields = facts.stat
     .slice(close + 2)
     .trim()
     .split(' ');
+  // The manual counts the PID and the name as fields 1 and 2.
   const number = (field: number): number => Number(fields[field - 3] ?? 0);
   return {
     facts,
@@ -75,16 +76,18 @@ function parseProcess(facts: ProcessFacts, { bootedAtMs }: ProcessInputs): Proce
   };
 }
 
-function two(value: number): string {
+function twoDigits(value: number): string {
   return String(value).padStart(2, '0');
 }
 
 /** Formats `[dd-]hh:mm:ss`. */
 function longTime(seconds: number): string {
-  const whole = Math.max(0, Math.floor(seconds));
-  const days = Math.floor(whole / 86_400);
-  const clock = `${two(Math.floor(whole / 3_600) % 24)}:${two(Math.floor(whole / 60) % 60)}:${two(whole % 60)}`;
-  return days > 0 ? `${two(days)}-${clock}` : clock;
+  const fullSeconds = Math.max(0, Math.floor(seconds));
+  const days = Math.floor(fullSeconds / 86_400);
+  const hours = Math.floor(fullSeconds / 3_600) % 24;
+  const minutes = Math.floor(fullSeconds / 60) % 60;
+  const clock = [hours, minutes, fullSeconds % 60].map(twoDigits).join(':');
+  return days > 0 ? `${twoDigits(days)}-${clock}` : clock;
 }
 
 /** Formats `[[dd-]hh:]mm:ss`. */
@@ -95,14 +98,14 @@ function elapsed(seconds: number): string {
 
 /** Formats `mm:ss` with unlimited minutes, as in the BSD format. */
 function shortTime(seconds: number): string {
-  return `${Math.floor(seconds / 60)}:${two(Math.floor(seconds) % 60)}`;
+  return `${Math.floor(seconds / 60)}:${twoDigits(Math.floor(seconds) % 60)}`;
 }
 
-/** Returns the time within the last day, the date before that; UTC. */
+/** Returns the time of a start within the last day, and the date of an earlier one; UTC. */
 function startTime({ startedAtMs }: Process, { nowMs, dateOf }: ProcessInputs): string {
   if (nowMs - startedAtMs >= DAY_MS) return dateOf(startedAtMs);
   const minutes = Math.floor(startedAtMs / 60_000);
-  return `${two(Math.floor(minutes / 60) % 24)}:${two(minutes % 60)}`;
+  return `${twoDigits(Math.floor(minutes / 60) % 24)}:${twoDigits(minutes % 60)}`;
 }
 
 /** Decodes the number as in linux/kdev_t.h: the bits of the minor number surround the major one. */
@@ -133,9 +136,13 @@ function commandWithArguments({ facts, command }: Process): string {
 
 function longState(program: Process): string {
   const { state, nice, session, threads, foregroundGroup, processGroup, facts } = program;
-  const niceness = nice < 0 ? '<' : nice > 0 ? 'N' : '';
-  const leads = session === facts.pid ? 's' : '';
-  return `${state}${niceness}${leads}${threads > 1 ? 'l' : ''}${foregroundGroup === processGroup ? '+' : ''}`;
+  let text = state;
+  if (nice < 0) text += '<';
+  if (nice > 0) text += 'N';
+  if (session === facts.pid) text += 's';
+  if (threads > 1) text += 'l';
+  if (foregroundGroup === processGroup) text += '+';
+  return text;
 }
 
 type Show = (program: Process, inputs: ProcessInputs) => string;
@@ -154,10 +161,10 @@ const memory: Show = ({ residentBytes }, { memoryBytes }) =>
 const resident: Show = ({ residentBytes }) => String(Math.floor(residentBytes / KIB));
 const virtual: Show = ({ virtualBytes }) => String(Math.floor(virtualBytes / KIB));
 const cpuTime = column('TIME', ({ cpuSeconds }) => longTime(cpuSeconds));
-const sinceStart = column('ELAPSED', (program, around) => elapsed(lifetimeSeconds(program, around)));
+const sinceStart = column('ELAPSED', (program, inputs) => elapsed(lifetimeSeconds(program, inputs)));
 const ppid = column('PPID', (program) => String(program.ppid));
 const terminal = column('TT', terminalName);
-const usage = column('C', (program, around) => String(Math.min(99, Math.floor(cpuPercent(program, around)))));
+const usage = column('C', (program, inputs) => String(Math.min(99, Math.floor(cpuPercent(program, inputs)))));
 
 /** The column names for `-o`, a subset of ps(1). */
 const COLUMNS: Readonly<Record<string, Column>> = {
@@ -187,7 +194,7 @@ const COLUMNS: Readonly<Record<string, Column>> = {
   time: cpuTime,
   cputime: cpuTime,
   etime: sinceStart,
-  etimes: column('ELAPSED', (program, around) => String(Math.floor(lifetimeSeconds(program, around)))),
+  etimes: column('ELAPSED', (program, inputs) => String(Math.floor(lifetimeSeconds(program, inputs)))),
   stat: column('STAT', longState),
   state: column('S', ({ state }) => state),
   s: column('S', ({ state }) => state),
@@ -232,9 +239,7 @@ function refuse(argument: string): never {
   throw new SkepError(
     'INVALID_ARGUMENT',
     `unsupported argument of top: ${JSON.stringify(argument.slice(0, 80))}`,
-    {
-      help: `use -ef, aux, or -o with ${Object.keys(COLUMNS).join(', ')}`,
-    },
+    { help: `use -ef, aux, or -o with ${Object.keys(COLUMNS).join(', ')}` },
   );
 }
 
@@ -253,16 +258,22 @@ function parseColumns(list: string): readonly Column[] {
 
 /**
  * Returns the columns for arguments of ps. Arguments that select processes (`-e`, `-A`, `a`, `x`) have no effect: the
- * list always has the container's processes. Throws INVALID_ARGUMENT, with the supported ones, for unknown arguments.
+ * list always has the container's processes. Throws INVALID_ARGUMENT for unknown arguments.
  */
-export function processColumns(given: readonly string[]): readonly Column[] {
-  const words = given.flatMap((argument) => argument.split(/\s+/)).filter((word) => word !== '');
-  if (words.length > MAX_ARGUMENTS) refuse(words[MAX_ARGUMENTS] ?? '');
+export function processColumns(psArguments: readonly string[]): readonly Column[] {
+  const words = psArguments.flatMap((argument) => argument.split(/\s+/)).filter((word) => word !== '');
+  if (words.length > MAX_ARGUMENTS) {
+    throw new SkepError(
+      'INVALID_ARGUMENT',
+      `top has ${words.length} arguments, more than the ${MAX_ARGUMENTS} allowed`,
+    );
+  }
   if (words.length === 0) return FULL;
   const chosen: Column[] = [];
   let form = BRIEF;
-  for (let place = 0; place < words.length; place++) {
-    const word = words[place] ?? '';
+  for (let index = 0; index < words.length; index++) {
+    const word = words[index] ?? '';
+    // One word can combine letters, and end with the columns: `-eopid,cmd`.
     const match = /^(-?)([aAdefxuw]*)(o?)(.*)$/s.exec(word);
     const [, dash = '', letters = '', wantsColumns = '', rest = ''] = match ?? [];
     if (wantsColumns === '' && rest !== '') refuse(word);
@@ -272,7 +283,7 @@ export function processColumns(given: readonly string[]): readonly Column[] {
       if (dash !== '' && !letters.includes('a')) refuse(word);
       form = USER_ORIENTED;
     }
-    if (wantsColumns !== '') chosen.push(...parseColumns(rest === '' ? (words[++place] ?? '') : rest));
+    if (wantsColumns !== '') chosen.push(...parseColumns(rest === '' ? (words[++index] ?? '') : rest));
   }
   return chosen.length > 0 ? chosen : form;
 }
@@ -288,7 +299,7 @@ export function processTable(
   const processes = all
     .map((facts) => parseProcess(facts, inputs))
     .filter((program) => program !== null)
-    .sort((one, other) => one.facts.pid - other.facts.pid);
+    .sort((left, right) => left.facts.pid - right.facts.pid);
   return {
     titles: columns.map(({ title }) => title),
     processes: processes.map((program) => ({

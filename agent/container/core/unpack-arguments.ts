@@ -19,8 +19,8 @@ export interface ContainerPath {
 
 /** Normalizes a path lexically, as Docker does: `a/../b` is `/b` whatever `a` is. Throws INVALID_ARGUMENT. */
 export function containerPath(text: string): ContainerPath {
-  const refuse = (why: string): never => {
-    throw new SkepError('INVALID_ARGUMENT', `path ${JSON.stringify(text.slice(0, 100))} ${why}`);
+  const refuse = (problem: string): never => {
+    throw new SkepError('INVALID_ARGUMENT', `path ${JSON.stringify(text.slice(0, 100))} ${problem}`);
   };
   if (text === '') refuse('is empty');
   if (text.includes('\0')) refuse('contains a zero byte');
@@ -39,61 +39,56 @@ export function containerPath(text: string): ContainerPath {
   };
 }
 
-interface LowerPlan {
-  /** The option `lowerdir=…` without writable folders. */
-  readonly text: string;
+interface OverlayOptions {
+  /** The option `lowerdir=…`, whose paths are relative to `layersFolder`. */
+  readonly lower: string;
   readonly layersFolder: string;
-  readonly writableText: string;
+  /** All options of a mount with the container's writable folder. */
+  readonly writable: string;
 }
 
-function lowerPlan({ layers, writableFolder }: ContainerOnNode): LowerPlan {
+function overlayOptions({ layers, writableFolder }: ContainerOnNode): OverlayOptions {
   const { mountStep } = planOverlay(layers, writableFolder, { path: writableFolder, isVolatile: false });
-  if (mountStep.kind !== 'overlay') throw new SkepError('INTERNAL', 'an overlay is no mount');
-  const text = mountStep.text ?? '';
-  return {
-    text: text.slice(0, text.lastIndexOf(',upperdir=')),
-    layersFolder: mountStep.other ?? '/',
-    writableText: text,
-  };
+  const writable = mountStep.text ?? '';
+  const lower = writable.slice(0, writable.lastIndexOf(',upperdir='));
+  return { lower, layersFolder: mountStep.other ?? '/', writable };
 }
 
 /** Returns the arguments for the volumes, folders and files that a stopped container would mount. */
 function mountArguments({ spec, volumeFolders, networkFiles }: ContainerOnNode): readonly string[] {
-  const sourceOf = (mount: Mount): string | undefined =>
-    mount.kind === 'bind'
-      ? mount.source
-      : mount.kind === 'volume'
-        ? volumeFolders.get(mount.target)
-        : undefined;
-  const words = spec.mounts.flatMap((mount) => {
+  const sourceOf = (mount: Mount): string | undefined => {
+    if (mount.kind === 'bind') return mount.source;
+    return mount.kind === 'volume' ? volumeFolders.get(mount.target) : undefined;
+  };
+  const mounts = spec.mounts.flatMap((mount) => {
     const source = sourceOf(mount);
-    const below = mount.kind === 'volume' ? (mount.subpath ?? '') : '';
-    return source === undefined ? [] : [[source, below, mount.target, mount.readOnly ? 'ro' : 'rw']];
+    const subpath = mount.kind === 'volume' ? (mount.subpath ?? '') : '';
+    return source === undefined ? [] : [[source, subpath, mount.target, mount.readOnly ? 'ro' : 'rw']];
   });
-  const asked = new Set(spec.mounts.map(({ target }) => target));
+  const mountTargets = new Set(spec.mounts.map(({ target }) => target));
   // Volumes that the image declares.
-  const declared = [...volumeFolders].filter(([target]) => !asked.has(target));
+  const declared = [...volumeFolders].filter(([target]) => !mountTargets.has(target));
   for (const [target, source] of [...declared, ...(networkFiles ?? [])])
-    words.push([source, '', target, 'rw']);
+    mounts.push([source, '', target, 'rw']);
   // Mount deeper targets later.
-  const depth = (word: readonly string[]): number => (word[2] ?? '').split('/').length;
-  const ordered = [...words].sort((one, other) => depth(one) - depth(other)).slice(0, MAX_VOLUMES);
+  const depth = ([, , target = '']: readonly string[]): number => target.split('/').length;
+  const ordered = [...mounts].sort((left, right) => depth(left) - depth(right)).slice(0, MAX_VOLUMES);
   return [String(ordered.length), ...ordered.flat()];
 }
 
 /**
  * Returns the arguments that give the native helper access to a container's files: through the first process while it
- * is running, otherwise through a mount of its own. Reading never touches the folder that a start would use.
+ * is running, otherwise through a separate mount, which is read-only unless the helper `writes`.
  */
 export function accessArguments(container: ContainerOnNode, writes: boolean): readonly string[] {
   const { pid, cgroupPath, writableFolder, spec } = container;
   if (pid > 0) return ['--running', String(pid), cgroupPath];
-  const { text, layersFolder, writableText } = lowerPlan(container);
-  const readable = text.replace(/^lowerdir=/, `lowerdir=${writableFolder}/upper:`);
+  const { lower, layersFolder, writable } = overlayOptions(container);
+  const readable = lower.replace(/^lowerdir=/, `lowerdir=${writableFolder}/upper:`);
   const access = writes && !spec.readOnlyRoot ? 'rw' : 'ro';
   return [
     '--stopped',
-    writes ? writableText : readable,
+    writes ? writable : readable,
     layersFolder,
     writableFolder,
     access,
@@ -101,26 +96,25 @@ export function accessArguments(container: ContainerOnNode, writes: boolean): re
   ];
 }
 
-/** Returns the arguments that create the mount points of volumes in a container that never started. */
+/** Returns the arguments for a mount that only creates the missing mount points. */
 export function mountPointArguments(container: ContainerOnNode): readonly string[] {
   const writable = { ...container, spec: { ...container.spec, readOnlyRoot: false } };
   return [...accessArguments(writable, true), 'nothing'];
 }
 
-/** Returns the arguments that list the changes in a container's upper folder. */
 export function changesArguments(container: ContainerOnNode): readonly string[] {
-  const { text, layersFolder } = lowerPlan(container);
-  const { writableFolder } = container;
-  const lowers = text.slice('lowerdir='.length).split(':');
-  const [only = ''] = lowers;
-  // overlayfs does not accept a single read-only folder.
-  const [options, folder] = lowers.length > 1 ? [text, layersFolder] : ['', `${layersFolder}/${only}`];
-  return ['--changes', `${writableFolder}/upper`, options, folder, writableFolder, String(container.pid)];
+  const { lower, layersFolder } = overlayOptions(container);
+  const { writableFolder, pid } = container;
+  const upper = `${writableFolder}/upper`;
+  const [firstLayer = '', ...otherLayers] = lower.slice('lowerdir='.length).split(':');
+  // overlayfs does not accept a single read-only folder, which needs no mount.
+  const image = otherLayers.length > 0 ? [lower, layersFolder] : ['', `${layersFolder}/${firstLayer}`];
+  return ['--changes', upper, ...image, writableFolder, String(pid)];
 }
 
 /** Returns the mount points of a container's start, without a leading slash. */
 export function mountPointsOf({ spec }: Pick<ContainerOnNode, 'spec'>): readonly string[] {
-  const always = ['proc', 'sys', 'dev', 'etc/hosts', 'etc/hostname', 'etc/resolv.conf'];
-  const own = spec.mounts.map(({ target }) => containerPath(target).path.slice(1));
-  return [...new Set([...always, ...own])];
+  const defaults = ['proc', 'sys', 'dev', 'etc/hosts', 'etc/hostname', 'etc/resolv.conf'];
+  const targets = spec.mounts.map(({ target }) => containerPath(target).path.slice(1));
+  return [...new Set([...defaults, ...targets])];
 }

@@ -24,11 +24,10 @@ export interface UsageTexts {
   readonly pids: string;
   /** blkio.throttle.io_service_bytes_recursive or io.stat. */
   readonly blocks: string;
-  /** Traffic of its links; none on the node's own network. */
+  /** Traffic of the container's links; 0 when it uses the node's network. */
   readonly network: NetworkBytes;
 }
 
-/** The values of a container's usage files at one moment. */
 export type Measured = Omit<ContainerUsage, 'id' | 'name' | 'sampledAtMs' | 'cpuRatio' | 'memory'>;
 
 export const NO_USAGE: Measured = {
@@ -42,7 +41,6 @@ export const NO_USAGE: Measured = {
   processes: 0,
 };
 
-/** The values of a sample for comparison with the next one. */
 export interface UsageSample {
   readonly sampledAtMs: number;
   readonly cpuTimeMs: number;
@@ -86,16 +84,15 @@ function count(text: string | undefined): number {
 /** More than the digits of the kernel's largest number. */
 const NUMBER_LENGTH = 24;
 
-/** Returns the value of a `name value` line. */
-function lineOf(text: string, name: string): number {
+/** Returns the number in the line `name number`; 0 when there is no line with this name. */
+function statOf(text: string, name: string): number {
   const isFirst = text.startsWith(`${name} `);
   const start = isFirst ? 0 : text.indexOf(`\n${name} `) + 1;
   if (start === 0 && !isFirst) return 0;
-  const value = start + name.length + 1;
-  return count(text.slice(value, value + NUMBER_LENGTH));
+  const numberStart = start + name.length + 1;
+  return count(text.slice(numberStart, numberStart + NUMBER_LENGTH));
 }
 
-/** Returns the node's memory from the text of /proc/meminfo. */
 export function parseMemoryTotal(text: string): number {
   return count(/^MemTotal:\s+(\d+) kB$/m.exec(text)?.[1]) * KIB;
 }
@@ -118,7 +115,8 @@ export function parseLinks(text: string): ReadonlyMap<string, NetworkBytes> {
 }
 
 export function parseNetworkBytes(text: string): NetworkBytes {
-  let [receivedBytes, sentBytes] = [0, 0];
+  let receivedBytes = 0;
+  let sentBytes = 0;
   for (const link of parseLinks(text).values()) {
     receivedBytes += link.receivedBytes;
     sentBytes += link.sentBytes;
@@ -128,7 +126,7 @@ export function parseNetworkBytes(text: string): NetworkBytes {
 
 /** Returns the number of processes killed at the limit, from memory.oom_control or memory.events. */
 export function parseOomKills(text: string): number {
-  return lineOf(text, 'oom_kill');
+  return statOf(text, 'oom_kill');
 }
 
 function parseBlocks(
@@ -144,21 +142,20 @@ function parseBlocks(
 
 /** Parses the usage. Like Docker, excludes inactive file cache and caps the memory limit at the node's memory. */
 export function parseUsage(texts: UsageTexts, nodeMemoryBytes: number): Measured {
-  const { version } = texts;
-  const isFirst = version === 1;
-  const cache = lineOf(texts.memoryStat, isFirst ? 'total_inactive_file' : 'inactive_file');
+  const isVersion1 = texts.version === 1;
+  const cache = statOf(texts.memoryStat, isVersion1 ? 'total_inactive_file' : 'inactive_file');
   const used = count(texts.memory);
-  const limit = isFirst
-    ? lineOf(texts.memoryStat, 'hierarchical_memory_limit') || nodeMemoryBytes
+  const limit = isVersion1
+    ? statOf(texts.memoryStat, 'hierarchical_memory_limit') || nodeMemoryBytes
     : Number.parseInt(texts.memoryLimit, 10);
   return {
-    cpuTimeMs: isFirst
+    cpuTimeMs: isVersion1
       ? count(texts.cpu) / NANOSECONDS_PER_MS
-      : lineOf(texts.cpu, 'usage_usec') / MICROSECONDS_PER_MS,
+      : statOf(texts.cpu, 'usage_usec') / MICROSECONDS_PER_MS,
     memoryBytes: cache < used ? used - cache : used,
     memoryLimitBytes: Number.isNaN(limit) ? nodeMemoryBytes : Math.min(limit, nodeMemoryBytes),
     ...texts.network,
-    ...parseBlocks(version, texts.blocks),
+    ...parseBlocks(texts.version, texts.blocks),
     processes: count(texts.pids),
   };
 }

@@ -1,20 +1,20 @@
 import { HEADER_BYTES, NO_ERROR, NO_SUCH_NAME, type Query, readResponse, uint32 } from './message.ts';
 
-/** The largest cache and the largest answer in it. The oldest answers are evicted first. */
+/** The largest number of cached answers, and the largest size of each. The oldest answers are evicted first. */
 const MAX_ENTRIES = 1_000;
-const MAX_KEPT_BYTES = 4_096;
+const MAX_ANSWER_BYTES = 4_096;
 /** An upper bound for every TTL. */
-const MAX_KEPT_MS = 30_000;
+const MAX_CACHE_MS = 30_000;
 /** An upper bound for the TTL of negative answers. */
 const MAX_NEGATIVE_MS = 5_000;
 /** Flags of a query that change its answer: opcode, AA, RD, AD and CD. */
-const ASKED_FLAGS = 0x7d30;
+const QUERY_FLAGS = 0x7d30;
 const ID_BYTES = 2;
 
 interface Entry {
   readonly response: Uint8Array;
   readonly ttlOffsets: readonly number[];
-  readonly keptAtMs: number;
+  readonly cachedAtMs: number;
   readonly expiresAtMs: number;
 }
 
@@ -33,17 +33,18 @@ export function createAnswerCache(): AnswerCache {
     find: (key, query, nowMs) => {
       const entry = entries.get(key);
       if (entry === undefined) return null;
-      if (entry.expiresAtMs > nowMs) return aged(readdress(entry.response, query), entry, nowMs);
+      if (entry.expiresAtMs > nowMs)
+        return withReducedTtls(asResponseTo(entry.response, query), entry, nowMs);
       entries.delete(key);
       return null;
     },
     keep: (key, response, nowMs) => {
       const facts = readResponse(response);
-      const lifetimeMs = keepingTimeMs(response);
-      if (facts === null || lifetimeMs <= 0 || response.length > MAX_KEPT_BYTES) return;
+      const lifetimeMs = cacheTimeMs(response);
+      if (facts === null || lifetimeMs <= 0 || response.length > MAX_ANSWER_BYTES) return;
       entries.delete(key);
       const { ttlOffsets } = facts;
-      entries.set(key, { response, ttlOffsets, keptAtMs: nowMs, expiresAtMs: nowMs + lifetimeMs });
+      entries.set(key, { response, ttlOffsets, cachedAtMs: nowMs, expiresAtMs: nowMs + lifetimeMs });
       const oldest = entries.keys().next();
       if (entries.size > MAX_ENTRIES && !oldest.done) entries.delete(oldest.value);
     },
@@ -57,26 +58,26 @@ export function createAnswerCache(): AnswerCache {
  */
 export function cacheKey(query: Query): string | null {
   if (query.edns?.hasOptions || (query.edns?.version ?? 0) > 0) return null;
-  const edns = query.edns === null ? '-' : query.edns.wantsSignatures ? 'signed' : 'plain';
-  return `${query.flags & ASKED_FLAGS} ${edns} ${query.class} ${query.type} ${query.name.toLowerCase()}`;
+  const { edns } = query;
+  const ednsKey = edns === null ? 'none' : `signatures=${edns.wantsSignatures}`;
+  return `${query.flags & QUERY_FLAGS} ${ednsKey} ${query.class} ${query.type} ${query.name.toLowerCase()}`;
 }
 
 /**
  * Returns how long a response may be cached: an answer for its lowest TTL, a negative answer for the time in the zone's
  * SOA record (RFC 2308). Errors, truncated responses and negative answers without an SOA record are not cached.
  */
-export function keepingTimeMs(response: Uint8Array): number {
+export function cacheTimeMs(response: Uint8Array): number {
   const facts = readResponse(response);
   if (facts === null || facts.isTruncated) return 0;
   const isPositive = facts.code === NO_ERROR && facts.answers > 0;
-  if (isPositive) return Math.min(MAX_KEPT_MS, (facts.lowestTtl ?? 0) * 1_000);
+  if (isPositive) return Math.min(MAX_CACHE_MS, (facts.lowestTtl ?? 0) * 1_000);
   if (facts.code !== NO_ERROR && facts.code !== NO_SUCH_NAME) return 0;
   // TTLs of CNAME records in front of a negative answer count too.
   return Math.min(MAX_NEGATIVE_MS, (facts.negativeTtl ?? 0) * 1_000, (facts.lowestTtl ?? 0) * 1_000);
 }
 
-/** Copies a response for another query with the same question. */
-function readdress(response: Uint8Array, query: Query): Uint8Array {
+function asResponseTo(response: Uint8Array, query: Query): Uint8Array {
   const copy = Uint8Array.from(response);
   copy.set(query.bytes.subarray(0, ID_BYTES), 0);
   // Some servers refuse a query without repeating its question.
@@ -85,8 +86,8 @@ function readdress(response: Uint8Array, query: Query): Uint8Array {
   return copy;
 }
 
-function aged(response: Uint8Array, entry: Entry, nowMs: number): Uint8Array {
-  const seconds = Math.floor(Math.max(0, nowMs - entry.keptAtMs) / 1_000);
+function withReducedTtls(response: Uint8Array, entry: Entry, nowMs: number): Uint8Array {
+  const seconds = Math.floor(Math.max(0, nowMs - entry.cachedAtMs) / 1_000);
   const view = new DataView(response.buffer, response.byteOffset, response.byteLength);
   for (const offset of entry.ttlOffsets)
     view.setUint32(offset, Math.max(0, uint32(response, offset) - seconds));

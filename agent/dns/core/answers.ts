@@ -3,7 +3,7 @@ import { formatAddress, formatAddress6, parseAddress } from '../../../lib/networ
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
 import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
 
-/** In seconds. A VIP outlives its tasks; the address of a task may be gone a second later. */
+/** A VIP outlives its tasks, but the address of a task may be gone a second later. */
 export const VIP_TTL_SECONDS = 5;
 export const TASK_TTL_SECONDS = 1;
 
@@ -27,7 +27,7 @@ export interface DnsQuestion {
   readonly name: string;
   readonly type: number;
   /** The IPv4 address of the client. It can resolve the names of its own networks. */
-  readonly asker: string;
+  readonly client: string;
   /** Rotates lists of tasks, so that clients that always take the first address are spread. */
   readonly rotation: number;
 }
@@ -35,9 +35,9 @@ export interface DnsQuestion {
 /** The names that one client can resolve. */
 interface Scope {
   readonly index: NetworkStateIndex;
-  /** The client's networks in its own order, except the ingress network, which has no names. */
+  /** The client's networks in the order of its attachments, except the ingress network, which has no names. */
   readonly networks: readonly IndexedNetwork[];
-  readonly asker: string;
+  readonly client: string;
   readonly rotation: number;
   /** The name as the client spelled it. */
   readonly asked: string;
@@ -60,13 +60,13 @@ interface NamedAddresses {
  * unless it cannot exist elsewhere or the client has no access to other networks.
  */
 export function answerQuestion(index: NetworkStateIndex, question: DnsQuestion): Answer {
-  const attached = networksOf(index, question.asker);
+  const attached = networksOf(index, question.client);
   const networks = attached.filter(({ item }) => !item.ingress);
-  const { asker, rotation } = question;
-  const scope = { index, networks, asker, rotation, asked: question.name };
+  const { client, rotation } = question;
+  const scope = { index, networks, client, rotation, asked: question.name };
   const name = question.name.toLowerCase();
   const answer = answerWithin(scope, name, question.type);
-  return answer.kind === 'forward' && isKeptIn(index, question.asker, attached)
+  return answer.kind === 'forward' && isIsolated(index, question.client, attached)
     ? { kind: 'no-such-name' }
     : answer;
 }
@@ -79,27 +79,32 @@ function answerWithin(scope: Scope, name: string, type: number): Answer {
   if (scope.networks.length === 0) return { kind: 'forward' };
   const found = addressesOfName(scope, name) ?? scopedAddresses(scope, name);
   if (found !== null) return { kind: 'records', records: recordsOf(found, type) };
-  return belongsHere(scope, name) ? { kind: 'no-such-name' } : { kind: 'forward' };
+  return isClusterName(scope, name) ? { kind: 'no-such-name' } : { kind: 'forward' };
 }
 
 /** Resolves a link: a container's own name for another container in a shared network. */
-function linkedAddresses({ index, asker }: Scope, name: string): NamedAddresses | null {
-  for (const owner of index.owners.get(asker) ?? []) {
+function linkedAddresses({ index, client }: Scope, name: string): NamedAddresses | null {
+  for (const owner of index.owners.get(client) ?? []) {
     if (owner.kind !== 'backend') continue;
-    const links = (owner.links ?? []).map((link) => link.toLowerCase().split(':'));
-    const targets = links.flatMap(([target = '', alias]) => (alias === name ? [target] : []));
-    const others = targets.flatMap((target) => index.backends.get(target) ?? []);
-    const addresses = owner.attachments.flatMap(({ networkId }) =>
-      others.flatMap(({ attachments }) => attachments.filter((place) => place.networkId === networkId)),
+    const linked = linkTargets(owner, name).flatMap((target) => index.backends.get(target) ?? []);
+    const candidates = linked.flatMap(({ attachments }) => attachments);
+    const addresses = owner.attachments.flatMap((own) =>
+      candidates.filter(({ networkId }) => networkId === own.networkId),
     );
     if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
   }
   return null;
 }
 
+/** Returns the containers that a container has linked under this alias. Its links have the form `NAME:ALIAS`. */
+function linkTargets({ links = [] }: BackendItem, alias: string): readonly string[] {
+  const pairs = links.map((link) => link.toLowerCase().split(':'));
+  return pairs.filter((pair) => pair[1] === alias).map(([target = '']) => target);
+}
+
 /** Returns the networks of the task with this address. */
-function networksOf(index: NetworkStateIndex, asker: string): readonly IndexedNetwork[] {
-  for (const owner of index.owners.get(asker) ?? []) {
+function networksOf(index: NetworkStateIndex, client: string): readonly IndexedNetwork[] {
+  for (const owner of index.owners.get(client) ?? []) {
     if (owner.kind !== 'backend') continue;
     return owner.attachments.flatMap(({ networkId }) => index.networks.get(networkId) ?? []);
   }
@@ -107,12 +112,12 @@ function networksOf(index: NetworkStateIndex, asker: string): readonly IndexedNe
 }
 
 /**
- * Reports whether the client has only internal networks. Its questions are not forwarded, because DNS would be a way
- * out. A task whose attachments are not in the network state yet is judged by its address.
+ * Reports whether the client has only internal networks. Its questions are not forwarded, because it could send data
+ * out with them. A task whose attachments are not in the network state yet is judged by its address.
  */
-function isKeptIn(index: NetworkStateIndex, asker: string, attached: readonly IndexedNetwork[]): boolean {
+function isIsolated(index: NetworkStateIndex, client: string, attached: readonly IndexedNetwork[]): boolean {
   if (attached.length > 0) return attached.every(({ item }) => item.internal);
-  return networkOfAddress(index, asker)?.item.internal ?? false;
+  return networkOfAddress(index, client)?.item.internal ?? false;
 }
 
 /**
@@ -120,7 +125,7 @@ function isKeptIn(index: NetworkStateIndex, asker: string, attached: readonly In
  * service, after `tasks.`) and contains a `_`, as names of stacks do and top-level domains do not. Other network names,
  * such as `dev`, may also be domains.
  */
-function belongsHere(scope: Scope, name: string): boolean {
+function isClusterName(scope: Scope, name: string): boolean {
   const last = name.slice(name.lastIndexOf('.') + 1);
   if (!last.includes('_') || last.length === name.length) return false;
   return name === `${TASKS_PREFIX}${last}` || scope.networks.some((network) => network.name === last);
@@ -155,8 +160,9 @@ function addressesOfName(scope: Scope, name: string): NamedAddresses | null {
     const tasks = tasksOfName(scope, name.slice(TASKS_PREFIX.length));
     if (tasks !== null) return tasks;
   }
-  for (const backend of likelyFirst(scope, scope.index.backends.get(name), ({ taskName }) => taskName)) {
-    const addresses = placesIn(scope, backend.attachments);
+  const backends = sameSpellingFirst(scope, scope.index.backends.get(name), ({ taskName }) => taskName);
+  for (const backend of backends) {
+    const addresses = inClientNetworks(scope, backend.attachments);
     if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
   }
   return aliasAddresses(scope, name);
@@ -169,9 +175,9 @@ function tasksOfName(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
     const services = servicesWithAlias(network, scope.index, name);
     if (services.length === 0) continue;
-    const only = { ...scope, networks: [network] };
+    const networkScope = { ...scope, networks: [network] };
     return {
-      addresses: services.flatMap((id) => readyTasks(only, id).addresses),
+      addresses: services.flatMap((id) => readyTasks(networkScope, id).addresses),
       ttl: TASK_TTL_SECONDS,
     };
   }
@@ -187,28 +193,27 @@ function servicesWithAlias(
 }
 
 /** Puts names with the spelling of the question first. Names of containers may differ only in letter case. */
-function likelyFirst<Item>(
+function sameSpellingFirst<Item>(
   { asked }: Scope,
   items: readonly Item[] = [],
   nameOf: (item: Item) => string,
 ): readonly Item[] {
-  const isMeant = (item: Item): boolean => asked.includes(nameOf(item));
-  return items.length < 2 ? items : [...items.filter(isMeant), ...items.filter((item) => !isMeant(item))];
+  const isNamed = (item: Item): boolean => asked.includes(nameOf(item));
+  return items.length < 2 ? items : [...items.filter(isNamed), ...items.filter((item) => !isNamed(item))];
 }
 
-/** Finds a service in one of the client's networks. */
 function serviceNamed(scope: Scope, name: string): BalancerItem | null {
-  for (const service of likelyFirst(scope, scope.index.services.get(name), (item) => item.name)) {
-    if (placesIn(scope, service.vips).length > 0) return service;
+  for (const service of sameSpellingFirst(scope, scope.index.services.get(name), (item) => item.name)) {
+    if (inClientNetworks(scope, service.vips).length > 0) return service;
     for (const task of scope.index.tasks.get(service.id)?.values() ?? []) {
-      if (placesIn(scope, task.attachments).length > 0) return service;
+      if (inClientNetworks(scope, task.attachments).length > 0) return service;
     }
   }
   return null;
 }
 
 function serviceAddresses(scope: Scope, service: BalancerItem): NamedAddresses {
-  const addresses = service.mode === 'vip' ? placesIn(scope, service.vips) : [];
+  const addresses = service.mode === 'vip' ? inClientNetworks(scope, service.vips) : [];
   return addresses.length > 0 ? { addresses, ttl: VIP_TTL_SECONDS } : readyTasks(scope, service.id);
 }
 
@@ -220,25 +225,25 @@ function readyTasks(scope: Scope, serviceId: string): NamedAddresses {
 function readyAddresses(scope: Scope, backends: Iterable<BackendItem>): readonly NamedAddress[] {
   const addresses: NamedAddress[] = [];
   for (const backend of backends) {
-    if (backend.ready) addresses.push(...placesIn(scope, backend.attachments));
+    if (backend.ready) addresses.push(...inClientNetworks(scope, backend.attachments));
   }
   const start = addresses.length === 0 ? 0 : scope.rotation % addresses.length;
   return [...addresses.slice(start), ...addresses.slice(0, start)];
 }
 
-/** Resolves an alias: that of a task stands for its whole service in the network, other aliases for one container. */
+/** The alias of a task means its whole service, and any other alias means one container. */
 function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
-    const only = { ...scope, networks: [network] };
+    const networkScope = { ...scope, networks: [network] };
     const services = servicesWithAlias(network, scope.index, name);
-    const containers = scope.index.namedAlone.get(aliasKey(network.item.id, name)) ?? [];
+    const containers = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
     if (services.length === 0 && containers.length === 0) continue;
     const found = services.map((id): NamedAddresses => {
       const service = scope.index.servicesById.get(id);
-      return service === undefined ? readyTasks(only, id) : serviceAddresses(only, service);
+      return service === undefined ? readyTasks(networkScope, id) : serviceAddresses(networkScope, service);
     });
     if (containers.length > 0) {
-      found.push({ addresses: readyAddresses(only, containers), ttl: TASK_TTL_SECONDS });
+      found.push({ addresses: readyAddresses(networkScope, containers), ttl: TASK_TTL_SECONDS });
     }
     return {
       addresses: found.flatMap(({ addresses }) => addresses),
@@ -248,18 +253,15 @@ function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
   return null;
 }
 
-/** Returns the places in the client's networks, in the order of those networks. */
-function placesIn<T extends { readonly networkId: string }>(
+/** Returns the attachments or VIPs that are in the client's networks, in the order of these networks. */
+function inClientNetworks<T extends { readonly networkId: string }>(
   scope: Scope,
-  places: readonly T[],
+  candidates: readonly T[],
 ): readonly T[] {
-  return scope.networks.flatMap(({ item }) => places.filter(({ networkId }) => networkId === item.id));
+  return scope.networks.flatMap(({ item }) => candidates.filter(({ networkId }) => networkId === item.id));
 }
 
-/**
- * Answers a reverse lookup for tasks and services in the client's networks. Other overlay addresses have no names, and
- * are not forwarded.
- */
+/** Overlay addresses without a task or service in the client's networks have no name, and are not forwarded. */
 function answerReverse(scope: Scope, address: string, type: number): Answer {
   const target = nameOfAddress(scope, address);
   if (target === null) {
@@ -271,9 +273,11 @@ function answerReverse(scope: Scope, address: string, type: number): Answer {
 
 function nameOfAddress(scope: Scope, address: string): string | null {
   for (const owner of scope.index.owners.get(address) ?? []) {
-    const places = owner.kind === 'backend' ? owner.attachments : owner.vips;
-    const place = placesIn(scope, places).find((one) => one.address === address || one.address6 === address);
-    const network = place && scope.index.networks.get(place.networkId);
+    const candidates = owner.kind === 'backend' ? owner.attachments : owner.vips;
+    const match = inClientNetworks(scope, candidates).find((candidate) =>
+      [candidate.address, candidate.address6].includes(address),
+    );
+    const network = match && scope.index.networks.get(match.networkId);
     if (network === undefined) continue;
     return `${owner.kind === 'backend' ? owner.taskName : owner.name}.${network.item.name}`;
   }
@@ -282,10 +286,10 @@ function nameOfAddress(scope: Scope, address: string): string | null {
 
 const SUFFIX = '.in-addr.arpa';
 const SUFFIX6 = '.ip6.arpa';
-/** Four bits each. */
+/** The number of labels before `SUFFIX6`. Each contains four bits of the address. */
 const LABELS6 = 32;
 
-/** The address that a name of the reverse tree, in lower case, stands for; null for all other names. */
+/** Returns the address in a name such as `2.1.0.10.in-addr.arpa`, in lower case; null for all other names. */
 function addressOfReverseName(name: string): string | null {
   if (name.endsWith(SUFFIX)) {
     const value = parseAddress(name.slice(0, -SUFFIX.length).split('.').reverse().join('.'));

@@ -1,4 +1,4 @@
-/** Record types with a meaning here (RFC 1035, 1995, 3596 and 6891). */
+/** The record types that the server distinguishes (RFC 1035, 1995, 3596 and 6891). */
 export const TYPE_A = 1;
 export const TYPE_SOA = 6;
 export const TYPE_PTR = 12;
@@ -36,7 +36,6 @@ export interface Edns {
   readonly hasOptions: boolean;
 }
 
-/** The parts of a query that its answer depends on. */
 export interface Query {
   readonly bytes: Uint8Array;
   readonly id: number;
@@ -52,7 +51,6 @@ export interface Query {
   readonly edns: Edns | null;
 }
 
-/** The position of a record in a message. */
 interface WireRecord {
   readonly type: number;
   readonly class: number;
@@ -127,10 +125,7 @@ function readPlainName(bytes: Uint8Array, start: number): { text: string; end: n
   }
 }
 
-/**
- * Returns the offset after a name. A compression pointer ends the name and is not followed, so pointers cannot form a
- * loop. Null means that it is malformed.
- */
+/** A compression pointer ends the name and is not followed, so pointers cannot form a loop. */
 function skipName(bytes: Uint8Array, start: number): number | null {
   let offset = start;
   for (;;) {
@@ -148,9 +143,9 @@ function readRecords(bytes: Uint8Array, start: number): readonly WireRecord[] | 
   const records: WireRecord[] = [];
   let offset = start;
   const sections = ['answer', 'authority', 'additional'] as const;
-  for (const [place, section] of sections.entries()) {
+  for (const [index, section] of sections.entries()) {
     // A count that is too large soon reaches the end of the message.
-    for (let left = uint16(bytes, 6 + 2 * place); left > 0; left--) {
+    for (let left = uint16(bytes, 6 + 2 * index); left > 0; left--) {
       const name = skipName(bytes, offset);
       if (name === null || name + RECORD_TAIL_BYTES > bytes.length) return null;
       const dataOffset = name + RECORD_TAIL_BYTES;
@@ -176,11 +171,10 @@ export interface ResponseFacts {
   readonly code: number;
   readonly isTruncated: boolean;
   readonly answers: number;
-  /** The lowest TTL in seconds, without EDNS records; null without records. */
+  /** The lowest TTL in seconds, ignoring EDNS records; null when there are no other records. */
   readonly lowestTtl: number | null;
-  /** The lower of the TTL and the minimum of the zone's SOA record (RFC 2308, 5); null without an SOA record. */
+  /** The lower of the TTL and the minimum in the zone's SOA record (RFC 2308, 5); null when there is no such record. */
   readonly negativeTtl: number | null;
-  /** Offsets of the TTLs in the message. */
   readonly ttlOffsets: readonly number[];
 }
 
@@ -216,10 +210,7 @@ function endOfQuestions(bytes: Uint8Array): number | null {
   return name === null || name + QUESTION_TAIL_BYTES > bytes.length ? null : name + QUESTION_TAIL_BYTES;
 }
 
-/**
- * Reports whether a message answers the query: it has the same ID and, in any letter case, the same question. Servers
- * that refuse or fail may omit the question.
- */
+/** The question may differ in letter case, and servers that refuse or fail may omit it. */
 export function isResponseTo(message: Uint8Array, query: Query, id: number): boolean {
   if (message.length < HEADER_BYTES || uint16(message, 0) !== id) return false;
   const flags = uint16(message, 2);
@@ -234,7 +225,7 @@ export function isResponseTo(message: Uint8Array, query: Query, id: number): boo
   return uint32(message, nameEnd) === uint32(query.bytes, nameEnd);
 }
 
-/** Changes letters only. The length of a label is never a letter. */
+/** Changes only letters. The length bytes of labels stay, because they are smaller than any letter. */
 function lowerCase(byte: number): number {
   return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }

@@ -28,7 +28,7 @@ export interface NetworkStateIndex {
   /** Service IDs for an alias, by `aliasKey`, with the number of tasks that have it. */
   readonly aliasServices: ReadonlyMap<string, ReadonlyMap<string, number>>;
   /** Tasks and containers by host name, and standalone containers by alias, both by `aliasKey`. */
-  readonly namedAlone: ReadonlyMap<string, readonly BackendItem[]>;
+  readonly singleContainers: ReadonlyMap<string, readonly BackendItem[]>;
   /** Owners by IPv4 or IPv6 address, as the network state writes it. */
   readonly owners: ReadonlyMap<string, readonly AddressOwner[]>;
 }
@@ -48,7 +48,7 @@ interface MutableIndex {
   readonly tasks: Map<string, Map<string, BackendItem>>;
   readonly backends: Multimap<string, BackendItem>;
   readonly aliasServices: Map<string, Map<string, number>>;
-  readonly namedAlone: Multimap<string, BackendItem>;
+  readonly singleContainers: Multimap<string, BackendItem>;
   readonly owners: Multimap<string, AddressOwner>;
 }
 
@@ -56,10 +56,7 @@ export function aliasKey(networkId: string, alias: string): string {
   return `${networkId} ${alias}`;
 }
 
-/**
- * Creates a function that indexes network states. Successive states share most items, so only changes cost time. An
- * index is valid until the next call.
- */
+/** Successive states share most items, so only changes cost time. An index is valid until the next call. */
 export function createNetworkStateIndexer(): (networkState: NetworkState) => NetworkStateIndex {
   const index = emptyIndex();
   let known: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
@@ -71,16 +68,15 @@ export function createNetworkStateIndexer(): (networkState: NetworkState) => Net
     const balancers = listDifference(known.balancers, networkState.balancers);
     const backends = listDifference(known.backends, networkState.backends);
     // Removed items free their names and addresses for new ones.
-    for (const item of balancers.gone) removeBalancer(index, item);
-    for (const item of backends.gone) removeBackend(index, item);
-    for (const item of balancers.come) addBalancer(index, item);
-    for (const item of backends.come) addBackend(index, item);
+    for (const item of balancers.removed) removeBalancer(index, item);
+    for (const item of backends.removed) removeBackend(index, item);
+    for (const item of balancers.added) addBalancer(index, item);
+    for (const item of backends.added) addBackend(index, item);
     known = networkState;
     return index;
   };
 }
 
-/** Returns the network of an address; null for addresses outside all networks. */
 export function networkOfAddress(index: NetworkStateIndex, address: string): IndexedNetwork | null {
   const value = parseAddress(address);
   const value6 = value === undefined ? parseAddress6(address) : undefined;
@@ -102,7 +98,7 @@ function emptyIndex(): MutableIndex {
     tasks: new Map(),
     backends: new Map(),
     aliasServices: new Map(),
-    namedAlone: new Map(),
+    singleContainers: new Map(),
     owners: new Map(),
   };
 }
@@ -135,7 +131,7 @@ function addBackend(index: MutableIndex, item: BackendItem): void {
   index.tasks.set(item.serviceId, tasks.set(item.id, item));
   for (const name of namesOf(item)) addValue(index.backends, name, item);
   for (const address of addressesOf(item.attachments)) addValue(index.owners, address, item);
-  for (const key of ownKeysOf(item)) addValue(index.namedAlone, key, item);
+  for (const key of ownKeysOf(item)) addValue(index.singleContainers, key, item);
   for (const key of serviceKeysOf(item)) {
     const services = index.aliasServices.get(key) ?? new Map<string, number>();
     index.aliasServices.set(key, services.set(item.serviceId, (services.get(item.serviceId) ?? 0) + 1));
@@ -148,14 +144,14 @@ function removeBackend(index: MutableIndex, item: BackendItem): void {
   if (tasks?.size === 0) index.tasks.delete(item.serviceId);
   for (const name of namesOf(item)) removeValue(index.backends, name, item);
   for (const address of addressesOf(item.attachments)) removeValue(index.owners, address, item);
-  for (const key of ownKeysOf(item)) removeValue(index.namedAlone, key, item);
-  for (const key of serviceKeysOf(item)) takeService(index.aliasServices, key, item.serviceId);
+  for (const key of ownKeysOf(item)) removeValue(index.singleContainers, key, item);
+  for (const key of serviceKeysOf(item)) removeAliasService(index.aliasServices, key, item.serviceId);
 }
 
-function takeService(aliases: Map<string, Map<string, number>>, key: string, serviceId: string): void {
+function removeAliasService(aliases: Map<string, Map<string, number>>, key: string, serviceId: string): void {
   const services = aliases.get(key);
-  const left = (services?.get(serviceId) ?? 0) - 1;
-  if (left > 0) services?.set(serviceId, left);
+  const remaining = (services?.get(serviceId) ?? 0) - 1;
+  if (remaining > 0) services?.set(serviceId, remaining);
   else services?.delete(serviceId);
   if (services?.size === 0) aliases.delete(key);
 }
@@ -187,9 +183,9 @@ function keysOf(
 }
 
 function addressesOf(
-  places: readonly { readonly address: string; readonly address6?: string }[],
+  holders: readonly { readonly address: string; readonly address6?: string }[],
 ): ReadonlySet<string> {
   return new Set(
-    places.flatMap(({ address, address6 }) => (address6 === undefined ? [address] : [address, address6])),
+    holders.flatMap(({ address, address6 }) => (address6 === undefined ? [address] : [address, address6])),
   );
 }

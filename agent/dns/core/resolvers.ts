@@ -12,10 +12,7 @@ const DNS_PORT = 53;
 /** The default of resolv.conf(5) when it names no server. */
 const OWN_SERVER = '127.0.0.1';
 
-/**
- * Reads at most three name servers of a resolv.conf, in order. `exclude` is the server's own address, which would cause
- * a loop.
- */
+/** Returns at most three resolvers. `exclude` is the server's own address, which would cause a loop. */
 export function parseResolvers(resolvConf: string, exclude: string): readonly Resolver[] {
   const named = namedServers(resolvConf);
   return resolversAt(named.length === 0 ? [OWN_SERVER] : named, exclude);
@@ -51,7 +48,7 @@ function isAddress(text: string): boolean {
 
 /** A resolver that did not answer is tried last for this long. */
 export const AVOIDED_MS = 30_000;
-/** The largest number of resolvers that are remembered. A node has three, and tasks may have others. */
+/** A node has three resolvers, and tasks may have others. */
 const MAX_REMEMBERED = 256;
 
 /** The end of the time for which each resolver is avoided, by `resolverKey`. */
@@ -68,10 +65,10 @@ export function orderResolvers(
   nowMs: number,
 ): readonly Resolver[] {
   const isAvoided = (resolver: Resolver) => (avoided.get(resolverKey(resolver)) ?? 0) > nowMs;
-  return [...resolvers.filter((one) => !isAvoided(one)), ...resolvers.filter(isAvoided)];
+  return [...resolvers.filter((resolver) => !isAvoided(resolver)), ...resolvers.filter(isAvoided)];
 }
 
-/** Updates the avoided resolvers after an attempt. */
+/** Returns the resolvers to avoid after `resolver` has answered a query or not. */
 export function afterAttempt(
   avoided: Avoided,
   resolver: Resolver,

@@ -1,4 +1,4 @@
-import { bytesOfAddress, parseAddress, parseAddress6 } from '../../../lib/network/ip-address.ts';
+import { tryAddressBytes } from '../../network/core/address.ts';
 import type { Answer, AnswerRecord } from './answers.ts';
 import {
   CLASS_IN,
@@ -40,11 +40,10 @@ const EDNS_BYTES = 11;
 /** The upper half of the extended code 16, BADVERS. The lower half is in the header. */
 const BAD_VERSION_UPPER = 1;
 
-/** Returns the largest response that the client accepts. */
 export function responseLimit(query: Query, transport: Transport): number {
   if (transport === 'tcp') return MAX_MESSAGE_BYTES;
-  const asked = query.edns?.udpPayloadBytes ?? PLAIN_UDP_BYTES;
-  return Math.max(PLAIN_UDP_BYTES, Math.min(MAX_UDP_BYTES, asked));
+  const clientBytes = query.edns?.udpPayloadBytes ?? PLAIN_UDP_BYTES;
+  return Math.max(PLAIN_UDP_BYTES, Math.min(MAX_UDP_BYTES, clientBytes));
 }
 
 /** Builds the response to a query from the network state. Records that do not fit are omitted, and TC is set. */
@@ -72,17 +71,16 @@ export function buildResponse(
   return assemble(query, AUTHORITATIVE_FLAGS, fitting, fitting.length === 0 ? [negativeRecord()] : []);
 }
 
-/** A response without records. */
 export function buildFailure(query: Query, code: number): Uint8Array {
   return assemble(query, RESPONSE_FLAG | code, [], []);
 }
 
-/** An empty response that sends the asker to TCP. */
+/** An empty response that sends the client to TCP. */
 export function buildTruncated(query: Query): Uint8Array {
   return assemble(query, RESPONSE_FLAG | TRUNCATED_FLAG, [], []);
 }
 
-/** The response to what has a readable header only. */
+/** Builds the response to a message of which only the header is readable. */
 export function buildHeaderFailure(bytes: Uint8Array, code: number): Uint8Array {
   const response = new Uint8Array(HEADER_BYTES);
   response.set(bytes.subarray(0, 2));
@@ -97,7 +95,7 @@ function assemble(
   authorities: readonly Uint8Array[],
 ): Uint8Array {
   const edns = query.edns === null ? [] : [ednsRecord(query.edns.version > 0, query.edns.wantsSignatures)];
-  // A Buffer's slice would be the query itself.
+  // Copied, because the slice of a Buffer shares the memory of the query.
   const head = Uint8Array.from(query.bytes.subarray(0, query.questionEnd));
   setUint16(head, 2, flags | RECURSION_AVAILABLE | (query.flags & REPEATED_FLAGS));
   setUint16(head, 4, 1);
@@ -110,9 +108,9 @@ function assemble(
 function recordBytes(record: AnswerRecord): Uint8Array | null {
   switch (record.type) {
     case 'A':
-      return withHead(TYPE_A, record.ttl, ipv4Data(record.address));
+      return withHead(TYPE_A, record.ttl, tryAddressBytes(record.address));
     case 'AAAA':
-      return withHead(TYPE_AAAA, record.ttl, ipv6Data(record.address));
+      return withHead(TYPE_AAAA, record.ttl, tryAddressBytes(record.address));
     case 'PTR':
       return withHead(TYPE_PTR, record.ttl, nameData(record.target));
   }
@@ -131,9 +129,9 @@ function withHead(type: number, ttl: number, data: Uint8Array | null): Uint8Arra
   return bytes;
 }
 
-/** The start of authority that makes "no" cacheable (RFC 2308), and lets nobody cache it for long. */
+/** Returns the SOA record with which clients cache a negative answer for a short time (RFC 2308). */
 function negativeRecord(): Uint8Array {
-  // Names of server and mailbox are the root; of serial, refresh, retry, expiry and minimum only the last counts.
+  // The names of server and mailbox are the root. Of the five numbers only the last one, the minimum TTL, is set.
   const data = new Uint8Array(2 + 5 * 4);
   data[data.length - 1] = NEGATIVE_TTL_SECONDS;
   return withHead(TYPE_SOA, NEGATIVE_TTL_SECONDS, data) ?? data;
@@ -146,17 +144,6 @@ function ednsRecord(isBadVersion: boolean, wantsSignatures: boolean): Uint8Array
   bytes[5] = isBadVersion ? BAD_VERSION_UPPER : 0;
   bytes[7] = wantsSignatures ? 0x80 : 0;
   return bytes;
-}
-
-function ipv4Data(text: string): Uint8Array | null {
-  const value = parseAddress(text);
-  return value === undefined ? null : bytesOfAddress(value);
-}
-
-function ipv6Data(text: string): Uint8Array | null {
-  const value = parseAddress6(text);
-  if (value === undefined) return null;
-  return Uint8Array.from({ length: 16 }, (_, place) => Number((value >> BigInt(8 * (15 - place))) & 0xffn));
 }
 
 /** Null when a label is too long for DNS. */

@@ -78,7 +78,7 @@ export function normalizeCapability(name: string): string {
   return full;
 }
 
-/** Applies `add` and `drop` to the defaults as Docker does. `ALL` in one list excludes the names in the other. */
+/** Applies `add` and `drop` to the defaults as Docker does. If one is `ALL`, the names in the other are exceptions. */
 export function applyCapabilities(add: readonly string[], drop: readonly string[]): string[] {
   const added = add.map(normalizeCapability);
   const dropped = drop.map(normalizeCapability);
@@ -91,7 +91,7 @@ export function applyCapabilities(add: readonly string[], drop: readonly string[
   return CAPABILITY_NAMES.filter(wanted);
 }
 
-/** Returns the kernel's bit mask of the capabilities. Throws INVALID_ARGUMENT for an unknown name. */
+/** Throws INVALID_ARGUMENT for an unknown name. */
 export function capabilityMask(names: readonly string[]): bigint {
   let mask = 0n;
   for (const name of names) {

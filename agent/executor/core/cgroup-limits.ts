@@ -10,7 +10,7 @@ export type BlockNumbers = ReadonlyMap<string, string>;
 const CFS_PERIOD_US = 100_000;
 /** The kernel's minimum quota (sched-bwc). */
 const MIN_QUOTA_US = 1_000;
-/** The kernel's word for unlimited swap (-1). */
+/** The kernel's value for unlimited swap and processor time. */
 const UNLIMITED = -1;
 /** Ranges of version 1's shares and weights and of version 2's weights, as runc converts them. */
 const MIN_SHARES = 2;
@@ -31,7 +31,7 @@ function encode(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** Writes a control group file; with `optional`, a failure does not matter. */
+/** Writes a control group file; with `optional`, a failure is ignored. */
 export function writeLimit(folder: string, file: string, value: string, optional = false): Step {
   const step: Step = {
     kind: 'hostWrite',
@@ -42,20 +42,20 @@ export function writeLimit(folder: string, file: string, value: string, optional
   return optional ? { ...step, flags: WRITE_OPTIONAL } : step;
 }
 
-/** Writes a limit that the user set with `option`; the start fails when the kernel has no such file. */
+/** The start fails when the kernel has neither `file` nor `fallback`. */
 function requiredLimit(
   option: string,
   folder: string,
   file: string,
   value: string,
-  otherwise?: { readonly file: string; readonly value: string },
+  fallback?: { readonly file: string; readonly value: string },
 ): Step {
   return {
     kind: 'limit',
     name: `set ${option} to ${value}`,
     path: `${folder}/${file}`,
     bytes: encode(value),
-    ...(otherwise === undefined ? {} : { other: `${folder}/${otherwise.file}`, text: otherwise.value }),
+    ...(fallback === undefined ? {} : { other: `${folder}/${fallback.file}`, text: fallback.value }),
   };
 }
 
@@ -135,7 +135,6 @@ function numberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): 
   return number;
 }
 
-/** Returns every rate-limited device once. */
 export function limitedDevices(settings: ControlGroupSettings = NO_SETTINGS): readonly string[] {
   const rates = rateFiles(settings).flatMap((each) => each.rates);
   return [...new Set([...rates, ...weightsOf(settings)].map(({ path }) => path))];
@@ -183,7 +182,7 @@ function processorLimits(folder: string, limits: CgroupLimits, settings: Control
 function memoryLimits(folder: string, limits: CgroupLimits, settings: ControlGroupSettings): Step[] {
   const { memorySwapBytes, memorySwappiness, oomKillDisable } = settings;
   const steps: Step[] = [];
-  const hold = (option: string, file: string, value: number): void => {
+  const add = (option: string, file: string, value: number): void => {
     steps.push(requiredLimit(option, folder, file, String(value)));
   };
   if (limits.memoryBytes !== null) {
@@ -192,11 +191,11 @@ function memoryLimits(folder: string, limits: CgroupLimits, settings: ControlGro
     if (memorySwapBytes === undefined)
       steps.push(writeLimit(folder, 'memory.memsw.limit_in_bytes', String(limits.memoryBytes * 2), true));
   }
-  if (memorySwapBytes !== undefined) hold('--memory-swap', 'memory.memsw.limit_in_bytes', memorySwapBytes);
+  if (memorySwapBytes !== undefined) add('--memory-swap', 'memory.memsw.limit_in_bytes', memorySwapBytes);
   const reservation = limits.memoryReservationBytes ?? null;
-  if (reservation !== null) hold('the memory reservation', 'memory.soft_limit_in_bytes', reservation);
-  if (memorySwappiness !== undefined) hold('--memory-swappiness', 'memory.swappiness', memorySwappiness);
-  if (oomKillDisable === true) hold('--oom-kill-disable', 'memory.oom_control', 1);
+  if (reservation !== null) add('the memory reservation', 'memory.soft_limit_in_bytes', reservation);
+  if (memorySwappiness !== undefined) add('--memory-swappiness', 'memory.swappiness', memorySwappiness);
+  if (oomKillDisable === true) add('--oom-kill-disable', 'memory.oom_control', 1);
   return steps;
 }
 
@@ -219,8 +218,8 @@ function blockLimits(folder: string, settings: ControlGroupSettings, numbers: Bl
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
     const value = `${numberOf(numbers, option, weight)} ${weight.rate}`;
-    const otherwise = { file: 'blkio.bfq.weight_device', value };
-    steps.push(requiredLimit(option, folder, 'blkio.weight_device', value, otherwise));
+    const fallback = { file: 'blkio.bfq.weight_device', value };
+    steps.push(requiredLimit(option, folder, 'blkio.weight_device', value, fallback));
   }
   for (const { option, rates, file } of rateFiles(settings)) {
     for (const rate of rates)
@@ -229,7 +228,6 @@ function blockLimits(folder: string, settings: ControlGroupSettings, numbers: Bl
   return steps;
 }
 
-/** Returns the steps for the limits of a version 1 controller in the container's group below `mountPoint`. */
 export function version1Limits(
   controller: string,
   mountPoint: string,
@@ -301,16 +299,16 @@ function version2Processors(folder: string, limits: CgroupLimits, settings: Cont
 function version2Block(folder: string, settings: ControlGroupSettings, numbers: BlockNumbers): Step[] {
   const steps: Step[] = [];
   if (settings.blockWeight !== undefined) {
-    const otherwise = { file: 'io.weight', value: String(weightOfBlockWeight(settings.blockWeight)) };
+    const fallback = { file: 'io.weight', value: String(weightOfBlockWeight(settings.blockWeight)) };
     steps.push(
-      requiredLimit('--blkio-weight', folder, 'io.bfq.weight', String(settings.blockWeight), otherwise),
+      requiredLimit('--blkio-weight', folder, 'io.bfq.weight', String(settings.blockWeight), fallback),
     );
   }
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
     const number = numberOf(numbers, option, weight);
-    const otherwise = { file: 'io.weight', value: `${number} ${weightOfBlockWeight(weight.rate)}` };
-    steps.push(requiredLimit(option, folder, 'io.bfq.weight', `${number} ${weight.rate}`, otherwise));
+    const fallback = { file: 'io.weight', value: `${number} ${weightOfBlockWeight(weight.rate)}` };
+    steps.push(requiredLimit(option, folder, 'io.bfq.weight', `${number} ${weight.rate}`, fallback));
   }
   for (const { option, rates, key } of rateFiles(settings)) {
     for (const rate of rates) {
@@ -321,7 +319,7 @@ function version2Block(folder: string, settings: ControlGroupSettings, numbers: 
   return steps;
 }
 
-/** Returns the steps for the limits of a version 2 group. Throws FAILED_PRECONDITION for unsupported ones. */
+/** Throws FAILED_PRECONDITION for unsupported limits. */
 export function version2Limits(folder: string, limits: CgroupLimits, numbers: BlockNumbers): Step[] {
   const settings = limits.controlGroup ?? NO_SETTINGS;
   return [

@@ -9,21 +9,22 @@ import {
   version2Limits,
   writeLimit,
 } from './cgroup-limits.ts';
-import { USUAL_RULES } from './device-plan.ts';
+import { DEFAULT_DEVICE_RULES } from './device-plan.ts';
+import { READ_ONLY, SEALED } from './mount-flags.ts';
 import { MOUNT_MAKE_TARGET, MOUNT_OPTIONAL } from './step-flags.ts';
 
 export type CgroupLayout =
   | {
       readonly version: 1;
       readonly hierarchies: readonly CgroupHierarchy[];
-      /** Hierarchies for containers that need their limits; absent = none. */
-      readonly further?: readonly CgroupHierarchy[];
+      /** Hierarchies that only containers with limits of their controllers enter; absent = none. */
+      readonly additional?: readonly CgroupHierarchy[];
     }
   | { readonly version: 2; readonly mountPoint: string };
 
 export interface CgroupHierarchy {
   readonly mountPoint: string;
-  /** `cpu`, `cpuacct`: several when they are mounted together. UNIT_CONTROLLERS limit nothing. */
+  /** `cpu`, `cpuacct`: several when they are mounted together. */
   readonly controllers: readonly string[];
 }
 
@@ -33,8 +34,8 @@ export interface GroupDevices {
   readonly blockNumbers: BlockNumbers;
   /** True when the container may change its own groups. */
   readonly writableGroups: boolean;
-  /** True when it may run a systemd, which needs a group among the node's units. Absent = false. */
-  readonly hasUnits?: boolean;
+  /** True when the container may run systemd, which needs a group in the hierarchy of systemd. Absent = false. */
+  readonly mayRunSystemd?: boolean;
 }
 
 export interface CgroupPlan {
@@ -44,7 +45,7 @@ export interface CgroupPlan {
   readonly birthFolder: string | null;
   /** Files to which an entering process first writes `0`. */
   readonly joinPaths: readonly string[];
-  /** Mounts the container's read-only view at /sys/fs/cgroup. */
+  /** Mounts the container's view at /sys/fs/cgroup, which is read-only unless `writableGroups` is set. */
   readonly mountSteps: readonly Step[];
   /** The file with the `oom_kill` counter. */
   readonly oomPath: string | null;
@@ -55,25 +56,28 @@ export const CGROUP_PARENT_FILE = 'cgroup-parent';
 
 /** Controllers that every limit needs; cpuacct, devices and freezer are used where they exist. */
 const REQUIRED_CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
-const USED_CONTROLLERS: readonly string[] = ['cpu', 'cpuacct', 'memory', 'pids', 'devices', 'freezer'];
+const DEFAULT_CONTROLLERS: readonly string[] = ['cpu', 'cpuacct', 'memory', 'pids', 'devices', 'freezer'];
 /** Controllers with separate hierarchies that few containers need. Each additional group slows down every start. */
 const ADDITIONAL_CONTROLLERS: readonly string[] = ['cpuset', 'blkio'];
-/** The hierarchy of systemd's units: in version 1, or in a version 2 without controllers on hybrid hosts. */
+/** Skep's name for the version 2 hierarchy of a hybrid host, which has no controllers. */
 const UNIFIED = 'unified';
+/** The hierarchies in which systemd groups its units. They limit nothing. */
 const UNIT_CONTROLLERS: readonly string[] = ['name=systemd', UNIFIED];
-/** Controllers with a different name in version 2. */
 const VERSION_2_NAMES: Readonly<Record<string, string>> = { cpuset: 'cpuset', blkio: 'io' };
 
-/** The settings of a container that asks for no device. */
-const USUAL_DEVICES: GroupDevices = { rules: USUAL_RULES, blockNumbers: new Map(), writableGroups: false };
+/** The settings of a container that requests no device. */
+const DEFAULT_DEVICES: GroupDevices = {
+  rules: DEFAULT_DEVICE_RULES,
+  blockNumbers: new Map(),
+  writableGroups: false,
+};
+
 /** BPF_DEVCG_DEV_* and BPF_DEVCG_ACC_* of linux/bpf.h. */
 const DEVICE_TYPES: Readonly<Record<string, number>> = { b: 1, c: 2 };
 const DEVICE_ACCESS: Readonly<Record<string, number>> = { m: 1, r: 2, w: 4 };
 const ANY_DEVICE_NUMBER = 0xffff_ffff;
 
-/** MOUNT_ATTR_RDONLY | NOSUID | NODEV | NOEXEC, and the same without RDONLY. */
-const SEALED_MOUNT = 0xfn;
-const WRITABLE_MOUNT = 0xen;
+const WRITABLE = SEALED & ~READ_ONLY;
 
 /** Decodes the octal escapes of a path in /proc/self/mountinfo. */
 export function unescapeMountPath(path: string): string {
@@ -83,11 +87,11 @@ export function unescapeMountPath(path: string): string {
 /**
  * Finds the control group hierarchies in /proc/self/mountinfo (proc_pid_mountinfo(5)). Uses version 1 when cpu, memory
  * and pids are mounted as version 1, also on hybrid hosts, and version 2 otherwise. Throws FAILED_PRECONDITION when
- * neither is mounted. `used` are the version 1 controllers that every container enters; without it, Skep's defaults,
- * with the further ones listed separately.
+ * neither is mounted. `used` names the version 1 controllers that every container enters. Without it, these are Skep's
+ * defaults, and the hierarchies of other controllers are in `additional`.
  */
 export function readCgroupLayout(mountinfo: string, used?: readonly string[]): CgroupLayout {
-  const wanted = used ?? [...USED_CONTROLLERS, ...ADDITIONAL_CONTROLLERS, ...UNIT_CONTROLLERS];
+  const wanted = used ?? [...DEFAULT_CONTROLLERS, ...ADDITIONAL_CONTROLLERS, ...UNIT_CONTROLLERS];
   const byMountPoint = new Map<string, CgroupHierarchy>();
   let unified: string | null = null;
   for (const line of mountinfo.split('\n')) {
@@ -101,15 +105,15 @@ export function readCgroupLayout(mountinfo: string, used?: readonly string[]): C
     if (controllers.length > 0 && !seen) byMountPoint.set(mountPoint, { mountPoint, controllers });
   }
   const all = [...byMountPoint.values()];
-  const isFurther = ({ controllers }: CgroupHierarchy): boolean =>
-    used === undefined && !controllers.some((controller) => USED_CONTROLLERS.includes(controller));
-  const hierarchies = all.filter((hierarchy) => !isFurther(hierarchy));
+  const isAdditional = ({ controllers }: CgroupHierarchy): boolean =>
+    used === undefined && !controllers.some((controller) => DEFAULT_CONTROLLERS.includes(controller));
+  const hierarchies = all.filter((hierarchy) => !isAdditional(hierarchy));
   const available = hierarchies.flatMap((hierarchy) => hierarchy.controllers);
   const missing = REQUIRED_CONTROLLERS.filter((controller) => !available.includes(controller));
   if (missing.length === 0) {
     const hybrid =
       unified === null || used !== undefined ? [] : [{ mountPoint: unified, controllers: [UNIFIED] }];
-    return { version: 1, hierarchies, further: [...all.filter(isFurther), ...hybrid] };
+    return { version: 1, hierarchies, additional: [...all.filter(isAdditional), ...hybrid] };
   }
   if (unified !== null && hierarchies.length === 0) return { version: 2, mountPoint: unified };
   throw new SkepError('FAILED_PRECONDITION', `control groups are not mounted: ${missing.join(', ')}`, {
@@ -121,29 +125,24 @@ export function readCgroupLayout(mountinfo: string, used?: readonly string[]): C
 export function normalizeCgroupParent(parent: string): string {
   const names = parent.split('/').filter((name) => name !== '');
   if (names.length === 0 || names.some((name) => name === '.' || name === '..')) {
-    throw new SkepError('INVALID_ARGUMENT', `invalid cgroup parent: ${parent}`, {
-      help: 'for example /skep',
+    throw new SkepError('INVALID_ARGUMENT', `invalid cgroup parent "${parent}"`, {
+      help: 'use a path below the root without "." and "..", for example /skep',
     });
   }
   return `/${names.join('/')}`;
 }
 
-/** Returns the folders of the group `path`, one for each hierarchy. */
-export function groupFolders(layout: CgroupLayout, path: string): string[] {
-  if (layout.version === 2) return [`${layout.mountPoint}${path}`];
-  return layout.hierarchies.map(({ mountPoint }) => `${mountPoint}${path}`);
-}
-
-/** Returns the folders that contain the groups of every container. */
-export function cgroupParentFolders(layout: CgroupLayout, parent: string): string[] {
-  return groupFolders(layout, normalizeCgroupParent(parent));
+export function cgroupFolders(layout: CgroupLayout, path: string): string[] {
+  const normalPath = normalizeCgroupParent(path);
+  if (layout.version === 2) return [`${layout.mountPoint}${normalPath}`];
+  return layout.hierarchies.map(({ mountPoint }) => `${mountPoint}${normalPath}`);
 }
 
 /** Returns the folders that may contain additional groups; they exist once a container needed their limits. */
-export function additionalParentFolders(layout: CgroupLayout, parent: string): string[] {
+export function additionalCgroupFolders(layout: CgroupLayout, parent: string): string[] {
   if (layout.version === 2) return [];
   const path = normalizeCgroupParent(parent);
-  return (layout.further ?? []).map((hierarchy) => `${hierarchy.mountPoint}${path}`);
+  return (layout.additional ?? []).map((hierarchy) => `${hierarchy.mountPoint}${path}`);
 }
 
 function limitsOfController(
@@ -166,17 +165,16 @@ function limitsOfController(
 export function hierarchiesFor(
   layout: Extract<CgroupLayout, { version: 1 }>,
   limits: CgroupLimits,
-  hasUnits = false,
+  mayRunSystemd = false,
 ): readonly CgroupHierarchy[] {
-  const further = layout.further ?? [];
-  const available = [...layout.hierarchies, ...further].flatMap(({ controllers }) => controllers);
+  const additional = layout.additional ?? [];
+  const available = [...layout.hierarchies, ...additional].flatMap(({ controllers }) => controllers);
   requireControllers(available, limits.controlGroup);
-  const needed = additionalControllers(limits.controlGroup);
+  const needed: string[] = [...additionalControllers(limits.controlGroup).keys()];
+  if (mayRunSystemd) needed.push(...UNIT_CONTROLLERS);
   const isNeeded = ({ controllers }: CgroupHierarchy): boolean =>
-    [...needed.keys(), ...(hasUnits ? UNIT_CONTROLLERS : [])].some((controller) =>
-      controllers.includes(controller),
-    );
-  return [...layout.hierarchies, ...further.filter(isNeeded)];
+    needed.some((controller) => controllers.includes(controller));
+  return [...layout.hierarchies, ...additional.filter(isNeeded)];
 }
 
 /** Returns the file by which a process enters its group in version 1, or in the version 2 of a hybrid host. */
@@ -200,7 +198,7 @@ function planVersion1(
       path: '/sys/fs/cgroup',
       other: 'tmpfs',
       text: 'mode=755',
-      flags: 0xen,
+      flags: WRITABLE,
     },
   ];
   for (const hierarchy of hierarchies) {
@@ -219,7 +217,7 @@ function planVersion1(
       ...(controllers.includes(UNIFIED)
         ? { other: 'cgroup2' }
         : { other: 'cgroup', text: controllers.join(',') }),
-      flags: (devices.writableGroups ? WRITABLE_MOUNT : SEALED_MOUNT) | MOUNT_MAKE_TARGET | MOUNT_OPTIONAL,
+      flags: (devices.writableGroups ? WRITABLE : SEALED) | MOUNT_MAKE_TARGET | MOUNT_OPTIONAL,
     });
   }
   if (!devices.writableGroups) {
@@ -280,11 +278,11 @@ function planVersion2(
   devices: GroupDevices,
 ): CgroupPlan {
   const folder = `${mountPoint}${parent}/${id}`;
-  const further = [...additionalControllers(limits.controlGroup).keys()].map(
+  const additional = [...additionalControllers(limits.controlGroup).keys()].map(
     (name) => VERSION_2_NAMES[name] ?? name,
   );
   const keeperSteps: Step[] = [
-    ...delegateControllers(mountPoint, parent, [...REQUIRED_CONTROLLERS, ...further]),
+    ...delegateControllers(mountPoint, parent, [...REQUIRED_CONTROLLERS, ...additional]),
     { kind: 'cgroup', name: `make the control group ${folder}`, path: folder },
     ...(devices.rules === null ? [] : [filterDevices(folder, devices.rules)]),
     ...version2Limits(folder, limits, devices.blockNumbers),
@@ -299,7 +297,7 @@ function planVersion2(
         name: 'mount cgroup2 on /sys/fs/cgroup',
         path: '/sys/fs/cgroup',
         other: 'cgroup2',
-        flags: (devices.writableGroups ? WRITABLE_MOUNT : SEALED_MOUNT) | MOUNT_OPTIONAL,
+        flags: (devices.writableGroups ? WRITABLE : SEALED) | MOUNT_OPTIONAL,
       },
     ],
     oomPath: `${folder}/memory.events`,
@@ -312,10 +310,10 @@ export function planCgroups(
   parent: string,
   id: string,
   limits: CgroupLimits,
-  devices: GroupDevices = USUAL_DEVICES,
+  devices: GroupDevices = DEFAULT_DEVICES,
 ): CgroupPlan {
   const path = normalizeCgroupParent(parent);
   if (layout.version === 2) return planVersion2(layout.mountPoint, path, id, limits, devices);
-  const hierarchies = hierarchiesFor(layout, limits, devices.hasUnits);
+  const hierarchies = hierarchiesFor(layout, limits, devices.mayRunSystemd);
   return planVersion1(hierarchies, `${path}/${id}`, limits, devices);
 }

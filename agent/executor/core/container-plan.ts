@@ -1,6 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
-import type { ContainerBind, ContainerRequest, StreamedExec } from '../executor.ts';
+import type { ContainerBind, ContainerRequest, ProgramSetting, StreamedExec } from '../executor.ts';
 import {
   labelMounts,
   NO_LABELS,
@@ -51,7 +51,7 @@ export interface HostFacts {
   readonly hiddenPaths?: readonly string[];
 }
 
-/** The data that the keeper stores for a later exec, also by another agent. */
+/** The data that the keeper stores for a later exec, also by a later run of the agent. */
 export interface ContainerNote extends ProcessOptions, NamespaceNote, SecurityLabels {
   readonly capabilities: readonly string[];
   /** Files to which a process writes `0` to join the container's control groups. */
@@ -75,13 +75,12 @@ const OWNER_ONLY = 0o600n;
 const NO_NAMESPACE = 0xffff_ffff_ffff_ffffn;
 const NETLINK_ROUTE = 0n;
 const MAX_HOSTNAME_BYTES = 64;
-/** The mount point of the control groups in a container. */
 const GROUPS_FOLDER = '/sys/fs/cgroup';
 
 const ID_PATTERN = /^[A-Za-z0-9_-][A-Za-z0-9_.-]{0,127}$/;
 
-function invalid(id: string, what: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `container ${id}: ${what}`);
+function invalid(id: string, problem: string): SkepError {
+  return new SkepError('INVALID_ARGUMENT', `container ${id}: ${problem}`);
 }
 
 /** Throws INVALID_ARGUMENT unless the ID has 1 to 128 letters, digits, `-`, `_`, `.`, and no dot in front. */
@@ -172,8 +171,10 @@ interface Program
 }
 
 export interface Confinement {
+  /** Steps before and after the change of user. */
   readonly beforeUser: readonly Step[];
   readonly afterUser: readonly Step[];
+  /** Steps right before the exec. */
   readonly last: readonly Step[];
 }
 
@@ -234,7 +235,7 @@ function planProgram(program: Program): Step[] {
   ];
 }
 
-/** Plans how the first process joins the control groups, before anything else. */
+/** Plans how a process joins the container's control groups, before anything else. */
 export function planJoin(paths: readonly string[]): Step[] {
   return paths.map((path) => ({ kind: 'write', name: `join ${path}`, path, bytes: encode('0') }));
 }
@@ -249,41 +250,23 @@ export function filterPath(stateFolder: string, id: string): string {
   return `${stateFolder}/${id}/syscall-filter`;
 }
 
-function planFilterFile(request: ContainerRequest, host: HostFacts, filter: Uint8Array | null): Step[] {
-  if (request.seccompProfile === undefined || filter === null) return [];
-  return [
-    {
-      kind: 'hostWrite',
-      name: 'keep the system call filter',
-      path: filterPath(host.stateFolder, request.id),
-      bytes: filter,
-      flags: WRITE_CREATE,
-      mode: OWNER_ONLY,
-    },
-  ];
+/** Saves the filter for later programs, and the parent group for a cleanup after a lost keeper. */
+function planSavedFiles(request: ContainerRequest, host: HostFacts, filter: Uint8Array | null): Step[] {
+  const { id, seccompProfile, cgroupParent } = request;
+  const save = (name: string, path: string, bytes: Uint8Array): Step => {
+    return { kind: 'hostWrite', name, path, bytes, flags: WRITE_CREATE, mode: OWNER_ONLY };
+  };
+  const steps: Step[] = [];
+  if (seccompProfile !== undefined && filter !== null)
+    steps.push(save('save the system call filter', filterPath(host.stateFolder, id), filter));
+  if (cgroupParent !== undefined) {
+    const path = `${host.stateFolder}/${id}/${CGROUP_PARENT_FILE}`;
+    steps.push(save('save the parent control group', path, encode(cgroupParent)));
+  }
+  return steps;
 }
 
-/** Stores the parent group, so that a cleanup after a lost keeper finds the container's groups. */
-function planParentFile({ cgroupParent }: ContainerRequest, folder: string): Step[] {
-  if (cgroupParent === undefined) return [];
-  return [
-    {
-      kind: 'hostWrite',
-      name: 'note the control group above',
-      path: `${folder}/${CGROUP_PARENT_FILE}`,
-      bytes: encode(cgroupParent),
-      flags: WRITE_CREATE,
-      mode: OWNER_ONLY,
-    },
-  ];
-}
-
-function planNotes(request: ContainerRequest, host: HostFacts, filter: Uint8Array | null): Step[] {
-  const folder = `${host.stateFolder}/${request.id}`;
-  return [...planFilterFile(request, host, filter), ...planParentFile(request, folder)];
-}
-
-function settingsOf({ sysctls = {}, domainname }: ContainerRequest): Readonly<Record<string, string>> {
+function sysctlsOf({ sysctls = {}, domainname }: ContainerRequest): Readonly<Record<string, string>> {
   return domainname === undefined ? sysctls : { ...sysctls, 'kernel.domainname': domainname };
 }
 
@@ -297,11 +280,11 @@ function noteOf(
   joinPaths: readonly string[],
   filter: Uint8Array | null,
 ): Omit<ContainerNote, keyof ProcessOptions | keyof NamespaceNote | keyof SecurityLabels> {
-  const own = request.seccompProfile === undefined ? 'default' : 'profile';
+  const filterKind = request.seccompProfile === undefined ? 'default' : 'profile';
   return {
     capabilities: capabilitiesOf(request),
     joinPaths,
-    syscallFilter: filter === null ? 'none' : own,
+    syscallFilter: filter === null ? 'none' : filterKind,
     noNewPrivileges: request.noNewPrivileges ?? false,
   };
 }
@@ -324,7 +307,8 @@ export function planContainer(
     rules: deviceRules(request, found),
     blockNumbers: found.blockNumbers,
     writableGroups: request.privileged === true,
-    hasUnits:
+    // Containers with systemd are privileged, or have a bind mount of the control groups.
+    mayRunSystemd:
       request.privileged === true || request.binds.some(({ target }) => target.startsWith(GROUPS_FOLDER)),
   });
   const overlay = planOverlay(
@@ -343,15 +327,17 @@ export function planContainer(
   };
   const mounts = planMounts(request, `${folder}/files`, cgroups.mountSteps, found, host.hiddenPaths);
   const hostname = hostnameToSet(request);
-  const steps: Step[] = [
+  const entrySteps: Step[] = [
     ...overlay.folderSteps,
-    ...planNotes(request, host, filter),
+    ...planSavedFiles(request, host, filter),
     ...mounts.fileSteps,
     ...cgroups.keeperSteps,
     ...(cgroups.birthFolder === null ? planJoin(cgroups.joinPaths) : []),
     planOomScore(options.oomScoreAdj),
     ...planEntry(labels),
     ...planLabels(request, `${folder}/files`, labels),
+  ];
+  const laterSteps: Step[] = [
     ...planGroupView(request),
     ...network.before,
     ...mounts.openSteps,
@@ -364,7 +350,7 @@ export function planContainer(
     { kind: 'pivot', name: 'pivot into the root' },
     ...planStandardInput(request.tty === true || request.openStdin === true),
     ...network.after,
-    ...planSysctls(settingsOf(request)),
+    ...planSysctls(sysctlsOf(request)),
     ...planProgram({
       ...request,
       ...options,
@@ -374,13 +360,14 @@ export function planContainer(
       noNewPrivileges: request.noNewPrivileges ?? false,
     }),
   ];
+  const steps =
+    request.idMap === undefined
+      ? [...entrySteps, ...laterSteps]
+      : mapUsers(entrySteps, laterSteps, request.idMap, namespacesOf(request), folder);
   return {
     namespaces: request.idMap === undefined ? namespacesOf(request) : CLONE_FLAGS.mount,
     joins: joinsOf(request),
-    steps: labelMounts(
-      request.idMap === undefined ? steps : mapUsers(steps, request.idMap, namespacesOf(request), folder),
-      labels.file,
-    ),
+    steps: labelMounts(steps, labels.file),
     note: {
       ...noteOf(request, cgroups.joinPaths, filter),
       ...labels,
@@ -392,25 +379,7 @@ export function planContainer(
   };
 }
 
-/** Plans a program that enters a running container with the same groups, capabilities, limits and filter. */
-export function planExec(
-  note: ContainerNote,
-  argv: readonly string[],
-  options: { readonly env: readonly string[]; readonly workdir: string; readonly user: string },
-  filter: Uint8Array | null,
-): readonly Step[] {
-  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
-  const steps: Step[] = [
-    ...planJoin(note.joinPaths),
-    planOomScore(note.oomScoreAdj),
-    ...planEntry(note),
-    { kind: 'joinNamespaces', name: 'join the namespaces' },
-    { kind: 'stdinNull', name: 'open /dev/null' },
-    ...planProgram({ ...options, ...note, argv, init: false, enters: true, filter }),
-  ];
-  return note.idMap === undefined ? steps : mapEnteringUsers(steps, note.idMap);
-}
-
+/** Plans the replacement of bind mounts in a running container. */
 export function planReplacement(
   note: ContainerNote,
   id: string,
@@ -421,22 +390,22 @@ export function planReplacement(
   return note.idMap === undefined ? steps : mapEnteringUsers(steps, note.idMap);
 }
 
-/** Plans a program that enters a running container with its own stream. */
-export function planStreamedExec(
+/** Without streams, the program's standard input is the null device. */
+export function planExec(
   note: ContainerNote,
   argv: readonly string[],
-  options: StreamedExec,
+  options: ProgramSetting & Partial<StreamedExec>,
   filter: Uint8Array | null,
 ): readonly Step[] {
   if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
-  const rights = options.privileged ? { capabilities: CAPABILITY_NAMES, filter: null } : { filter };
+  const rights = options.privileged === true ? { capabilities: CAPABILITY_NAMES, filter: null } : { filter };
   const steps: Step[] = [
     ...planJoin(note.joinPaths),
     planOomScore(note.oomScoreAdj),
     ...planEntry(note),
     { kind: 'joinNamespaces', name: 'join the namespaces' },
-    ...(options.tty ? [planTerminal(options.size, false)] : []),
-    ...planStandardInput(options.tty || options.stdin),
+    ...(options.tty === true ? [planTerminal(options.size, false)] : []),
+    ...planStandardInput(options.tty === true || options.stdin === true),
     ...planProgram({ ...options, ...note, ...rights, argv, init: false, enters: true }),
   ];
   return note.idMap === undefined ? steps : mapEnteringUsers(steps, note.idMap);
@@ -455,15 +424,17 @@ export function labelsOfNote(bytes: Uint8Array): SecurityLabels {
   }
 }
 
-/** Decodes a note; those of the first release have no umask. Throws DATA_LOSS when the bytes are none. */
+/** Notes of the first release have no umask. Throws DATA_LOSS for an invalid note. */
 export function decodeNote(bytes: Uint8Array): ContainerNote {
   let note: Partial<ContainerNote> | null;
   try {
     note = JSON.parse(new TextDecoder().decode(bytes));
   } catch (cause) {
-    throw new SkepError('DATA_LOSS', 'the keeper has an unreadable note of the container', { cause });
+    throw new SkepError('DATA_LOSS', 'cannot read the data that the keeper stored for the container', {
+      cause,
+    });
   }
   if (Array.isArray(note?.capabilities) && Array.isArray(note.joinPaths))
     return { umask: DEFAULT_UMASK, ...note } as ContainerNote;
-  throw new SkepError('DATA_LOSS', 'the keeper has an incomplete note of the container');
+  throw new SkepError('DATA_LOSS', 'the data that the keeper stored for the container is incomplete');
 }

@@ -18,7 +18,6 @@ export interface DeviceNode {
   readonly permissions: string;
 }
 
-/** The node's devices that match a container's request. */
 export interface FoundDevices {
   readonly nodes: readonly DeviceNode[];
   readonly blockNumbers: BlockNumbers;
@@ -34,7 +33,7 @@ export const MAX_DEVICE_RULES = 256;
 const RECORD_BYTES = 24;
 
 /** Docker's default device rules (OCI defaults): deny all, allow mknod, allow the harmless devices. */
-const DEFAULT_RULES = [
+export const DEFAULT_DEVICE_RULES: readonly string[] = [
   'c *:* m',
   'b *:* m',
   'c 1:3 rwm',
@@ -46,7 +45,7 @@ const DEFAULT_RULES = [
   'c 5:1 rwm',
   'c 5:2 rwm',
   'c 136:* rwm',
-] as const;
+];
 
 /** Returns the rule type of a device from its `st_mode`; undefined when the file is not a device. */
 export function deviceType(mode: number): 'b' | 'c' | undefined {
@@ -74,24 +73,21 @@ export function deviceRules(request: ContainerRequest, found: FoundDevices): rea
   const own = found.nodes.map(
     ({ type, major, minor, permissions }) => `${type} ${major}:${minor} ${permissions}`,
   );
-  const asked = (request.deviceRules ?? []).flatMap(expandRule);
-  const rules = [...new Set([...DEFAULT_RULES, ...own, ...asked])];
+  const requested = (request.deviceRules ?? []).flatMap(expandRule);
+  const rules = [...new Set([...DEFAULT_DEVICE_RULES, ...own, ...requested])];
   if (rules.length > MAX_DEVICE_RULES) {
     throw new SkepError(
       'INVALID_ARGUMENT',
       `container ${request.id}: too many device rules: ${rules.length}, the limit is ${MAX_DEVICE_RULES}`,
-      { help: 'allow whole majors with --device-cgroup-rule, or run it privileged' },
+      { help: 'allow all devices of a major number with --device-cgroup-rule, or run it privileged' },
     );
   }
   return rules;
 }
 
-/** The rules of a container that asks for no device. */
-export const USUAL_RULES: readonly string[] = DEFAULT_RULES;
-
 /**
- * Plans one step that creates all devices; none without devices. With mapped users (`mapped`), each device is a
- * separate step, because it is created outside of the container, and has no owner.
+ * Plans the creation of the devices, in one step. With mapped users (`mapped`), each device is a separate step, because
+ * it is created outside of the container, and has no owner.
  */
 export function planDeviceNodes(nodes: readonly DeviceNode[], mapped: boolean): Step[] {
   if (nodes.length === 0) return [];
@@ -123,7 +119,7 @@ export function planDeviceNodes(nodes: readonly DeviceNode[], mapped: boolean): 
   ];
 }
 
-/** Returns the path in the container of a device below a mapped folder. */
+/** Returns the path in the container for a path below a mapped folder of the node. */
 export function pathBelow(mapping: DeviceMapping, path: string): string {
   return `${mapping.pathInContainer}${path.slice(mapping.pathOnHost.length)}`;
 }

@@ -21,10 +21,7 @@ export interface FieldWriter {
 }
 
 const FIRST_BYTES = 64 * 1024;
-/** Above this length the encoder is faster. */
-const SHORT_TEXT = 256;
 const LENGTH_BYTES = 4;
-const LAST_ASCII = 0x7f;
 /** A UTF-16 unit takes at most three bytes in UTF-8. */
 const MAX_BYTES_PER_UNIT = 3;
 
@@ -38,7 +35,6 @@ function refuseNul(text: string): never {
   );
 }
 
-/** Creates a writer whose buffer grows as needed and is reused after each `take`. */
 export function createFieldWriter(): FieldWriter {
   let buffer = new Uint8Array(FIRST_BYTES);
   let view = new DataView(buffer.buffer);
@@ -61,22 +57,10 @@ export function createFieldWriter(): FieldWriter {
     view.setUint32(at, value, true);
     at += 4;
   };
-  /** Writes short ASCII text; returns false, with nothing written, for other text. */
-  const writeAscii = (text: string): boolean => {
-    for (let index = 0; index < text.length; index++) {
-      const unit = text.charCodeAt(index);
-      if (unit === 0 || unit > LAST_ASCII) return false;
-      buffer[at + index] = unit;
-    }
-    at += text.length;
-    return true;
-  };
   const text = (value: string): void => {
     reserve(value.length * MAX_BYTES_PER_UNIT + 1);
-    if (value.length > SHORT_TEXT || !writeAscii(value)) {
-      if (value.includes('\0')) refuseNul(value);
-      at += textEncoder.encodeInto(value, buffer.subarray(at)).written;
-    }
+    if (value.includes('\0')) refuseNul(value);
+    at += textEncoder.encodeInto(value, buffer.subarray(at)).written;
     buffer[at++] = 0;
   };
   const bytes = (value: Uint8Array): void => {

@@ -17,11 +17,11 @@ export const MS_PRIVATE = 1n << 18n;
 export const MS_SLAVE = 1n << 19n;
 export const MS_SHARED = 1n << 20n;
 
-/** The MOUNT_ATTR_ bits that a word sets, and those that it clears first. */
+/** The MOUNT_ATTR_ bits that a mount option sets, and the bits that it clears first. */
 export type AttributeChange = readonly [sets: bigint, clears: bigint];
 
-/** Words that are valid for a tmpfs; each has its opposite. */
-export const ATTRIBUTE_WORDS: ReadonlyMap<string, AttributeChange> = new Map([
+/** Mount options that are valid for a tmpfs, each with its opposite. */
+export const ATTRIBUTE_OPTIONS: ReadonlyMap<string, AttributeChange> = new Map([
   ['nosuid', [NOSUID, 0n]],
   ['suid', [0n, NOSUID]],
   ['nodev', [NODEV, 0n]],

@@ -3,7 +3,7 @@ import type { ContainerBind, ContainerRequest, ContainerTmpfs } from '../executo
 import type { Step } from '../protocol.ts';
 import { type FoundDevices, NO_DEVICES, planDeviceNodes } from './device-plan.ts';
 import {
-  ATTRIBUTE_WORDS,
+  ATTRIBUTE_OPTIONS,
   MS_PRIVATE,
   MS_REC,
   MS_SHARED,
@@ -30,9 +30,9 @@ import {
 
 export interface MountPlan {
   readonly fileSteps: readonly Step[];
-  /** Bind sources, opened by the child while it still sees the node's mounts. */
+  /** The container's first process opens the bind sources while it still sees the node's mounts. */
   readonly openSteps: readonly Step[];
-  /** MS_ flags for the child's copy of the node's mounts. */
+  /** MS_ flags for this process's copy of the node's mounts. */
   readonly rootPropagation: bigint;
   readonly rootSteps: readonly Step[];
 }
@@ -75,7 +75,7 @@ const PROTECTION: readonly Step[] = [
   ...READ_ONLY_PATHS.map((path): Step => ({ kind: 'readOnly', name: `make ${path} read-only`, path })),
 ];
 
-export const USUAL_DEVICES: readonly (readonly [path: string, major: number, minor: number])[] = [
+export const DEFAULT_DEVICES: readonly (readonly [path: string, major: number, minor: number])[] = [
   ['/dev/null', 1, 3],
   ['/dev/zero', 1, 5],
   ['/dev/full', 1, 7],
@@ -105,15 +105,15 @@ function planDevices(
   found: FoundDevices,
   shmSteps: readonly Step[],
 ): Step[] {
-  const fresh = MOUNT_MAKE_TARGET | MOUNT_REFUSE_LINKS;
+  const newTarget = MOUNT_MAKE_TARGET | MOUNT_REFUSE_LINKS;
   const nodes = found.nodes.map((node) => ({
     ...node,
     pathInContainer: checkTarget(id, node.pathInContainer),
   }));
-  const given = new Set(nodes.map(({ pathInContainer }) => pathInContainer));
+  const nodePaths = new Set(nodes.map(({ pathInContainer }) => pathInContainer));
   return [
-    mount('tmpfs', '/dev', NOSUID | fresh, 'mode=755,size=65536k'),
-    ...USUAL_DEVICES.filter(([path]) => !given.has(path)).map(
+    mount('tmpfs', '/dev', NOSUID | newTarget, 'mode=755,size=65536k'),
+    ...DEFAULT_DEVICES.filter(([path]) => !nodePaths.has(path)).map(
       ([path, major, minor]): Step => ({
         kind: 'device',
         name: `make ${path}`,
@@ -122,10 +122,10 @@ function planDevices(
         number: BigInt(major * 256 + minor),
       }),
     ),
-    ...DEVICE_LINKS.filter(({ path = '' }) => !given.has(path)),
-    mount('devpts', '/dev/pts', NOSUID | NOEXEC | fresh, 'newinstance,ptmxmode=0666,mode=0620,gid=5'),
+    ...DEVICE_LINKS.filter(({ path = '' }) => !nodePaths.has(path)),
+    mount('devpts', '/dev/pts', NOSUID | NOEXEC | newTarget, 'newinstance,ptmxmode=0666,mode=0620,gid=5'),
     ...shmSteps,
-    mount('mqueue', '/dev/mqueue', NOSUID | NODEV | NOEXEC | fresh),
+    mount('mqueue', '/dev/mqueue', NOSUID | NODEV | NOEXEC | newTarget),
     ...planDeviceNodes(nodes, idMap !== undefined),
   ];
 }
@@ -135,7 +135,10 @@ interface ShmPlan {
   readonly rootSteps: readonly Step[];
 }
 
-/** Mounts /dev/shm, which belongs to the IPC namespace because shared memory is a file there. `slot` is a free one. */
+/**
+ * Mounts /dev/shm, which belongs to the IPC namespace, because shared memory is a file there. `slot` is a free slot of
+ * the keeper for an opened mount.
+ */
 function planShm(request: ContainerRequest, slot: number): ShmPlan {
   const path = '/dev/shm';
   const number = BigInt(slot);
@@ -160,8 +163,11 @@ function planShm(request: ContainerRequest, slot: number): ShmPlan {
 /** Normalizes `/a//b/` to `/a/b`. Throws INVALID_ARGUMENT for an invalid mount target. */
 function checkTarget(id: string, target: string): string {
   const names = target.split('/').filter((name) => name !== '' && name !== '.');
-  const refuse = (why: string): never => {
-    throw new SkepError('INVALID_ARGUMENT', `container ${id}: mount target ${JSON.stringify(target)} ${why}`);
+  const refuse = (problem: string): never => {
+    throw new SkepError(
+      'INVALID_ARGUMENT',
+      `container ${id}: mount target ${JSON.stringify(target)} ${problem}`,
+    );
   };
   if (!target.startsWith('/')) refuse('is not an absolute path');
   if (names.includes('..')) refuse('contains ..');
@@ -183,15 +189,15 @@ function propagationFlags(propagation: ContainerBind['propagation']): bigint {
   return MS_PRIVATE | recursive;
 }
 
-/** Returns the flags for Docker's bind-recursive modes; by default, mounts below are read-only if possible. */
+/** Returns the flags for Docker's bind-recursive modes; by default, nested mounts are read-only if possible. */
 function readOnlyFlags(bind: ContainerBind): bigint {
   if (!bind.readOnly) return 0n;
   if (bind.recursive === 'writable') return TREE_READ_ONLY | TREE_READ_ONLY_TOP;
   return bind.recursive === 'readonly' ? TREE_READ_ONLY | TREE_READ_ONLY_STRICT : TREE_READ_ONLY;
 }
 
-function treeFlags({ recursive, ofNode }: ContainerBind): Pick<Step, 'flags'> {
-  const flags = (recursive === 'disabled' ? TREE_OPEN_ALONE : 0n) | (ofNode === true ? TREE_MAPPED : 0n);
+function treeFlags({ recursive, isManaged }: ContainerBind): Pick<Step, 'flags'> {
+  const flags = (recursive === 'disabled' ? TREE_OPEN_ALONE : 0n) | (isManaged === true ? TREE_MAPPED : 0n);
   return flags === 0n ? {} : { flags };
 }
 
@@ -231,7 +237,7 @@ export function planReplacedBinds(id: string, binds: readonly ContainerBind[], j
 }
 
 function planTmpfs(tmpfs: ContainerTmpfs, target: string): UserMount {
-  const { attributes, text } = tmpfsWords(tmpfs);
+  const { attributes, text } = tmpfsOptions(tmpfs);
   return { target, openSteps: [], rootStep: mount('tmpfs', target, attributes | MOUNT_MAKE_TARGET, text) };
 }
 
@@ -259,7 +265,7 @@ export function planMounts(
       mode: 0o644n,
     });
     const readOnly = request.readOnlyRoot;
-    return { source, target: file.target, readOnly, propagation: 'rprivate', ofNode: true };
+    return { source, target: file.target, readOnly, propagation: 'rprivate', isManaged: true };
   });
   const binds = [...fileBinds, ...request.binds];
   if (binds.length > MAX_BINDS) {
@@ -272,6 +278,7 @@ export function planMounts(
     fileSteps.unshift({ kind: 'hostFolder', name: `make ${filesFolder}`, path: filesFolder, mode: 0o711n });
   }
   const privileged = request.privileged === true;
+  // A mount would hide earlier ones below its target, so targets near the root come first.
   const mounts = [
     ...binds.map((bind, slot) => planBind(bind, checkTarget(request.id, bind.target), slot)),
     ...request.tmpfs.map((tmpfs) => planTmpfs(tmpfs, checkTarget(request.id, tmpfs.target))),
@@ -290,8 +297,7 @@ export function planMounts(
       ),
       ...cgroupSteps,
       ...planDevices(request, found, shm.rootSteps),
-      // Before the user's mounts, so that the terminal comes from the container's own devpts, whatever the mounts
-      // cover.
+      // The terminal must come from the container's own devpts, which the user's mounts may cover.
       ...planConsole(request),
       ...mounts.map((userMount) => userMount.rootStep),
       ...(privileged ? [] : [...PROTECTION, ...maskSteps(hiddenPaths)]),
@@ -306,11 +312,10 @@ interface OverlayPlan {
 }
 
 /** mount(2) accepts one page of options, including the final NUL. */
-const MAX_OPTION_BYTES = 4095;
+export const MAX_OPTION_BYTES = 4095;
 /** Separators in the options of overlayfs. */
 const FORBIDDEN_IN_LAYERS = /[:,\\]/;
 
-/** Returns the deepest folder that contains all paths. */
 function commonFolder(paths: readonly string[]): string {
   let common = (paths[0] ?? '/').split('/').slice(0, -1);
   for (const path of paths) {
@@ -331,9 +336,9 @@ interface WritableFolder {
 }
 
 /**
- * Mounts the root of a container from its layers, lowest first, and a folder for changes: `folder`, or `writable`.
- * `volatile` skips the flush to disk at every unmount, because the changes of a one-shot container are never mounted
- * again. Throws FAILED_PRECONDITION without layers, or with more than one mount call can name.
+ * Plans the mount of a container's root from its layers, lowest first. Changes are stored in `writable`, by default in
+ * `folder`. A `volatile` mount skips the flush to disk at every unmount. Throws FAILED_PRECONDITION without layers, or
+ * with more layers than one mount call can name.
  */
 export function planOverlay(
   layers: readonly string[],
@@ -351,10 +356,12 @@ export function planOverlay(
       help: 'use an absolute path without colon, comma and backslash',
     });
   }
+  // Paths relative to a common folder are shorter, so that more layers fit in the options.
   const common = commonFolder(unique);
   const skip = common === '/' ? 1 : common.length + 1;
   const lower = unique.map((layer) => layer.slice(skip)).reverse();
-  const options = `lowerdir=${lower.join(':')},upperdir=${writable.path}/upper,workdir=${writable.path}/work${writable.isVolatile ? ',volatile' : ''}`;
+  const folders = `lowerdir=${lower.join(':')},upperdir=${writable.path}/upper,workdir=${writable.path}/work`;
+  const options = writable.isVolatile ? `${folders},volatile` : folders;
   const length = new TextEncoder().encode(options).length;
   if (length > MAX_OPTION_BYTES) {
     throw new SkepError(
@@ -388,14 +395,18 @@ export function planOverlay(
 }
 
 /** Returns the mount options of a tmpfs: MOUNT_ATTR_ bits, and the options of the file system. */
-function tmpfsWords(tmpfs: ContainerTmpfs): { readonly attributes: bigint; readonly text: string } {
+function tmpfsOptions(tmpfs: ContainerTmpfs): { readonly attributes: bigint; readonly text: string } {
   let attributes = NOSUID | NODEV | NOEXEC | (tmpfs.readOnly ? READ_ONLY : 0n);
-  const words = [`mode=${tmpfs.mode.toString(8)}`];
-  if (tmpfs.sizeBytes !== null) words.push(`size=${tmpfs.sizeBytes}`);
-  for (const word of tmpfs.options?.split(',') ?? []) {
-    const flag = ATTRIBUTE_WORDS.get(word);
-    if (flag === undefined) words.push(word);
-    else attributes = (attributes & ~flag[1]) | flag[0];
+  const options = [`mode=${tmpfs.mode.toString(8)}`];
+  if (tmpfs.sizeBytes !== null) options.push(`size=${tmpfs.sizeBytes}`);
+  for (const option of tmpfs.options?.split(',') ?? []) {
+    const change = ATTRIBUTE_OPTIONS.get(option);
+    if (change === undefined) {
+      options.push(option);
+      continue;
+    }
+    const [sets, clears] = change;
+    attributes = (attributes & ~clears) | sets;
   }
-  return { attributes, text: words.join(',') };
+  return { attributes, text: options.join(',') };
 }

@@ -13,23 +13,23 @@ export const CLONE_FLAGS = {
   network: 0x4000_0000,
 } as const;
 
-/** Files that belong to the network: containers that share a network share them too. */
+/** Files that containers with a shared network also share. */
 const NETWORK_FILES: readonly string[] = ['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'];
 
-export interface KeptFile {
+export interface NetworkFile {
   readonly target: string;
   readonly source: string;
 }
 
-/** The data that other containers need to join a container's namespaces, or programs to enter it. */
+/** The data that other containers need to join a container's namespaces, and programs to enter the container. */
 export interface NamespaceNote {
-  /** True when other containers may join its IPC namespace. */
+  /** True when other containers may join the IPC namespace. */
   readonly ipcShareable: boolean;
   readonly hostname: string;
-  readonly files: readonly KeptFile[];
+  readonly files: readonly NetworkFile[];
   /** Absent = the node's users. */
   readonly idMap?: IdMap;
-  /** The ID of the container that owns the user namespace, often this one; empty = the node's. */
+  /** The ID of the container that owns the user namespace, which may be this container; empty = the node's. */
   readonly usersOf: string;
 }
 
@@ -40,14 +40,13 @@ export interface Joins {
   readonly net?: string;
 }
 
-function joined(choice: NamespaceChoice | undefined): string | undefined {
+function containerIdOf(choice: NamespaceChoice | undefined): string | undefined {
   return choice?.kind === 'container' ? choice.id : undefined;
 }
 
-/** Returns the running containers that a request joins, by namespace. */
 export function joinsOf(request: ContainerRequest): Joins {
-  const pid = joined(request.pidNamespace);
-  const ipc = joined(request.ipcNamespace);
+  const pid = containerIdOf(request.pidNamespace);
+  const ipc = containerIdOf(request.ipcNamespace);
   const net = request.network.kind === 'container' ? request.network.id : undefined;
   return {
     ...(pid === undefined ? {} : { pid }),
@@ -56,7 +55,6 @@ export function joinsOf(request: ContainerRequest): Joins {
   };
 }
 
-/** Returns the ID of each joined container once. */
 export function joinedIds(request: ContainerRequest): readonly string[] {
   const { pid, ipc, net } = joinsOf(request);
   return [...new Set([pid, ipc, net].filter((id) => id !== undefined))];
@@ -78,13 +76,13 @@ export function namespacesOf(request: ContainerRequest): number {
   );
 }
 
-/** Returns the host name to set; none when the container uses the node's, which it must not change. */
+/** Returns the host name to set; empty when the container shares a UTS namespace, whose name must not change. */
 export function hostnameToSet(request: ContainerRequest): string {
   return isOwn(request.utsNamespace) ? request.hostname : '';
 }
 
-function refuse(request: ContainerRequest, what: string, help = ''): SkepError {
-  return new SkepError('FAILED_PRECONDITION', `container ${request.id}: ${what}`, { help });
+function refuse(request: ContainerRequest, problem: string, help = ''): SkepError {
+  return new SkepError('FAILED_PRECONDITION', `container ${request.id}: ${problem}`, { help });
 }
 
 const UNMAPPED_HELP = 'run it with --userns host';
@@ -98,31 +96,41 @@ function checkMapped(request: ContainerRequest): void {
     );
   }
   const shared = [
-    ['network', request.network.kind],
-    ['pid namespace', request.pidNamespace?.kind],
-    ['IPC namespace', request.ipcNamespace?.kind],
-  ].find(([, kind]) => kind === 'host');
+    { name: 'network', kind: request.network.kind },
+    { name: 'pid namespace', kind: request.pidNamespace?.kind },
+    { name: 'IPC namespace', kind: request.ipcNamespace?.kind },
+  ].find(({ kind }) => kind === 'host');
   if (shared !== undefined) {
-    throw refuse(request, `with mapped users it cannot share the ${shared[0]} of the node`, UNMAPPED_HELP);
+    throw refuse(request, `with mapped users it cannot share the ${shared.name} of the node`, UNMAPPED_HELP);
   }
+}
+
+/** Throws FAILED_PRECONDITION for a sysctl of a namespace that the container shares. */
+function checkSysctls(
+  request: ContainerRequest,
+  namespace: { readonly name: string; readonly kind: string | undefined },
+  belongsToIt: (sysctl: string) => boolean,
+): void {
+  if (namespace.kind !== 'host' && namespace.kind !== 'container') return;
+  const sysctl = Object.keys(request.sysctls ?? {}).find(belongsToIt);
+  if (sysctl === undefined) return;
+  const owner = namespace.kind === 'host' ? 'the node' : 'another container';
+  throw refuse(
+    request,
+    `cannot set sysctl ${sysctl}: the container shares the ${namespace.name} of ${owner}`,
+  );
 }
 
 /** Throws FAILED_PRECONDITION for namespaces that cannot be combined. */
 export function checkNamespaces(request: ContainerRequest): void {
   if (request.idMap !== undefined) checkMapped(request);
   if (joinedIds(request).includes(request.id)) throw refuse(request, 'it cannot join its own namespaces');
-  // Another container's namespace may turn out to be the node's.
-  for (const [name, kind, isIts] of [
-    ['network', request.network.kind, isNetworkSysctl],
-    ['IPC namespace', request.ipcNamespace?.kind, (setting: string) => !isNetworkSysctl(setting)],
-  ] as const) {
-    if (kind !== 'host' && kind !== 'container') continue;
-    const setting = Object.keys(request.sysctls ?? {}).find(isIts);
-    const whose = kind === 'host' ? 'the node' : 'another container';
-    if (setting !== undefined) {
-      throw refuse(request, `sysctl ${setting} would change ${whose}: the container has its ${name}`);
-    }
-  }
+  checkSysctls(request, { name: 'network', kind: request.network.kind }, isNetworkSysctl);
+  checkSysctls(
+    request,
+    { name: 'IPC namespace', kind: request.ipcNamespace?.kind },
+    (sysctl) => !isNetworkSysctl(sysctl),
+  );
 }
 
 /** Returns the data to store for other containers; `filesFolder` contains the request's files in order. */
@@ -140,14 +148,15 @@ export function namespaceNote(request: ContainerRequest, filesFolder: string): N
   return { ...base, idMap: request.idMap, usersOf: request.usersOf ?? request.id };
 }
 
-function checkUsers(request: ContainerRequest, notes: ReadonlyMap<string, NamespaceNote>): string {
+/** Returns the owner of the user namespace of the joined containers. Throws when it does not match the request. */
+function userNamespaceOwner(request: ContainerRequest, notes: ReadonlyMap<string, NamespaceNote>): string {
   const owners = new Set([...notes.values()].map((note) => note.usersOf));
   if (owners.size > 1) {
     throw refuse(request, 'it joins containers with different user namespaces, but can have only one');
   }
-  const wanted = JSON.stringify(request.idMap ?? null);
+  const idMap = JSON.stringify(request.idMap ?? null);
   for (const [id, note] of notes) {
-    if (JSON.stringify(note.idMap ?? null) === wanted) continue;
+    if (JSON.stringify(note.idMap ?? null) === idMap) continue;
     const other = note.idMap === undefined ? "uses the node's users" : 'has mapped users';
     const help = note.idMap === undefined ? UNMAPPED_HELP : 'run both with the same --userns';
     throw refuse(request, `it cannot join container ${id}, which ${other}`, help);
@@ -158,7 +167,7 @@ function checkUsers(request: ContainerRequest, notes: ReadonlyMap<string, Namesp
 /** Uses the other container's hosts, host name and resolver files, because they belong to the shared network. */
 function shareFiles(request: ContainerRequest, note: NamespaceNote): ContainerRequest {
   const shared = note.files.map(({ target, source }): ContainerBind => {
-    return { source, target, readOnly: request.readOnlyRoot, propagation: 'rprivate', ofNode: true };
+    return { source, target, readOnly: request.readOnlyRoot, propagation: 'rprivate', isManaged: true };
   });
   const targets = shared.map(({ target }) => target);
   const own = `HOSTNAME=${request.hostname}`;
@@ -172,7 +181,7 @@ function shareFiles(request: ContainerRequest, note: NamespaceNote): ContainerRe
 }
 
 /** Adds the settings of joined containers from `notes` by ID. Throws FAILED_PRECONDITION for impossible joins. */
-export function withJoined(
+export function withJoinedNamespaces(
   request: ContainerRequest,
   notes: ReadonlyMap<string, NamespaceNote>,
 ): ContainerRequest {
@@ -184,8 +193,9 @@ export function withJoined(
       'run that container with --ipc shareable',
     );
   }
-  const usersOf = checkUsers(request, notes);
-  const note = net === undefined ? undefined : notes.get(net);
+  const usersOf = userNamespaceOwner(request, notes);
+  const hasOwnFiles = request.network.kind === 'container' && request.network.hasOwnFiles === true;
+  const note = net === undefined || hasOwnFiles ? undefined : notes.get(net);
   const result = note === undefined ? request : shareFiles(request, note);
   return usersOf === '' ? result : { ...result, usersOf };
 }

@@ -20,7 +20,7 @@ export const DEFAULT_UMASK = 0o022;
 
 const RLIMIT_BYTES = 16;
 
-/** Plans a setrlimit call, before capabilities are dropped: raising a hard limit needs one. */
+/** Plans a setrlimit call. It must precede the drop of capabilities, because raising a hard limit needs one of them. */
 export function planLimit(name: string, resource: number, soft: bigint, hard: bigint): Step {
   const bytes = new Uint8Array(RLIMIT_BYTES);
   const view = new DataView(bytes.buffer);
@@ -30,7 +30,7 @@ export function planLimit(name: string, resource: number, soft: bigint, hard: bi
   return { kind: 'rlimit', name: `set ${name}`, number: BigInt(resource), bytes };
 }
 
-/** Plans all ulimits. Throws INVALID_ARGUMENT for an unknown one. */
+/** Throws INVALID_ARGUMENT for an unknown ulimit. */
 export function planUlimits(ulimits: readonly Ulimit[]): Step[] {
   return ulimits.map(({ name, soft, hard }): Step => {
     const resource = ULIMIT_RESOURCES.get(name);
@@ -72,7 +72,7 @@ export function clampSize(size: TerminalSize): TerminalSize {
   return { columns: clamp(size.columns), rows: clamp(size.rows) };
 }
 
-/** Makes a terminal of the root's devpts the standard streams; `onConsole` also binds it to /dev/console. */
+/** Creates a terminal in the root's devpts for the standard streams. `onConsole` also binds it to /dev/console. */
 export function planTerminal(size: TerminalSize | undefined, onConsole: boolean): Step {
   const { columns, rows } = clampSize(size ?? DEFAULT_SIZE);
   return {

@@ -15,7 +15,7 @@ export const TREE_MAPPED = 1n << 40n;
 /** Of `treePlace`, above the MS_ propagation bits. */
 export const TREE_READ_ONLY = 1n << 32n;
 export const TREE_PROPAGATE_RECURSIVE = 1n << 33n;
-/** Read-only except for the mounts below. Without either flag the mount is writable. */
+/** `TOP` makes only the top mount read-only. `STRICT` fails when a nested mount cannot be read-only. */
 export const TREE_READ_ONLY_TOP = 1n << 34n;
 export const TREE_READ_ONLY_STRICT = 1n << 35n;
 /** Replaces the mount at the target. */
@@ -33,14 +33,14 @@ export const TERMINAL_CONSOLE = 1n;
 export const TREE_OPEN_ALONE = 1n;
 /** Of `user`: only the given groups, without the user's own from the image. */
 export const USER_EXACT_GROUPS = 1n;
-/** Of `stdinNull`: only those of descriptors 0 to 2 that are already the node's null device. */
+/** Of `stdinNull`: replaces only the descriptors from 0 to 2 that are the node's null device. */
 export const ONLY_NULL_STREAMS = 1n;
 /** Of `awaitStart`. */
 export const AWAIT_GATE = 1n;
 /** Of `attributes`: the MS_ propagation bits start here, above the MOUNT_ATTR_ bits. */
 export const ATTRIBUTES_PROPAGATION = 32n;
 /** Of `borrowMounts`: return to the original namespace. */
-export const BORROWED_BACK = 1n;
+export const RETURN_TO_MOUNTS = 1n;
 /** Of `label`: the path is below the root. */
 export const LABEL_IN_ROOT = 1n;
 /** Of `label`: the label is for a copy of the reaper's program. */

@@ -2,13 +2,12 @@ import { SkepError } from '../../../lib/errors.ts';
 import { joinBytes } from '../../../lib/text/units.ts';
 import type { TerminalSize } from '../executor.ts';
 import {
+  decodeFailure,
   decodeFields,
   decodeMessage,
-  ERROR_BUSY,
   FIELDS,
   type Field,
   fieldNumber,
-  fieldText,
   type KeeperMessage,
   numberField,
 } from '../protocol.ts';
@@ -22,7 +21,7 @@ export const MAX_INPUT_FRAME_BYTES = 64 * 1024;
 const MESSAGE_STREAM_OUTPUT = 103;
 const MESSAGE_STREAM_ERRORS = 104;
 const MESSAGE_STREAM_ENDED = 105;
-const MESSAGE_STREAM_LET_GO = 106;
+const MESSAGE_STREAM_DETACHED = 106;
 const MESSAGE_STREAM_INPUT = 107;
 const MESSAGE_STREAM_END_OF_INPUT = 108;
 const MESSAGE_STREAM_RESIZE = 109;
@@ -36,7 +35,7 @@ export type StreamMessage =
   /** The keeper closed the stream while the program runs. If `isTemporary` is set, the client can open a new stream. */
   | { readonly kind: 'detached'; readonly reason: string; readonly isTemporary?: true }
   /** The program accepts no more input. */
-  | { readonly kind: 'input-lost' }
+  | { readonly kind: 'input-closed' }
   | { readonly kind: 'answer'; readonly message: KeeperMessage };
 
 function encodeFrame(kind: number, body: Uint8Array): Uint8Array {
@@ -67,10 +66,9 @@ export function encodeResize(size: TerminalSize): Uint8Array {
   );
 }
 
-function decodeRelease(fields: readonly Field[]): StreamMessage {
-  const reason = fieldText(fields, FIELDS.errorText);
-  const isTemporary = fieldNumber(fields, FIELDS.errorCode) === ERROR_BUSY;
-  return { kind: 'detached', reason, ...(isTemporary ? { isTemporary } : {}) };
+function decodeDetached(fields: readonly Field[]): StreamMessage {
+  const { kind, text: reason } = decodeFailure(fields);
+  return { kind: 'detached', reason, ...(kind === 'busy' ? { isTemporary: true } : {}) };
 }
 
 /** Decodes a message from the keeper, a frame without its length. Throws DATA_LOSS for an invalid one. */
@@ -87,10 +85,10 @@ export function decodeStreamMessage(bytes: Uint8Array): StreamMessage {
       return { kind: 'output', stream: 'stderr', data: body };
     case MESSAGE_STREAM_ENDED:
       return { kind: 'ended', exitCode: fieldNumber(decodeFields(body), FIELDS.exitCode) };
-    case MESSAGE_STREAM_LET_GO:
-      return decodeRelease(decodeFields(body));
+    case MESSAGE_STREAM_DETACHED:
+      return decodeDetached(decodeFields(body));
     case MESSAGE_STREAM_END_OF_INPUT:
-      return { kind: 'input-lost' };
+      return { kind: 'input-closed' };
     default:
       return { kind: 'answer', message: decodeMessage(bytes) };
   }

@@ -24,23 +24,24 @@ function linesOf(text: string): readonly (readonly string[])[] {
     .map((line) => line.trim().split(':'));
 }
 
-/** Finds an account by name or number; both files start with name, password and ID. */
-function findAccount(text: string, wanted: string): Account | undefined {
-  const found = linesOf(text).find(([name, , id]) => name === wanted || id === wanted);
+/** Finds an account in the text of `passwd` or `group`, whose lines begin with name, password and ID. */
+function findAccount(text: string, nameOrId: string): Account | undefined {
+  const found = linesOf(text).find(([name, , id]) => name === nameOrId || id === nameOrId);
   return found === undefined ? undefined : { name: found[0] ?? '', id: found[2] ?? '' };
 }
 
-function number(text: string | undefined): number {
+function parseId(text: string | undefined): number {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : Number.NaN;
 }
 
-/** Returns an owner's ranges in the order of the file, adjacent inside. Ignores invalid lines. */
+/** Returns an owner's ranges in the order of the file, without gaps in the container. Ignores invalid lines. */
 function rangesOf(text: string, owner: Account): readonly IdRange[] {
   const ranges: IdRange[] = [];
   let inside = 0;
   for (const [name, start, length] of linesOf(text)) {
     if (name !== owner.name && name !== owner.id) continue;
-    const [outside, count] = [number(start), number(length)];
+    const outside = parseId(start);
+    const count = parseId(length);
     if (!(outside > 0 && count > 0)) continue;
     ranges.push({ inside, outside, count });
     inside += count;
@@ -48,7 +49,7 @@ function rangesOf(text: string, owner: Account): readonly IdRange[] {
   return ranges;
 }
 
-function missing(file: string, name: string): SkepError {
+function missingRange(file: string, name: string): SkepError {
   return new SkepError('FAILED_PRECONDITION', `--userns-remap: no ID range for ${name} in ${file}`, {
     help: `add a line to it, for example ${name}:100000:65536`,
   });
@@ -66,18 +67,18 @@ export function remapOf(option: string, files: AccountFiles): IdMap {
     throw new SkepError('FAILED_PRECONDITION', `--userns-remap: no user ${user} on this node`, { help });
   }
   // The user's own group need not exist: subgid can contain user names.
-  const named = findAccount(files.group, group);
-  if (named === undefined && group !== user) {
+  const groupAccount = findAccount(files.group, group);
+  if (groupAccount === undefined && group !== user) {
     throw new SkepError('FAILED_PRECONDITION', `--userns-remap: no group ${group} on this node`);
   }
   const users = rangesOf(files.subuid, owner);
-  const groups = rangesOf(files.subgid, group === user ? owner : (named ?? owner));
-  if (users.length === 0) throw missing('/etc/subuid', owner.name);
-  if (groups.length === 0) throw missing('/etc/subgid', group === user ? owner.name : group);
+  const groups = rangesOf(files.subgid, group === user ? owner : (groupAccount ?? owner));
+  if (users.length === 0) throw missingRange('/etc/subuid', owner.name);
+  if (groups.length === 0) throw missingRange('/etc/subgid', group === user ? owner.name : group);
   return { users, groups };
 }
 
-/** Returns root's own ranges, if any, for containers that ask for mapped users when the daemon maps none. */
+/** Returns root's ranges, if any, for containers that request mapped users when the daemon maps none. */
 export function rootIdMap(files: AccountFiles): IdMap | undefined {
   const root: Account = { name: 'root', id: '0' };
   const users = rangesOf(files.subuid, root);

@@ -9,9 +9,10 @@ const MAX_TREE_SLOTS = 192;
 export const MAX_ID_RANGES = 340;
 const LAST_ID = 2 ** 32 - 2;
 
-/** Steps that the node's root does, wherever they are in the list. */
-const OUTSIDE: ReadonlySet<StepKind> = new Set(['shmOpen', 'treeOpen', 'treeOpenBelow', 'propagation']);
-const BY_THE_KEEPER: ReadonlySet<StepKind> = new Set([
+/** Steps that need the rights of the node's root, so they run before the container enters its user namespace. */
+const OUTSIDE_STEPS: ReadonlySet<StepKind> = new Set(['shmOpen', 'treeOpen', 'treeOpenBelow', 'propagation']);
+/** Steps that the keeper itself performs, before it creates the container's process. */
+const KEEPER_STEPS: ReadonlySet<StepKind> = new Set([
   'hostFolder',
   'hostWrite',
   'cgroup',
@@ -21,31 +22,34 @@ const BY_THE_KEEPER: ReadonlySet<StepKind> = new Set([
   'netlinkHost',
 ]);
 
-function isSound(range: IdRange): boolean {
+function isValid(range: IdRange): boolean {
   const { inside, outside, count } = range;
-  const whole = [inside, outside, count].every(Number.isSafeInteger);
-  return whole && inside >= 0 && outside > 0 && count > 0 && Math.max(inside, outside) + count - 1 <= LAST_ID;
+  const areIntegers = [inside, outside, count].every(Number.isSafeInteger);
+  return (
+    areIntegers && inside >= 0 && outside > 0 && count > 0 && Math.max(inside, outside) + count - 1 <= LAST_ID
+  );
 }
 
-function checkRanges(what: string, ranges: readonly IdRange[]): void {
-  const bad = ranges.find((range) => !isSound(range));
-  if (bad !== undefined) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the map of ${what} has an invalid range: ${bad.inside} to ${bad.outside}, ${bad.count} IDs`,
+function checkRanges(kind: 'users' | 'groups', ranges: readonly IdRange[]): void {
+  const refuse = (problem: string): never => {
+    throw new SkepError('INVALID_ARGUMENT', `the map of ${kind} has ${problem}`);
+  };
+  const invalid = ranges.find((range) => !isValid(range));
+  if (invalid !== undefined) {
+    const { inside, outside, count } = invalid;
+    refuse(
+      `an invalid range: ${count} IDs from ${inside} in the container, mapped to ${outside} on the node`,
     );
   }
-  if (outsideId(ranges, 0) === undefined)
-    throw new SkepError('INVALID_ARGUMENT', `the map of ${what} has no root`);
-  if (ranges.length > MAX_ID_RANGES) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the map of ${what} has too many ranges: ${ranges.length}, the limit is ${MAX_ID_RANGES}`,
-    );
-  }
+  if (outsideId(ranges, 0) === undefined) refuse('no root');
+  if (ranges.length > MAX_ID_RANGES)
+    refuse(`too many ranges: ${ranges.length}, the limit is ${MAX_ID_RANGES}`);
 }
 
-/** Throws INVALID_ARGUMENT for a map without root, with the node's root, or that the kernel would refuse. */
+/**
+ * Throws INVALID_ARGUMENT when a map lacks the container's root, contains the node's root, or would be refused by the
+ * kernel.
+ */
 export function checkIdMap(idMap: IdMap): void {
   checkRanges('users', idMap.users);
   checkRanges('groups', idMap.groups);
@@ -87,7 +91,7 @@ function nodeFolder(path: string): Step {
   return { kind: 'hostFolder', name: `make ${path}`, path, mode: 0o700n };
 }
 
-/** Mounts the layers with mapped IDs at a separate place; the overlay uses them from there. */
+/** Mounts the layers with mapped IDs in a separate folder, which the overlay uses. */
 function mapOverlay(overlay: Step, folder: string): readonly Step[] {
   const source = overlay.other ?? '/';
   const target = `${folder}/layers`;
@@ -98,27 +102,28 @@ function mapOverlay(overlay: Step, folder: string): readonly Step[] {
 }
 
 export interface DevicePlan {
+  /** Create the devices outside of the container. */
   readonly open: readonly Step[];
-  /** By path in the container. */
+  /** The mount for each step that would create a device. */
   readonly place: ReadonlyMap<Step, Step>;
 }
 
 /** Creates devices outside, in `folder`, and binds them, because a user namespace cannot create devices. */
 export function mapDevices(steps: readonly Step[], folder: string): DevicePlan {
   const devices = steps.filter(({ kind }) => kind === 'device');
-  const used = steps.filter(({ kind }) => kind !== 'propagation' && OUTSIDE.has(kind));
-  const first = used.reduce((next, { number = 0n }) => Math.max(next, Number(number) + 1), 0);
-  if (first + devices.length > MAX_TREE_SLOTS) {
+  const used = steps.filter(({ kind }) => kind !== 'propagation' && OUTSIDE_STEPS.has(kind));
+  const firstFreeSlot = used.reduce((next, { number = 0n }) => Math.max(next, Number(number) + 1), 0);
+  if (firstFreeSlot + devices.length > MAX_TREE_SLOTS) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `too many devices (${devices.length}) and binds (${first}) for mapped users: the limit is ${MAX_TREE_SLOTS}`,
+      `too many devices (${devices.length}) and binds (${firstFreeSlot}) for mapped users: the limit is ${MAX_TREE_SLOTS}`,
     );
   }
   const open: Step[] = [];
   const place = new Map<Step, Step>();
   devices.forEach((device, index) => {
     const { name, path = '', mode = 0n, number = 0n } = device;
-    const slot = BigInt(first + index);
+    const slot = BigInt(firstFreeSlot + index);
     open.push({ kind: 'deviceTree', name, path: `${folder}/devices`, mode, number, flags: slot });
     place.set(device, { kind: 'treePlace', name, path, number: slot });
   });
@@ -126,34 +131,33 @@ export function mapDevices(steps: readonly Step[], folder: string): DevicePlan {
 }
 
 /**
- * Returns the steps of a start with mapped users. `steps` are those without; the second stage creates `namespaces`
- * (CLONE_NEW…). The first stage keeps the node's rights for the steps that need them: control groups, limits, overlay,
- * bind sources, device nodes. All others run inside. `folder` is the container's folder on the node.
+ * Changes the steps of a start so that the container has mapped users. The first stage has the rights of the node's
+ * root for `entrySteps` (control groups, labels), limits, overlay, bind sources and device nodes. The second stage
+ * creates `namespaces` (CLONE_NEW…) and runs all other steps inside. `folder` is the container's folder on the node.
  */
 export function mapUsers(
-  steps: readonly Step[],
+  entrySteps: readonly Step[],
+  laterSteps: readonly Step[],
   idMap: IdMap,
   namespaces: number,
   folder: string,
 ): readonly Step[] {
   checkIdMap(idMap);
   const root = rootOf(idMap);
+  const steps = [...entrySteps, ...laterSteps];
   const overlay = steps.find(({ kind }) => kind === 'overlay');
   const upper = /(?:^|,)upperdir=([^,]*)/.exec(overlay?.text ?? '')?.[1];
   if (overlay === undefined || upper === undefined) {
     throw new SkepError('INTERNAL', 'a container with mapped users has no overlay root');
   }
   const devices = mapDevices(steps, folder);
-  const entry = steps.findIndex(({ kind }) => kind === 'unshare');
-  const rest = steps.filter(({ kind }) => !BY_THE_KEEPER.has(kind));
-  const first = rest.filter((step) => steps.indexOf(step) < entry);
-  const later = rest.filter((step) => steps.indexOf(step) >= entry);
+  const later = laterSteps.filter(({ kind }) => !KEEPER_STEPS.has(kind));
   return [
-    ...steps.filter(({ kind }) => BY_THE_KEEPER.has(kind)),
+    ...steps.filter(({ kind }) => KEEPER_STEPS.has(kind)),
     ownedFolder(upper, root),
     nodeFolder(`${folder}/layers`),
     nodeFolder(`${folder}/devices`),
-    ...first,
+    ...entrySteps.filter(({ kind }) => !KEEPER_STEPS.has(kind)),
     {
       kind: 'userNamespace',
       name: 'make a user namespace',
@@ -162,32 +166,29 @@ export function mapUsers(
       number: BigInt(root.user),
       mode: BigInt(root.group),
     },
-    ...later.filter(({ kind }) => OUTSIDE.has(kind)),
+    ...later.filter(({ kind }) => OUTSIDE_STEPS.has(kind)),
     ...mapOverlay(overlay, folder),
     ...devices.open,
     // Only the node's root can raise limits.
     ...later.filter(({ kind }) => kind === 'rlimit'),
     { kind: 'enterUsers', name: 'enter the user namespace', flags: BigInt(namespaces) },
     ...later
-      .filter((step) => step !== overlay && step.kind !== 'rlimit' && !OUTSIDE.has(step.kind))
+      .filter((step) => step !== overlay && step.kind !== 'rlimit' && !OUTSIDE_STEPS.has(step.kind))
       .map((step) => devices.place.get(step) ?? step),
   ];
 }
 
-/** Returns the steps of a program that enters with mapped users: limits, then users, then the rest. */
+/** Changes the steps of a program that enters a container with mapped users: limits, then users, then the rest. */
 export function mapEnteringUsers(steps: readonly Step[], idMap: IdMap): readonly Step[] {
   const root = rootOf(idMap);
   const joinAt = steps.findIndex(({ kind }) => kind === 'joinNamespaces');
-  const rest = steps.slice(joinAt + 1);
+  const join = steps[joinAt];
+  if (join === undefined) throw new SkepError('INTERNAL', 'a program in a container joins no namespaces');
+  const inside = steps.slice(joinAt + 1);
   return [
     ...steps.slice(0, joinAt),
-    ...rest.filter(({ kind }) => kind === 'rlimit'),
-    ...steps.slice(joinAt, joinAt + 1).map((join) => ({
-      ...join,
-      flags: JOIN_USERS,
-      number: BigInt(root.user),
-      mode: BigInt(root.group),
-    })),
-    ...rest.filter(({ kind }) => kind !== 'rlimit'),
+    ...inside.filter(({ kind }) => kind === 'rlimit'),
+    { ...join, flags: JOIN_USERS, number: BigInt(root.user), mode: BigInt(root.group) },
+    ...inside.filter(({ kind }) => kind !== 'rlimit'),
   ];
 }

@@ -162,22 +162,24 @@ function compileRule(rule: CallRule): readonly Instruction[] {
   return [...code, finish(rule.action)];
 }
 
-/** Adjacent call numbers with the same decision; the run ends before the start of the next one. */
+/** Adjacent call numbers with the same action; the run ends before the start of the next one. */
 interface Run {
   readonly start: number;
-  /** Null when arguments decide. */
+  /** Null when the action depends on the arguments. */
   readonly action: SeccompAction | null;
   readonly code: readonly Instruction[];
 }
 
 function runOf(start: number, rules: readonly CallRule[], defaultAction: SeccompAction): Run {
   const [first] = rules;
-  const action = first === undefined ? defaultAction : first.conditions.length === 0 ? first.action : null;
-  if (action !== null) return { start, action, code: [finish(action)] };
-  return { start, action, code: [...rules.flatMap(compileRule), finish(defaultAction)] };
+  const dependsOnArguments = first !== undefined && first.conditions.length > 0;
+  if (dependsOnArguments)
+    return { start, action: null, code: [...rules.flatMap(compileRule), finish(defaultAction)] };
+  const action = first?.action ?? defaultAction;
+  return { start, action, code: [finish(action)] };
 }
 
-function runsOf({ calls, defaultAction, beyond }: ResolvedProfile): readonly Run[] {
+function runsOf({ calls, defaultAction, unknownCalls }: ResolvedProfile): readonly Run[] {
   const last = Math.max(-1, ...calls.keys());
   const runs: Run[] = [];
   const add = (run: Run): void => {
@@ -185,7 +187,7 @@ function runsOf({ calls, defaultAction, beyond }: ResolvedProfile): readonly Run
     if (before === null || run.action === null || !isSameAction(before, run.action)) runs.push(run);
   };
   for (let number = 0; number <= last; number++) add(runOf(number, calls.get(number) ?? [], defaultAction));
-  add({ start: last + 1, action: beyond, code: [finish(beyond)] });
+  add({ start: last + 1, action: unknownCalls, code: [finish(unknownCalls)] });
   return runs;
 }
 
@@ -249,9 +251,9 @@ export function compileFilter(profile: ResolvedProfile): Uint8Array {
   return encode(code);
 }
 
-/** The services of a node rarely differ in profile and capabilities. */
+/** The services of a node rarely differ in profile and capabilities, so few filters are needed. */
 const MAX_CACHED_FILTERS = 64;
-const KNOWN_ARCHITECTURE = 'x64';
+const SUPPORTED_ARCHITECTURE = 'x64';
 
 export interface NodeKernel {
   readonly version: KernelVersion;
@@ -281,7 +283,7 @@ export function createFilterSource(kernel: NodeKernel): FilterSource {
   const cache = new Map<string, Uint8Array>();
   return (profileText, capabilities) => {
     if (profileText === UNCONFINED) return null;
-    if (kernel.architecture !== KNOWN_ARCHITECTURE) {
+    if (kernel.architecture !== SUPPORTED_ARCHITECTURE) {
       throw new SkepError(
         'FAILED_PRECONDITION',
         `system call filters are not supported on architecture ${kernel.architecture}`,
@@ -344,7 +346,7 @@ const ALLOWED = `
   timer_delete clock_gettime clock_getres clock_nanosleep adjtimex clock_adjtime getrandom
 `;
 
-/** Calls that need the capability that the kernel itself, or a similar call, requires. */
+/** Calls that are allowed with a capability. The kernel requires it for the call itself or for a similar one. */
 const BY_CAPABILITY: Readonly<Record<string, string>> = {
   CAP_DAC_READ_SEARCH: 'open_by_handle_at',
   CAP_SYS_ADMIN: `bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie lsm_get_self_attr
@@ -364,19 +366,19 @@ const BY_CAPABILITY: Readonly<Record<string, string>> = {
   CAP_PERFMON: 'perf_event_open',
 };
 
-/** Before 4.8 a tracer could bypass the filter (seccomp(2)). */
+/** Calls that are allowed since Linux 4.8. Before, a tracer could bypass the filter (seccomp(2)). */
 const FROM_KERNEL_4_8 = 'process_vm_readv process_vm_writev ptrace';
 
-/** Every CLONE_NEW… bit except that of time namespaces, which clone cannot create. */
+/** All CLONE_NEW… bits except CLONE_NEWTIME, because clone cannot create time namespaces. */
 const CLONE_NAMESPACE_BITS = 0x7e02_0000n;
 
 /** PER_LINUX, PER_LINUX32, both with UNAME26, and the query for the current one. */
 const PERSONALITIES = [0x0n, 0x8n, 0x2_0000n, 0x2_0008n, 0xffff_ffffn];
 
 /**
- * Allowed socket address families: those below the first bound, and these. The others, above all AF_ALG (38) and
- * AF_VSOCK (40), reach kernel code that no container needs. Each is named because the kernel looks at 32 of the 64
- * bits: "above 40" would match any family with a higher bit set.
+ * Allowed socket address families: all below FAMILIES_BELOW, and FAMILIES. Other families, such as AF_ALG (38) and
+ * AF_VSOCK (40), reach kernel code that no container needs. The kernel ignores the upper 32 bits of the argument, so a
+ * rule for all families "above 40" would also allow AF_VSOCK with an upper bit set.
  */
 const FAMILIES_BELOW = 12n;
 const FAMILIES = [
@@ -421,7 +423,7 @@ export const DEFAULT_PROFILE: SeccompProfile = {
       rule(names, { includes: { ...ANYWHERE, capabilities: [capability] } }),
     ),
     rule('clone', { ...firstArgument('masked-eq', CLONE_NAMESPACE_BITS), excludes: ADMINISTRATOR }),
-    // A filter cannot read its flags, which are in memory; after ENOSYS libraries fall back to clone.
+    // A filter cannot read the flags of clone3, which are in memory. After ENOSYS, libraries use clone instead.
     rule('clone3', { action: { kind: 'errno', errno: ENOSYS }, excludes: ADMINISTRATOR }),
   ],
 };

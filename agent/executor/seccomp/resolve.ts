@@ -27,7 +27,7 @@ export interface ResolvedProfile {
   /** By number: the first matching rule decides, or else the default action. */
   readonly calls: ReadonlyMap<number, readonly CallRule[]>;
   /** The action for numbers above all calls in the profile. */
-  readonly beyond: SeccompAction;
+  readonly unknownCalls: SeccompAction;
 }
 
 const ARCHITECTURE = 'amd64';
@@ -48,13 +48,12 @@ function isExcluded(scope: RuleScope, { capabilities, kernel }: FilterInputs): b
   return scope.minimumKernel !== undefined && atLeast(kernel, scope.minimumKernel);
 }
 
-/** Reports whether two actions have the same effect on a program. */
 export function isSameAction(left: SeccompAction, right: SeccompAction): boolean {
   const errnoOf = (action: SeccompAction): number => (action.kind === 'errno' ? action.errno : 0);
   return left.kind === right.kind && errnoOf(left) === errnoOf(right);
 }
 
-/** Combines conditions like runc: alternatives for the same argument, all for different ones. */
+/** Combines conditions like runc: all must hold, or any of them if several test the same argument. */
 function callRules({ conditions, action }: SeccompRule): readonly CallRule[] {
   const indexes = conditions.map((condition) => condition.index);
   if (new Set(indexes).size === indexes.length) return [{ conditions, action }];
@@ -68,32 +67,32 @@ function simplified(rules: readonly CallRule[]): readonly CallRule[] {
 }
 
 /**
- * Returns the rules for a container on this node, by call number, without those that repeat the default action. Calls
- * newer than the profile return ENOSYS, as with runc, so that libraries fall back to older ones, unless the profile
- * allows by default.
+ * Returns the rules for a container on this node, by call number. Rules that repeat the default action are omitted.
+ * Calls newer than the profile return ENOSYS, as with runc, so that libraries use older calls instead. If the profile
+ * allows calls by default, it also allows newer ones.
  */
 export function resolveProfile(profile: SeccompProfile, inputs: FilterInputs): ResolvedProfile {
   const { defaultAction } = profile;
   const calls = new Map<number, CallRule[]>();
-  const named: number[] = [];
+  let last = -1;
   for (const rule of profile.rules) {
     if (!isIncluded(rule.includes, inputs) || isExcluded(rule.excludes, inputs)) continue;
     for (const name of rule.names) {
       const number = SYSCALL_NUMBERS.get(name);
       if (number === undefined) continue;
-      named.push(number);
+      last = Math.max(last, number);
       if (isSameAction(rule.action, defaultAction)) continue;
       const known = calls.get(number) ?? [];
       calls.set(number, [...known, ...callRules(rule)]);
     }
   }
   const allows = defaultAction.kind === 'allow' || defaultAction.kind === 'log';
-  const last = named.reduce((most, number) => Math.max(most, number), -1);
-  // The entry above the last name starts the run of unknown calls; without names, no call is newer than the profile.
-  const beyond: SeccompAction = allows || last < 0 ? defaultAction : { kind: 'errno', errno: ENOSYS };
-  const decided = new Map([...calls].map(([number, rules]) => [number, simplified(rules)] as const));
-  if (last >= 0 && !decided.has(last)) decided.set(last, []);
-  return { defaultAction, calls: decided, beyond };
+  // Calls above the last number in the profile are unknown to it, unless the profile names no calls.
+  const unknownCalls: SeccompAction = allows || last < 0 ? defaultAction : { kind: 'errno', errno: ENOSYS };
+  const resolved = new Map([...calls].map(([number, rules]) => [number, simplified(rules)] as const));
+  // Numbers above the last entry count as unknown, so the last number of the profile needs an entry.
+  if (last >= 0 && !resolved.has(last)) resolved.set(last, []);
+  return { defaultAction, calls: resolved, unknownCalls };
 }
 
 /**

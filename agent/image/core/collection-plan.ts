@@ -33,30 +33,26 @@ export interface CollectionPlan {
 
 type LayerCounts = Map<string, { count: number; readonly sizeBytes: number }>;
 
+function countsOf(counts: LayerCounts, { layers }: CollectionCandidate) {
+  return new Set(layers.flatMap(({ digest }) => counts.get(digest) ?? []));
+}
+
 function countLayers(images: readonly CollectionCandidate[]): LayerCounts {
   const counts: LayerCounts = new Map();
-  for (const image of images) {
-    for (const { digest, sizeBytes } of new Map(
-      image.layers.map((layer) => [layer.digest, layer]),
-    ).values()) {
-      const known = counts.get(digest);
-      if (known === undefined) counts.set(digest, { count: 1, sizeBytes });
-      else known.count++;
-    }
-  }
+  for (const { digest, sizeBytes } of images.flatMap(({ layers }) => layers))
+    counts.set(digest, { count: 0, sizeBytes });
+  for (const image of images) for (const layer of countsOf(counts, image)) layer.count++;
   return counts;
 }
 
-/** Removes an image (or, by 1, adds it again) and returns the bytes of layers that only it had. */
-function change(counts: LayerCounts, image: CollectionCandidate, by: 1 | -1): number {
-  let bytes = 0;
-  for (const digest of new Set(image.layers.map((layer) => layer.digest))) {
-    const layer = counts.get(digest);
-    if (layer === undefined) continue;
-    if (layer.count + Math.min(by, 0) === 0) bytes += layer.sizeBytes;
-    layer.count += by;
+/** Returns the size of the layers that no other image has. */
+function removeFromCounts(counts: LayerCounts, image: CollectionCandidate): number {
+  let freedBytes = 0;
+  for (const layer of countsOf(counts, image)) {
+    layer.count--;
+    if (layer.count === 0) freedBytes += layer.sizeBytes;
   }
-  return bytes;
+  return freedBytes;
 }
 
 /** Selects images for removal, the longest unused first. Skips those whose layers are all shared with others. */
@@ -79,15 +75,15 @@ export function planCollection(
   let freedBytes = 0;
   for (const image of candidates) {
     if (freedBytes >= wantedBytes) break;
-    freedBytes += change(counts, image, -1);
+    freedBytes += removeFromCounts(counts, image);
     chosen.push(image);
   }
   // From the newest on, keep images that free nothing because others share all of their layers.
   const remove: string[] = [];
   for (const image of chosen.reverse()) {
-    const isShared = image.layers.every(({ digest }) => (counts.get(digest)?.count ?? 0) > 0);
-    if (isShared) change(counts, image, 1);
-    else remove.unshift(image.id);
+    const layers = [...countsOf(counts, image)];
+    if (layers.some(({ count }) => count === 0)) remove.unshift(image.id);
+    else for (const layer of layers) layer.count++;
   }
   return { usedPercent, wantedBytes, freedBytes, remove };
 }

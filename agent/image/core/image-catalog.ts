@@ -21,7 +21,6 @@ const MAX_DIGESTS = 64;
 /** Maximum per image: a manifest and an index for each of the last pulls. */
 export const MAX_MANIFESTS = 16;
 
-/** Returns the NOT_FOUND error for an image that is not on this node. */
 export function noSuchImage(text: string): never {
   throw new SkepError('NOT_FOUND', `No such image: ${text.slice(0, 500)}`, {
     help: 'skep image ls lists the images of this node; skep image import and skep image load add one',
@@ -38,9 +37,10 @@ function parsedOrNull(text: string): ImageReference | null {
 
 /** Finds an image by a digest: one pulled by it, one with that manifest, or one with that ID. */
 function byDigest(catalog: ImageCatalog, repository: string, digest: string): string | null {
-  const asked = `${repository}@${digest}`;
+  const reference = `${repository}@${digest}`;
   const found = [...catalog.records].filter(
-    ([id, record]) => id === digest || record.manifests.includes(digest) || record.digests.includes(asked),
+    ([id, record]) =>
+      id === digest || record.manifests.includes(digest) || record.digests.includes(reference),
   );
   if (found.length < 2) return found[0]?.[0] ?? null;
   // An index covers one image for each platform; this node uses the one added last.
@@ -127,7 +127,6 @@ function merged(before: readonly string[], added: readonly string[], limit: numb
   return [...before.filter((text) => !added.includes(text)), ...new Set(added)].slice(-limit);
 }
 
-/** Adds or updates an image and moves the names to it. */
 export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number): ImageCatalog {
   const { image, origin, namedAtMs = nowMs } = added;
   const before = catalog.records.get(image.id);

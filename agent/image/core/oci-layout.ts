@@ -33,7 +33,7 @@ function readDescriptor(value: unknown, what: string): OciDescriptor {
   if (!isDigest(digest)) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `digest of ${what} is ${JSON.stringify(digest.slice(0, 80))}, not sha256`,
+      `invalid digest ${JSON.stringify(digest.slice(0, 80))} of ${what}: expected sha256: and 64 digits`,
     );
   }
   const platform = record.platform === undefined ? null : asRecord(record.platform, `platform of ${what}`);
@@ -82,7 +82,7 @@ export function blobMember(digest: string): string {
 }
 
 /** Ranks how well an image fits this node; undefined when it cannot run. One without a platform is accepted. */
-function rankHere({ platform }: OciDescriptor, architecture: string): number | undefined {
+function rankForNode({ platform }: OciDescriptor, architecture: string): number | undefined {
   if (platform === null || (platform.os === '' && platform.architecture === '')) return 0;
   return platformRank({ os: 'linux', architecture, variant: '' }, platform);
 }
@@ -93,7 +93,7 @@ export function runnableImages(
   architecture: string,
 ): readonly OciDescriptor[] {
   const ranked = descriptors.flatMap((descriptor) => {
-    const rank = rankHere(descriptor, architecture);
+    const rank = rankForNode(descriptor, architecture);
     return rank === undefined ? [] : [{ descriptor, rank, name: referenceOfDescriptor(descriptor) }];
   });
   const best = new Map<string | null, number>();
@@ -116,8 +116,8 @@ function isReference(text: string): boolean {
  * reference.
  */
 export function referenceOfDescriptor(descriptor: OciDescriptor): string | null {
-  const whole = textOrEmpty(descriptor.annotations['io.containerd.image.name'], 'an image name');
-  if (whole !== '') return whole;
+  const fullName = textOrEmpty(descriptor.annotations['io.containerd.image.name'], 'an image name');
+  if (fullName !== '') return fullName;
   const name = textOrEmpty(descriptor.annotations['org.opencontainers.image.ref.name'], 'an image name');
   return /[:/]/.test(name) && isReference(name) ? name : null;
 }
@@ -185,11 +185,20 @@ export function parseLayerDocument(
 }
 
 /** Fields of a layer's document that do not apply to the image. */
-const OF_LAYER: ReadonlySet<string> = new Set(['id', 'parent', 'Size', 'parent_id', 'layer_id', 'throwaway']);
+const LAYER_FIELDS: ReadonlySet<string> = new Set([
+  'id',
+  'parent',
+  'Size',
+  'parent_id',
+  'layer_id',
+  'throwaway',
+]);
 
 /** Builds the configuration document of an image from its layers, the lowest first. */
 export function documentOfLayers(layers: readonly FolderLayer[]): Uint8Array {
-  const kept = Object.entries(layers.at(-1)?.document ?? {}).filter(([name]) => !OF_LAYER.has(name));
+  const imageFields = Object.entries(layers.at(-1)?.document ?? {}).filter(
+    ([name]) => !LAYER_FIELDS.has(name),
+  );
   const history = layers.map(({ document }) => ({
     created: document.created,
     author: document.author,
@@ -200,7 +209,7 @@ export function documentOfLayers(layers: readonly FolderLayer[]): Uint8Array {
     comment: document.comment,
   }));
   const rootfs = { type: 'layers', diff_ids: layers.map(({ diffId }) => diffId) };
-  return Buffer.from(JSON.stringify({ ...Object.fromEntries(kept), rootfs, history }));
+  return Buffer.from(JSON.stringify({ ...Object.fromEntries(imageFields), rootfs, history }));
 }
 
 /** Field positions and widths of a tar header (POSIX.1-2017, pax, ustar interchange format). */
@@ -233,7 +242,7 @@ function writeSize(header: Uint8Array, sizeBytes: number): void {
   new DataView(header.buffer).setBigUint64(SIZE + 4, BigInt(sizeBytes));
 }
 
-/** Returns a header of root's, dated 1970. The `name` has up to 100 ASCII bytes, with a final slash for a folder. */
+/** Returns a header with the owner root and the time 0. The `name` has up to 100 ASCII bytes, with a final slash for a folder. */
 export function archiveHeader(name: string, sizeBytes: number): Uint8Array {
   const header = new Uint8Array(TAR_BLOCK_BYTES);
   const isFolder = name.endsWith('/');

@@ -13,7 +13,6 @@ import {
   withoutNames,
 } from './image-catalog.ts';
 
-/** Users that prevent the removal of an image. */
 export interface ImageUsers {
   /** Reports use by a task, a container or a build. */
   readonly inUse: (imageId: string) => boolean;
@@ -26,13 +25,12 @@ export interface Removal {
   readonly removed: RemovedImage;
 }
 
-/** Returns the layers that no image needs after the change. */
 export function unusedLayers(before: ImageCatalog, after: ImageCatalog): readonly string[] {
   const needed = neededLayers(after);
   return [...neededLayers(before)].filter((layer) => !needed.has(layer));
 }
 
-/** Removes images from the catalog. `deleted` lists the images and their removed layers. */
+/** `deleted` lists the images and their removed layers. */
 export function removeImages(catalog: ImageCatalog, ids: readonly string[]): Removal {
   const after = withoutImages(catalog, new Set(ids));
   const untagged = ids.flatMap((id) => {
@@ -51,10 +49,10 @@ export function planRemoval(
   text: string,
   { force, inUse, isHeld }: ImageUsers & { readonly force: boolean },
 ): Removal {
-  const alone = nameToRemove(catalog, text);
-  if (alone !== null) {
-    const untagged = namesRemovedWith(catalog, alone);
-    return { catalog: withoutNames(catalog, alone.id, untagged), removed: { untagged, deleted: [] } };
+  const nameOnly = nameToRemove(catalog, text);
+  if (nameOnly !== null) {
+    const untagged = namesRemovedWith(catalog, nameOnly);
+    return { catalog: withoutNames(catalog, nameOnly.id, untagged), removed: { untagged, deleted: [] } };
   }
   const id = findImage(catalog, text);
   const { references: names } = showImage(catalog, id);
@@ -80,7 +78,6 @@ function hasLabel(labels: Readonly<Record<string, string>>, filter: string): boo
   return filter.startsWith('!') ? !matchesLabel(labels, filter.slice(1)) : matchesLabel(labels, filter);
 }
 
-/** Reports whether a prune request matches an unused image. */
 export function isPruned(image: Image, { all, untilMs, labels }: PruneRequest): boolean {
   if (!all && image.references.length > 0) return false;
   if (untilMs > 0 && image.createdAtMs >= untilMs) return false;

@@ -38,19 +38,21 @@ function numberAt(block: Uint8Array, start: number, length: number): number {
   return text === '' ? 0 : Number.parseInt(text, 8);
 }
 
-function hasRightChecksum(block: Uint8Array): boolean {
+/** Reports whether bytes begin with a tar header that has a valid checksum. */
+export function isTarStart(bytes: Uint8Array): boolean {
+  if (bytes.length < TAR_BLOCK_BYTES) return false;
   let sum = 0;
   for (let index = 0; index < TAR_BLOCK_BYTES; index++) {
-    sum += index >= 148 && index < 156 ? 0x20 : (block[index] ?? 0);
+    sum += index >= 148 && index < 156 ? 0x20 : (bytes[index] ?? 0);
   }
-  return /^[0-7 ]*$/.test(textAt(block, 148, 8)) && numberAt(block, 148, 8) === sum;
+  return /^ *[0-7]* *$/.test(textAt(bytes, 148, 8)) && numberAt(bytes, 148, 8) === sum;
 }
 
 /** Parses a block of 512 bytes; null for the zero block at the end. Throws INVALID_ARGUMENT for an invalid header. */
 export function parseTarHeader(block: Uint8Array): TarHeader | null {
   if (block.length !== TAR_BLOCK_BYTES) refuse('a tar header must have 512 bytes');
   if (block.every((byte) => byte === 0)) return null;
-  if (!hasRightChecksum(block)) refuse('not a tar archive, or damaged: wrong header checksum');
+  if (!isTarStart(block)) refuse('not a tar archive, or damaged: wrong header checksum');
   const isPosix = textAt(block, 257, 6) === 'ustar';
   const prefix = isPosix ? textAt(block, 345, 155) : '';
   const name = textAt(block, 0, 100);
@@ -71,10 +73,10 @@ export function parsePaxRecords(bytes: Uint8Array): ReadonlyMap<string, string> 
     const digits = space < 0 || space - start > 10 ? '' : decoder.decode(bytes.subarray(start, space));
     const end = start + Number(digits);
     if (!/^[0-9]+$/.test(digits) || end > bytes.length || end <= space || bytes[end - 1] !== 0x0a) {
-      refuse('a PAX record is malformed');
+      refuse('a PAX header is invalid');
     }
     const equals = bytes.indexOf(0x3d, space);
-    if (equals < 0 || equals >= end - 1 || equals === space + 1) refuse('a PAX record is malformed');
+    if (equals < 0 || equals >= end - 1 || equals === space + 1) refuse('a PAX header is invalid');
     records.set(
       decoder.decode(bytes.subarray(space + 1, equals)),
       decoder.decode(bytes.subarray(equals + 1, end - 1)),

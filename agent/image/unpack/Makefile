@@ -1,15 +1,14 @@
-# Builds skep-unpack, the program that lays layers out on disk and gives them back, copies parts of images into volumes,
-# and looks into containers. Output: build/skep-unpack at the project root. Several runs may make it at the same time: $$$$ is
-# a name of its own for each.
+# Builds build/skep-unpack, which unpacks layers and reproduces their tars, copies folders of images into volumes, and
+# accesses the files of containers. Each run writes to its own temporary file ($$$$), so several can run at once.
 CC ?= gcc
 CFLAGS ?= -O2
 FLAGS = -std=c11 -Wall -Wextra -Werror -pthread
 OUTPUT = ../../../build
-SOURCES = assemble.c build.c changes.c content.c copy.c decode.c deliver.c digest.c extras.c ids.c input.c layer.c look.c main.c output.c \
-	pack.c parts.c path.c place.c places.c record.c record_read.c refuse.c remember.c sink.c sparse.c stream.c tar.c tar_write.c verify.c \
+SOURCES = assemble.c build.c content.c copy.c decode.c deliver.c digest.c ids.c input.c layer.c look.c main.c output.c \
+	pack.c path.c path_index.c place.c record.c refuse.c remember.c sink.c sparse.c stream.c tar.c tar_write.c \
 	view.c walk.c whiteout.c xattr.c
-# Debian has ISA-L as a shared library only: a copy of it goes beside the program, which looks there first, so that the
-# machine it runs on needs none. Everything is bound at the start, before any folder of an image is the root.
+# Debian has ISA-L only as a shared library. A copy is next to the program, so that other machines need no package.
+# Symbols are resolved at the start, because the root of the process is later a folder of an image.
 LIBRARIES = -Wl,-z,now,-z,relro -Wl,-rpath,'$$ORIGIN' -Wl,-Bstatic -lzstd -llzma -lbz2 -lcrypto -Wl,-Bdynamic -lisal
 ISAL = $(OUTPUT)/libisal.so.2
 
@@ -20,7 +19,7 @@ $(ISAL): Makefile
 	mkdir -p $(OUTPUT)
 	cp -L "$$($(CC) -print-file-name=$(notdir $@))" $@.$$$$ && mv -f $@.$$$$ $@
 
-# The same with the compiler's watchers of memory and undefined behaviour, for fuzzing.
+# The same program with AddressSanitizer and UndefinedBehaviorSanitizer, for fuzzing.
 .PHONY: sanitized clean
 sanitized: $(OUTPUT)/skep-unpack-sanitized
 

@@ -4,81 +4,216 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <stddef.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <zstd.h>
 
-#include "places.h"
-#include "record_read.h"
+#include "path_index.h"
+#include "record.h"
 #include "refuse.h"
+
+/* A step of the record. record.h describes the letters. */
+struct record_step {
+  char letter;
+  /* E and G: path with a final zero byte. */
+  char path[RECORD_PATH_BYTES + 1];
+  /* E: size of the file. C: offset. G: number of the kept file. Z: length of the tar. */
+  uint64_t number;
+  /* C: length of the part. */
+  uint64_t length;
+  /* R: bytes of the tar. */
+  unsigned char raw[RECORD_RAW_BYTES];
+  size_t raw_length;
+  /* Z: SHA-256 of the tar. */
+  unsigned char digest[DIGEST_BYTES];
+};
+
+#define INPUT_BYTES (128U << 10)
+#define OUTPUT_BYTES (256U << 10)
+
+static int record_file = -1;
+static ZSTD_DCtx *decompressor;
+static unsigned char input_bytes[INPUT_BYTES], output_bytes[OUTPUT_BYTES];
+static ZSTD_inBuffer input;
+static size_t output_start, output_end;
+/* The last result of ZSTD_decompressStream; 0 = the frame is complete, and its checksum is correct. */
+static size_t frame_rest;
+
+static _Noreturn void damaged(void) { decline(EXIT_DAMAGED, "its record is damaged"); }
+
+static void decompress(void) {
+  if (input.pos == input.size) {
+    ssize_t count;
+    do {
+      count = read(record_file, input_bytes, sizeof input_bytes);
+    } while (count < 0 && errno == EINTR);
+    if (count < 0) fail_to("read the layer's record");
+    if (count == 0) damaged();
+    input = (ZSTD_inBuffer){.src = input_bytes, .size = (size_t)count, .pos = 0};
+  }
+  ZSTD_outBuffer output = {.dst = output_bytes, .size = sizeof output_bytes, .pos = 0};
+  frame_rest = ZSTD_decompressStream(decompressor, &output, &input);
+  if (ZSTD_isError(frame_rest)) damaged();
+  output_start = 0;
+  output_end = output.pos;
+}
+
+static void fill(void) {
+  while (output_start == output_end) decompress();
+}
+
+static void check_end(void) {
+  while (output_start == output_end && frame_rest != 0) decompress();
+  if (output_start != output_end) damaged();
+}
+
+static void read_bytes(void *target, size_t length) {
+  unsigned char *to = target;
+  while (length > 0) {
+    fill();
+    size_t count = output_end - output_start < length ? output_end - output_start : length;
+    memcpy(to, output_bytes + output_start, count);
+    output_start += count;
+    to += count;
+    length -= count;
+  }
+}
+
+static uint64_t read_number(void) {
+  uint64_t number = 0;
+  for (int shift = 0; shift < 64; shift += 7) {
+    unsigned char byte;
+    read_bytes(&byte, 1);
+    number |= (uint64_t)(byte & 0x7f) << shift;
+    if ((byte & 0x80) == 0) return number;
+  }
+  damaged();
+}
+
+static void read_path(char path[RECORD_PATH_BYTES + 1]) {
+  uint64_t length = read_number();
+  if (length > RECORD_PATH_BYTES) damaged();
+  read_bytes(path, (size_t)length);
+  path[length] = '\0';
+  if (strlen(path) != length) damaged();
+}
+
+/* Opens the record in the opened `folder`. Can be called again to start from the beginning. */
+static void record_read_open(int folder) {
+  char magic[sizeof RECORD_MAGIC - 1];
+  if (record_file >= 0) close(record_file);
+  record_file = openat(folder, RECORD_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+  if (record_file < 0 && (errno == ENOENT || errno == ELOOP)) decline(EXIT_DAMAGED, "its record is missing");
+  if (record_file < 0) fail_to("open the layer's record");
+  if (decompressor == NULL) decompressor = ZSTD_createDCtx();
+  if (decompressor == NULL) fail_to("allocate memory");
+  ZSTD_DCtx_reset(decompressor, ZSTD_reset_session_only);
+  input = (ZSTD_inBuffer){.src = input_bytes};
+  output_start = output_end = 0;
+  read_bytes(magic, sizeof magic);
+  if (memcmp(magic, RECORD_MAGIC, sizeof magic) != 0) damaged();
+}
+
+/* Returns the next step. Z is the last one. */
+static void record_read(struct record_step *step) {
+  read_bytes(&step->letter, 1);
+  switch (step->letter) {
+    case 'R':
+      step->raw_length = (size_t)read_number();
+      if (step->raw_length > sizeof step->raw) damaged();
+      read_bytes(step->raw, step->raw_length);
+      return;
+    case 'E':
+    case 'G':
+      read_path(step->path);
+      step->number = read_number();
+      return;
+    case 'C':
+      step->number = read_number();
+      step->length = read_number();
+      if (step->number > MAX_LAYER_BYTES || step->length > MAX_LAYER_BYTES) damaged();
+      return;
+    case 'Z':
+      step->number = read_number();
+      read_bytes(step->digest, sizeof step->digest);
+      check_end();
+      return;
+    default:
+      damaged();
+  }
+}
 
 #define BUFFER_BYTES (256U << 10)
 #define OPEN_ATTEMPTS 100
 
-static int tree = -1, records = -1, kept = -1, file = -1;
+static int tree = -1, record_folder = -1, kept_folder = -1, file = -1;
 static struct record_step step;
-/* A step that was read in advance, to check whether it is an E. */
-static int has_step, is_at_end;
-static uint64_t steps, at, from, to = UINT64_MAX;
+/* True when `step` was read in advance, to check whether it is an E. */
+static int has_step;
+static int is_at_end;
+static uint64_t step_count, position, range_start, range_end = UINT64_MAX;
 /* The current entry, the number of its step, and the rest of the current part of its content. */
 static char entry_path[RECORD_PATH_BYTES + 1];
 static uint64_t entry_size, entry_step, part_offset, part_left;
-/* Bytes after the end of the requested range, for the next one. */
-static const unsigned char *surplus;
-static size_t surplus_length;
+/* Bytes after the end of the requested range, which belong to the next range. */
+static const unsigned char *rest;
+static size_t rest_length;
 static uint64_t tar_bytes;
 static unsigned char tar_digest[DIGEST_BYTES];
 
 static int open_folder(const char *path) {
   int folder = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0 && errno == ENOENT) decline(EXIT_DAMAGED, "the layer's folder is missing");
-  if (folder < 0) break_down("open the layer's folder");
+  if (folder < 0) fail_to("open the layer's folder");
   return folder;
 }
 
-/* The current places of all content, because the tar needs it in another order than it was replaced. */
-static void survey(void) {
-  places_open();
-  record_read_open(records);
+/* Finds the current place of each entry's content, because later entries may have replaced the file. */
+static void index_content(void) {
+  path_index_open();
+  record_read_open(record_folder);
   for (uint64_t number = 1;; number++) {
     record_read(&step);
-    if (step.letter == 'E') places_put(step.path, number);
+    if (step.letter == 'E') path_index_put(step.path, number);
     if (step.letter == 'G') {
-      places_replace(step.path, number, step.number);
-      places_put(step.path, number);
+      path_index_replace(step.path, number, step.number);
+      path_index_put(step.path, number);
     }
     if (step.letter != 'Z') continue;
     tar_bytes = step.number;
     memcpy(tar_digest, step.digest, sizeof tar_digest);
     break;
   }
-  places_close();
-  record_read_open(records);
+  path_index_close();
+  record_read_open(record_folder);
 }
 
-void assemble_open(const char *tree_path, const char *record_folder) {
+void assemble_open(const char *tree_path, const char *record_path) {
   tree = open_folder(tree_path);
-  records = open_folder(record_folder);
-  kept = openat(records, KEPT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (kept < 0 && errno != ENOENT) break_down("open the folder of replaced files");
-  survey();
+  record_folder = open_folder(record_path);
+  kept_folder = openat(record_folder, KEPT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+  if (kept_folder < 0 && errno != ENOENT) fail_to("open the folder of replaced files");
+  index_content();
 }
 
-static void begin_anew(void) {
-  record_read_open(records);
+static void restart(void) {
+  record_read_open(record_folder);
   if (file >= 0) close(file);
   file = -1;
   has_step = is_at_end = 0;
-  steps = at = part_left = 0;
-  surplus_length = 0;
+  step_count = position = part_left = 0;
+  rest_length = 0;
 }
 
-void assemble_cut(uint64_t first, uint64_t end) {
-  if (first < at) begin_anew();
-  from = first;
-  to = end;
+void assemble_cut(uint64_t from, uint64_t to) {
+  if (from < position) restart();
+  range_start = from;
+  range_end = to;
 }
 
 static int open_beneath(int folder, const char *path) {
@@ -98,23 +233,23 @@ static int open_beneath(int folder, const char *path) {
 static void open_content(void) {
   char name[24];
   struct stat status;
-  uint64_t number = places_kept(entry_path, entry_step);
-  refuse_entry(entry_path);
+  uint64_t number = path_index_kept(entry_path, entry_step);
+  set_current_entry(entry_path);
   if (number > 0) {
     snprintf(name, sizeof name, "%llu", (unsigned long long)number);
-    file = open_beneath(kept, name);
+    file = open_beneath(kept_folder, name);
   } else {
     file = open_beneath(tree, entry_path);
   }
-  if (file < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == EIO)) break_down("open the file");
+  if (file < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == EIO)) fail_to("open the file");
   if (file < 0) decline(EXIT_DAMAGED, "the file is missing: %s", strerror(errno));
-  if (fstat(file, &status) != 0) break_down("look at the file");
+  if (fstat(file, &status) != 0) fail_to("read the attributes of the file");
   if (!S_ISREG(status.st_mode)) decline(EXIT_DAMAGED, "it is no longer a file");
   if ((uint64_t)status.st_size != entry_size) {
     decline(EXIT_DAMAGED, "the file has %llu bytes instead of %llu", (unsigned long long)status.st_size,
             (unsigned long long)entry_size);
   }
-  refuse_entry(NULL);
+  set_current_entry(NULL);
 }
 
 static size_t read_content(unsigned char *buffer, size_t size) {
@@ -123,17 +258,17 @@ static size_t read_content(unsigned char *buffer, size_t size) {
     count = pread(file, buffer, part_left < size ? (size_t)part_left : size, (off_t)part_offset);
   } while (count < 0 && errno == EINTR);
   if (count > 0) return (size_t)count;
-  refuse_entry(entry_path);
-  if (count < 0) break_down("read the file");
+  set_current_entry(entry_path);
+  if (count < 0) fail_to("read the file");
   decline(EXIT_DAMAGED, "the file has become shorter");
 }
 
 /* Skips content that is not in the requested range. */
 static void skip_content(void) {
   uint64_t skipped = 0;
-  if (at + part_left <= from) skipped = part_left;
-  else if (at < from) skipped = from - at;
-  at += skipped;
+  if (position + part_left <= range_start) skipped = part_left;
+  else if (position < range_start) skipped = range_start - position;
+  position += skipped;
   part_offset += skipped;
   part_left -= skipped;
 }
@@ -156,18 +291,18 @@ static void begin_entry(void) {
   file = -1;
   memcpy(entry_path, step.path, strlen(step.path) + 1);
   entry_size = step.number;
-  entry_step = steps;
+  entry_step = step_count;
 }
 
 static void read_step(void) {
   if (has_step) return;
   record_read(&step);
-  steps++;
+  step_count++;
   has_step = 1;
 }
 
 /* Returns the next bytes of the tar, which may be outside of the requested range. */
-static int next_run(const unsigned char **bytes, size_t *length) {
+static int next_bytes(const unsigned char **bytes, size_t *length) {
   while (!is_at_end) {
     if (part_left > 0 && next_content(bytes, length)) return 1;
     read_step();
@@ -184,30 +319,30 @@ static int next_run(const unsigned char **bytes, size_t *length) {
     }
     is_at_end = step.letter == 'Z';
   }
-  if (at != tar_bytes) decline(EXIT_DAMAGED, "its record has another length than its archive");
+  if (position != tar_bytes) decline(EXIT_DAMAGED, "its record has another length than its archive");
   return 0;
 }
 
 int assemble_next(const unsigned char **bytes, size_t *length) {
-  while (at < to) {
-    if (surplus_length > 0) {
-      *bytes = surplus;
-      *length = surplus_length;
-      surplus_length = 0;
-    } else if (!next_run(bytes, length)) {
+  while (position < range_end) {
+    if (rest_length > 0) {
+      *bytes = rest;
+      *length = rest_length;
+      rest_length = 0;
+    } else if (!next_bytes(bytes, length)) {
       break;
     }
-    uint64_t start = at;
-    if (*length > to - at) {
-      surplus = *bytes + (to - at);
-      surplus_length = *length - (size_t)(to - at);
-      *length = (size_t)(to - at);
+    uint64_t start = position;
+    if (*length > range_end - position) {
+      rest = *bytes + (range_end - position);
+      rest_length = *length - (size_t)(range_end - position);
+      *length = (size_t)(range_end - position);
     }
-    at += *length;
-    if (at <= from) continue;
-    size_t first = start < from ? (size_t)(from - start) : 0;
-    *bytes += first;
-    *length -= first;
+    position += *length;
+    if (position <= range_start) continue;
+    size_t skipped = start < range_start ? (size_t)(range_start - start) : 0;
+    *bytes += skipped;
+    *length -= skipped;
     return 1;
   }
   return 0;
@@ -225,8 +360,8 @@ const char *assemble_entry(void) {
   return entry_path;
 }
 
-int assemble_entry_is_final(void) { return places_is_final(entry_path, entry_step); }
-int assemble_has_path(const char *path) { return places_has(path); }
+int assemble_entry_is_final(void) { return path_index_is_final(entry_path, entry_step); }
+int assemble_has_path(const char *path) { return path_index_has(path); }
 int assemble_tree(void) { return tree; }
 uint64_t assemble_tar_bytes(void) { return tar_bytes; }
 const unsigned char *assemble_tar_digest(void) { return tar_digest; }

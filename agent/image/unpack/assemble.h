@@ -14,21 +14,20 @@
 void assemble_open(const char *tree, const char *record_folder);
 
 /*
- * Selects a range of the uncompressed tar; `to` is exclusive. Without a call, the whole tar is returned. Can be called
- * again at the end of a range. A later range is fast; for an earlier one the record is read again.
+ * Selects a range of the uncompressed tar; `to` is exclusive. By default, the whole tar is returned. Can be called
+ * again at the end of a range. A later range is fast; an earlier range reads the record again.
  */
 void assemble_cut(uint64_t from, uint64_t to);
 
 /* Returns the next bytes of the tar, which are valid until the next call; 0 at the end. */
 int assemble_next(const unsigned char **bytes, size_t *length);
 
-/* Returns the path of an entry when its headers were just returned, otherwise NULL. */
+/* If assemble_next has just returned the headers of an entry, this returns its path, otherwise NULL. */
 const char *assemble_entry(void);
 
-/* Reports whether no later entry replaced the last one from assemble_entry. */
+/* Reports whether no later entry replaced the last entry that assemble_entry returned. */
 int assemble_entry_is_final(void);
 
-/* Reports whether the layer contains the path. */
 int assemble_has_path(const char *path);
 
 /* The opened tree, and the facts about the whole tar in the record. */

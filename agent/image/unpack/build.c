@@ -29,18 +29,20 @@ static uint64_t entries;
 static void list_folder(int folder, int depth);
 
 static char type_of(mode_t mode) {
-  return S_ISREG(mode) ? 'f' : S_ISDIR(mode) ? 'd' : S_ISLNK(mode) ? 'l' : 'o';
+  if (S_ISREG(mode)) return 'f';
+  if (S_ISDIR(mode)) return 'd';
+  return S_ISLNK(mode) ? 'l' : 'o';
 }
 
 static void list_opened(int file, int depth) {
   static char target[PATH_MAX];
   struct stat status;
   if (++entries > MAX_ENTRIES) refuse("there are more than %llu entries", MAX_ENTRIES);
-  if (fstat(file, &status) != 0) break_down("look at an entry");
+  if (fstat(file, &status) != 0) fail_to("read the attributes of an entry");
   target[0] = '\0';
   if (S_ISLNK(status.st_mode)) {
     ssize_t length = readlinkat(file, "", target, sizeof target - 1);
-    if (length < 0) break_down("read the symbolic link");
+    if (length < 0) fail_to("read the symbolic link");
     target[length] = '\0';
   }
   printf("%c %o %u %u %lld", type_of(status.st_mode), (unsigned)(status.st_mode & 07777), (unsigned)status.st_uid,
@@ -50,7 +52,7 @@ static void list_opened(int file, int depth) {
   putchar('\0');
   fputs(target, stdout);
   putchar('\0');
-  if (S_ISDIR(status.st_mode) && !view_is_kernels(file)) list_folder(file, depth);
+  if (S_ISDIR(status.st_mode) && !view_is_kernel_file(file)) list_folder(file, depth);
 }
 
 static void list_folder(int folder, int depth) {
@@ -59,7 +61,7 @@ static void list_folder(int folder, int depth) {
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) {
     size_t before = walk_enter(&walk, name);
     int file = openat(folder, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    if (file < 0) break_down("open an entry");
+    if (file < 0) fail_to("open an entry");
     list_opened(file, depth + 1);
     close(file);
     walk_leave(&walk, before);
@@ -72,7 +74,7 @@ static void list_path(const char *path, int keeps_link) {
   if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
   if (strcmp(path, "/") != 0) walk_enter(&walk, path + (path[0] == '/'));
   list_opened(file, 0);
-  if (fflush(stdout) != 0) break_down("write the list");
+  if (fflush(stdout) != 0) fail_to("write the list");
 }
 
 static void read_path(const char *path) {
@@ -80,24 +82,24 @@ static void read_path(const char *path) {
   int place = view_open(path, 0);
   if (place < 0) return;
   struct stat status;
-  if (fstat(place, &status) != 0) break_down("look at it");
-  if (!S_ISREG(status.st_mode) || view_is_kernels(place)) decline(EXIT_UNFIT, "it is not a file");
+  if (fstat(place, &status) != 0) fail_to("read its attributes");
+  if (!S_ISREG(status.st_mode) || view_is_kernel_file(place)) decline(EXIT_UNFIT, "it is not a file");
   int file = view_reopen(place, O_RDONLY);
-  if (file < 0) break_down("open it");
+  if (file < 0) fail_to("open it");
   size_t used = 0;
   ssize_t count;
   while (used < sizeof bytes && (count = read(file, bytes + used, sizeof bytes - used)) > 0) used += (size_t)count;
-  if (fwrite(bytes, 1, used, stdout) != used || fflush(stdout) != 0) break_down("write the answer");
+  if (fwrite(bytes, 1, used, stdout) != used || fflush(stdout) != 0) fail_to("write the answer");
 }
 
-/* Data that cannot be decompressed is not an archive. */
+/* Writes nothing if the data cannot be decompressed, because then it is not an archive. */
 static void peek(void) {
   static struct decoder decoder;
   static unsigned char block[BLOCK_BYTES];
   size_t used = 0, count;
   decode_open(&decoder, STDIN_FILENO, 0);
   while (used < sizeof block && (count = decode_some(&decoder, block + used, sizeof block - used)) > 0) used += count;
-  if (fwrite(block, 1, used, stdout) != used || fflush(stdout) != 0) break_down("write the answer");
+  if (fwrite(block, 1, used, stdout) != used || fflush(stdout) != 0) fail_to("write the answer");
 }
 
 static int digit_of(char character) {
@@ -120,14 +122,14 @@ static const char *path_of_word(char *word) {
 }
 
 int read_owner(const char *text, uid_t *user, gid_t *group) {
-  unsigned long one, other;
-  if (sscanf(text, "%lu:%lu", &one, &other) != 2 || one > UINT_MAX || other > UINT_MAX) return 0;
-  *user = (uid_t)one;
-  *group = (gid_t)other;
+  unsigned long uid, gid;
+  if (sscanf(text, "%lu:%lu", &uid, &gid) != 2 || uid > UINT_MAX || gid > UINT_MAX) return 0;
+  *user = (uid_t)uid;
+  *group = (gid_t)gid;
   return 1;
 }
 
-/* Links in the path are followed inside the root. */
+/* Creates the missing folders of a path, and follows links inside the root. */
 static void make_folders(const char *path, uid_t user, gid_t group) {
   static char prefix[PATH_MAX];
   int folder = view_open("/", 0);
@@ -144,9 +146,9 @@ static void make_folders(const char *path, uid_t user, gid_t group) {
     if (next < 0 && errno == ENOENT) {
       if (mkdirat(folder, name, 0755) != 0) {
         if (errno == EEXIST) decline(EXIT_UNFIT, "%s is a broken link", prefix);
-        break_down("make a folder");
+        fail_to("make a folder");
       }
-      if (fchownat(folder, name, user, group, AT_SYMLINK_NOFOLLOW) != 0) break_down("set a folder's owner");
+      if (fchownat(folder, name, user, group, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set a folder's owner");
       next = view_open(prefix, 0);
     }
     if (next < 0) decline(EXIT_UNFIT, "%s: %s", prefix, strerror(errno));
@@ -163,15 +165,15 @@ static void put(char **words) {
   const char *path = path_of_word(words[0]);
   if (strlen(path) >= PATH_MAX) refuse("the path is too long");
   if ((!keeps && !read_owner(words[1], &user, &group)) || !read_owner(words[3], &parent_user, &parent_group)) {
-    refuse("no owner");
+    refuse("the owners must be USER:GROUP in numbers");
   }
   make_folders(path, parent_user, parent_group);
-  if (!keeps) deliver_as(user, group);
-  if (strcmp(words[2], "-") != 0) deliver_with((mode_t)strtoul(words[2], NULL, 8) & 07777);
+  if (!keeps) deliver_set_owner(user, group);
+  if (strcmp(words[2], "-") != 0) deliver_set_mode((mode_t)strtoul(words[2], NULL, 8) & 07777);
   deliver_into(path, keeps);
 }
 
-int work_of_build(int count, char **words) {
+int run_build_action(int count, char **words) {
   if (count == 3 && strcmp(words[0], "list") == 0) {
     list_path(path_of_word(words[1]), strcmp(words[2], "keep") == 0);
   } else if (count == 2 && strcmp(words[0], "gather") == 0) {
@@ -179,7 +181,7 @@ int work_of_build(int count, char **words) {
   } else if (count == 5 && strcmp(words[0], "put") == 0) {
     put(words + 1);
   } else if (count == 5 && strcmp(words[0], "add") == 0) {
-    deliver_decoded();
+    deliver_allow_compressed();
     put(words + 1);
   } else if (count == 1 && strcmp(words[0], "peek") == 0) {
     peek();

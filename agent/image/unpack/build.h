@@ -19,8 +19,8 @@
 
 #include <sys/types.h>
 
-/* Returns 0 when the arguments are not for this file. */
-int work_of_build(int count, char **words);
+/* Runs one of these actions. Returns 0 when `words` is none of them. */
+int run_build_action(int count, char **words);
 
 /* Parses `user:group` in numbers. Returns 0 for any other text. */
 int read_owner(const char *text, uid_t *user, gid_t *group);

@@ -12,7 +12,7 @@ static void write_at(int file, const unsigned char *bytes, size_t length, uint64
   while (length > 0) {
     ssize_t count = pwrite(file, bytes, length, (off_t)offset);
     if (count < 0 && errno == EINTR) continue;
-    if (count < 0) break_down("write the file");
+    if (count < 0) fail_to("write the file");
     bytes += count;
     offset += (uint64_t)count;
     length -= (size_t)count;
@@ -35,7 +35,7 @@ void content_write(int file, const struct entry *entry) {
   if (!entry->is_sparse) {
     write_part(file, 0, entry->size);
   } else {
-    if (ftruncate(file, (off_t)entry->real_size) != 0) break_down("make a sparse file");
+    if (ftruncate(file, (off_t)entry->real_size) != 0) fail_to("make a sparse file");
     for (size_t i = 0; i < entry->part_count; i++) write_part(file, entry->parts[i].offset, entry->parts[i].length);
   }
   tar_skip_padding(entry->size);

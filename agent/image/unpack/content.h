@@ -1,4 +1,3 @@
-/* Writes the content of a file. */
 #ifndef SKEP_UNPACK_CONTENT_H
 #define SKEP_UNPACK_CONTENT_H
 

@@ -28,7 +28,7 @@ static size_t fail(struct decoder *decoder, const char *reason) {
   return 0;
 }
 
-static size_t break_off(struct decoder *decoder) {
+static size_t fail_to_read(struct decoder *decoder) {
   decoder->fault = DECODE_BROKEN;
   decoder->number = errno;
   return 0;
@@ -41,10 +41,7 @@ void decode_open(struct decoder *decoder, int file, int hashes_input) {
   digest_open(&decoder->input_digest);
 }
 
-/*
- * Reads more of the file into the buffer, which must have free space. Returns 0 at the end of the file and after an
- * error.
- */
+/* The buffer must have free space. Returns 0 at the end of the file and after an error. */
 static int read_more(struct decoder *decoder) {
   if (decoder->is_at_end) return 0;
   if (decoder->first == decoder->last) decoder->first = decoder->last = 0;
@@ -52,7 +49,7 @@ static int read_more(struct decoder *decoder) {
   do {
     count = read(decoder->file, decoder->buffer + decoder->last, INPUT_BUFFER_BYTES - decoder->last);
   } while (count < 0 && errno == EINTR);
-  if (count < 0) return (int)break_off(decoder);
+  if (count < 0) return (int)fail_to_read(decoder);
   if (count == 0) {
     decoder->is_at_end = 1;
     return 0;
@@ -67,12 +64,12 @@ static int begins_with(const struct decoder *decoder, const void *signature, siz
   return decoder->last - decoder->first >= length && memcmp(decoder->buffer + decoder->first, signature, length) == 0;
 }
 
-/* There was not enough memory for the decoder. */
-static void begin(struct decoder *decoder, void *state) {
+/* Sets the state of the decompressor; NULL = there was not enough memory for it. */
+static void set_state(struct decoder *decoder, void *state) {
   decoder->state = state;
   if (state != NULL) return;
   errno = ENOMEM;
-  break_off(decoder);
+  fail_to_read(decoder);
 }
 
 static void open_gzip(struct decoder *decoder) {
@@ -81,36 +78,37 @@ static void open_gzip(struct decoder *decoder) {
     isal_inflate_init(state);
     state->crc_flag = ISAL_GZIP;
   }
-  begin(decoder, state);
+  set_state(decoder, state);
 }
 
 static void open_zstd(struct decoder *decoder) {
   ZSTD_DStream *state = ZSTD_createDStream();
   int ready = state != NULL && !ZSTD_isError(ZSTD_DCtx_setParameter(state, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG));
-  begin(decoder, ready ? state : NULL);
+  set_state(decoder, ready ? state : NULL);
 }
 
 static void open_bzip2(struct decoder *decoder) {
   bz_stream *state = calloc(1, sizeof *state);
   int ready = state != NULL && BZ2_bzDecompressInit(state, 0, 0) == BZ_OK;
-  begin(decoder, ready ? state : NULL);
+  set_state(decoder, ready ? state : NULL);
 }
 
 static void open_xz(struct decoder *decoder) {
   lzma_stream *state = calloc(1, sizeof *state);
   int ready = state != NULL && lzma_stream_decoder(state, XZ_MEMORY_BYTES, LZMA_CONCATENATED) == LZMA_OK;
-  begin(decoder, ready ? state : NULL);
+  set_state(decoder, ready ? state : NULL);
 }
 
 static void find_format(struct decoder *decoder) {
   decoder->buffer = malloc(INPUT_BUFFER_BYTES);
   if (decoder->buffer == NULL) {
-    break_off(decoder);
+    fail_to_read(decoder);
     return;
   }
   while (decoder->last < SIGNATURE_BYTES && read_more(decoder)) continue;
   if (decoder->fault != DECODE_FINE) return;
   decoder->format = FORMAT_PLAIN;
+  /* zstd data begins with a frame, or with a skippable frame, whose first byte is 0x50 to 0x5f. */
   if (begins_with(decoder, "\x1f\x8b", 2)) {
     decoder->format = FORMAT_GZIP;
     open_gzip(decoder);
@@ -127,7 +125,7 @@ static void find_format(struct decoder *decoder) {
   }
 }
 
-static size_t some_plain(struct decoder *decoder, unsigned char *target, size_t size) {
+static size_t decode_plain(struct decoder *decoder, unsigned char *target, size_t size) {
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   size_t count = decoder->last - decoder->first < size ? decoder->last - decoder->first : size;
   memcpy(target, decoder->buffer + decoder->first, count);
@@ -135,7 +133,7 @@ static size_t some_plain(struct decoder *decoder, unsigned char *target, size_t 
   return count;
 }
 
-/* Zeros may follow the last member, because tapes and blocks are padded with them, but nothing else. */
+/* Only zeros may follow the last member, because archives are padded with zeros on tapes and in blocks. */
 static int only_zeros_follow(struct decoder *decoder) {
   do {
     for (; decoder->first < decoder->last; decoder->first++) {
@@ -145,7 +143,7 @@ static int only_zeros_follow(struct decoder *decoder) {
   return decoder->fault == DECODE_FINE;
 }
 
-/* Called at the end of a member. Returns 1 when another one follows. */
+/* Called at the end of a member. Returns 1 when another member follows. */
 static int next_member(struct decoder *decoder) {
   struct inflate_state *state = decoder->state;
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
@@ -159,7 +157,7 @@ static int next_member(struct decoder *decoder) {
   return 1;
 }
 
-static size_t some_gzip(struct decoder *decoder, unsigned char *target, size_t size) {
+static size_t decode_gzip(struct decoder *decoder, unsigned char *target, size_t size) {
   struct inflate_state *state = decoder->state;
   state->next_out = target;
   state->avail_out = (uint32_t)size;
@@ -179,7 +177,7 @@ static size_t some_gzip(struct decoder *decoder, unsigned char *target, size_t s
   return size - state->avail_out;
 }
 
-static size_t some_zstd(struct decoder *decoder, unsigned char *target, size_t size) {
+static size_t decode_zstd(struct decoder *decoder, unsigned char *target, size_t size) {
   ZSTD_outBuffer output = {.dst = target, .size = size, .pos = 0};
   while (output.pos == 0) {
     if (decoder->first == decoder->last) read_more(decoder);
@@ -196,7 +194,7 @@ static size_t some_zstd(struct decoder *decoder, unsigned char *target, size_t s
   return output.pos;
 }
 
-/* Called at the end of a stream. Returns 1 when another one follows. */
+/* Called at the end of a stream. Returns 1 when another stream follows. */
 static int next_bzip2(struct decoder *decoder) {
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   if (decoder->buffer[decoder->first] != 'B') {
@@ -205,13 +203,13 @@ static int next_bzip2(struct decoder *decoder) {
   }
   if (BZ2_bzDecompressEnd(decoder->state) != BZ_OK || BZ2_bzDecompressInit(decoder->state, 0, 0) != BZ_OK) {
     errno = ENOMEM;
-    return (int)break_off(decoder);
+    return (int)fail_to_read(decoder);
   }
   decoder->is_between = 0;
   return 1;
 }
 
-static size_t some_bzip2(struct decoder *decoder, unsigned char *target, size_t size) {
+static size_t decode_bzip2(struct decoder *decoder, unsigned char *target, size_t size) {
   bz_stream *state = decoder->state;
   unsigned capacity = size > UINT_MAX ? UINT_MAX : (unsigned)size;
   state->next_out = (char *)target;
@@ -232,7 +230,7 @@ static size_t some_bzip2(struct decoder *decoder, unsigned char *target, size_t 
   return capacity - state->avail_out;
 }
 
-static size_t some_xz(struct decoder *decoder, unsigned char *target, size_t size) {
+static size_t decode_xz(struct decoder *decoder, unsigned char *target, size_t size) {
   lzma_stream *state = decoder->state;
   state->next_out = target;
   state->avail_out = size;
@@ -256,16 +254,16 @@ size_t decode_some(struct decoder *decoder, unsigned char *target, size_t size) 
   if (decoder->fault != DECODE_FINE) return 0;
   size_t count = 0;
   switch (decoder->format) {
-    case FORMAT_GZIP: count = some_gzip(decoder, target, size); break;
-    case FORMAT_ZSTD: count = some_zstd(decoder, target, size); break;
-    case FORMAT_BZIP2: count = some_bzip2(decoder, target, size); break;
-    case FORMAT_XZ: count = some_xz(decoder, target, size); break;
-    default: count = some_plain(decoder, target, size);
+    case FORMAT_GZIP: count = decode_gzip(decoder, target, size); break;
+    case FORMAT_ZSTD: count = decode_zstd(decoder, target, size); break;
+    case FORMAT_BZIP2: count = decode_bzip2(decoder, target, size); break;
+    case FORMAT_XZ: count = decode_xz(decoder, target, size); break;
+    default: count = decode_plain(decoder, target, size);
   }
   decoder->output_bytes += count;
-  if (decoder->output_bytes > MAX_LAYER_BYTES) return fail(decoder, "the layer is larger than 64 GiB");
+  if (decoder->output_bytes > MAX_LAYER_BYTES) return fail(decoder, "the archive is larger than 64 GiB");
   if (decoder->output_bytes > FREE_RATIO_BYTES && decoder->output_bytes / MAX_RATIO > decoder->input_bytes) {
-    return fail(decoder, "it is more than 1000 times as large as its compressed form");
+    return fail(decoder, "the archive is more than 1000 times as large as its compressed form");
   }
   return count;
 }

@@ -1,7 +1,7 @@
 /*
  * Decompresses a file or pipe with gzip (RFC 1952), zstd (RFC 8878), bzip2 or xz, which are detected by the first
- * bytes. All may consist of several members. Other files are returned as they are. It runs in its own thread, so errors
- * are only reported to the caller.
+ * bytes. All may consist of several members. Other files are returned as they are. After an error the decoder only sets
+ * `fault`, because it can run in a separate thread.
  */
 #ifndef SKEP_UNPACK_DECODE_H
 #define SKEP_UNPACK_DECODE_H

@@ -25,21 +25,22 @@
 #include "whiteout.h"
 
 static int destination = -1;
-static int owner_is_kept, mode_is_given, is_decoded;
-static uid_t given_user;
-static gid_t given_group;
-static mode_t given_mode;
+static int owner_is_kept, sets_mode, may_be_compressed;
+static uid_t new_user;
+static gid_t new_group;
+static mode_t new_mode;
 
 static int open_folder_at(const char *path, int flags) {
   return view_open_at(destination, path, O_DIRECTORY | flags);
 }
 
-static _Noreturn void refuse_walk(void) {
+/* Reports the errno of open_parent. */
+static _Noreturn void refuse_parent(void) {
   if (errno == ENOTDIR || errno == ELOOP || errno == ENOENT) decline(EXIT_UNFIT, "its parent is not a folder");
-  break_down("open its folder");
+  fail_to("open its folder");
 }
 
-/* Creates folders that are missing in both the archive and the container. They get the owner of the other files. */
+/* Opens a parent folder. If it is missing in the archive and the container, creates it with the owner of the files. */
 static int open_parent(const char *path) {
   char prefix[MAX_PATH_BYTES + 1];
   int folder = open_folder_at(path, O_PATH);
@@ -51,11 +52,11 @@ static int open_parent(const char *path) {
     memcpy(prefix, path, start + length);
     prefix[start + length] = '\0';
     int is_made = mkdirat(folder, prefix + start, 0755) == 0;
-    if (!is_made && errno != EEXIST) break_down("create its folder");
+    if (!is_made && errno != EEXIST) fail_to("create its folder");
     if (is_made && !owner_is_kept &&
-        fchownat(folder, prefix + start, user_outside(given_user), group_outside(given_group), AT_SYMLINK_NOFOLLOW) !=
+        fchownat(folder, prefix + start, user_outside(new_user), group_outside(new_group), AT_SYMLINK_NOFOLLOW) !=
             0) {
-      break_down("set its folder's owner");
+      fail_to("set its folder's owner");
     }
     close(folder);
     folder = open_folder_at(prefix, O_PATH);
@@ -66,11 +67,11 @@ static int open_parent(const char *path) {
 }
 
 /* Removes a file that is in the way. A folder can only be replaced by a folder. */
-static void clear_way(int parent, const char *leaf) {
+static void remove_existing(int parent, const char *leaf) {
   if (unlinkat(parent, leaf, 0) == 0 || errno == ENOENT) return;
   if (errno == EISDIR) decline(EXIT_UNFIT, "it would replace a folder");
   if (errno == EBUSY) decline(EXIT_UNFIT, "a mount point with that name exists");
-  break_down("replace an existing file");
+  fail_to("replace an existing file");
 }
 
 static int may_set(const char *name, enum entry_kind kind) {
@@ -80,40 +81,40 @@ static int may_set(const char *name, enum entry_kind kind) {
 
 /* The order matters: a change of owner clears set-user-ID bits and capabilities. */
 static void set_attributes(int file, const struct entry *entry) {
-  uid_t uid = user_outside(owner_is_kept ? entry->uid : given_user);
-  gid_t gid = group_outside(owner_is_kept ? entry->gid : given_group);
-  if (fchown(file, uid, gid) != 0) break_down("set the owner");
-  if (fchmod(file, mode_is_given ? given_mode : entry->mode) != 0) break_down("set the mode");
+  uid_t uid = user_outside(owner_is_kept ? entry->uid : new_user);
+  gid_t gid = group_outside(owner_is_kept ? entry->gid : new_group);
+  if (fchown(file, uid, gid) != 0) fail_to("set the owner");
+  if (fchmod(file, sets_mode ? new_mode : entry->mode) != 0) fail_to("set the mode");
   for (size_t i = 0; i < entry->xattr_count; i++) {
     const struct entry_xattr *xattr = &entry->xattrs[i];
     if (!may_set(xattr->name, entry->kind)) continue;
-    /* Ignores file systems without such attributes. */
+    /* Ignores file systems without extended attributes. */
     if (fsetxattr(file, xattr->name, xattr->value, xattr->length, 0) != 0 && errno != ENOTSUP) {
-      break_down("set an extended attribute");
+      fail_to("set an extended attribute");
     }
   }
 }
 
 static void deliver_file(int parent, const char *leaf, const struct entry *entry) {
-  clear_way(parent, leaf);
+  remove_existing(parent, leaf);
   int file = openat(parent, leaf, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-  if (file < 0) break_down("create the file");
+  if (file < 0) fail_to("create the file");
   content_write(file, entry);
   set_attributes(file, entry);
   struct timespec times[2] = {entry->modified, entry->modified};
-  if (futimens(file, times) != 0) break_down("set the time");
-  if (close(file) != 0) break_down("close the file");
+  if (futimens(file, times) != 0) fail_to("set the time");
+  if (close(file) != 0) fail_to("close the file");
 }
 
 static void deliver_folder(const struct path *whole, int parent, const char *leaf, const struct entry *entry) {
   /* The destination folder belongs to the container, and is not changed. */
   if (leaf[0] == '\0') return;
-  if (mkdirat(parent, leaf, 0700) != 0 && errno != EEXIST) break_down("create the folder");
+  if (mkdirat(parent, leaf, 0700) != 0 && errno != EEXIST) fail_to("create the folder");
   int folder = openat(parent, leaf, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0 && (errno == ENOTDIR || errno == ELOOP)) {
     decline(EXIT_UNFIT, "it would replace something other than a folder");
   }
-  if (folder < 0) break_down("open the folder");
+  if (folder < 0) fail_to("open the folder");
   set_attributes(folder, entry);
   close(folder);
   remember_time(whole->text, entry->modified);
@@ -125,16 +126,16 @@ static void deliver_folder(const struct path *whole, int parent, const char *lea
  */
 static void set_owner_and_time(int parent, const char *leaf, const struct entry *entry) {
   struct timespec times[2] = {entry->modified, entry->modified};
-  uid_t uid = user_outside(owner_is_kept ? entry->uid : given_user);
-  gid_t gid = group_outside(owner_is_kept ? entry->gid : given_group);
-  if (fchownat(parent, leaf, uid, gid, AT_SYMLINK_NOFOLLOW) != 0) break_down("set the owner");
-  if (utimensat(parent, leaf, times, AT_SYMLINK_NOFOLLOW) != 0) break_down("set the time");
+  uid_t uid = user_outside(owner_is_kept ? entry->uid : new_user);
+  gid_t gid = group_outside(owner_is_kept ? entry->gid : new_group);
+  if (fchownat(parent, leaf, uid, gid, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the owner");
+  if (utimensat(parent, leaf, times, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the time");
 }
 
 static void deliver_symbolic_link(int parent, const char *leaf, const struct entry *entry) {
   require_link_text(entry->link);
-  clear_way(parent, leaf);
-  if (symlinkat(entry->link, parent, leaf) != 0) break_down("create the symbolic link");
+  remove_existing(parent, leaf);
+  if (symlinkat(entry->link, parent, leaf) != 0) fail_to("create the symbolic link");
   set_owner_and_time(parent, leaf, entry);
 }
 
@@ -144,25 +145,25 @@ static void deliver_hard_link(int parent, const char *leaf, const struct entry *
   path_of_link_target(entry->link, &target);
   path_split(&target, target_leaf);
   int target_parent = open_folder_at(target.text, O_PATH);
-  struct stat source, there;
+  struct stat source, existing;
   if (target_parent < 0 || target_leaf[0] == '\0' ||
       fstatat(target_parent, target_leaf, &source, AT_SYMLINK_NOFOLLOW) != 0) {
     refuse("the hard link's target \"%.200s\" does not exist", entry->link);
   }
   if (S_ISDIR(source.st_mode)) refuse("the hard link's target \"%.200s\" is a folder", entry->link);
-  int exists = fstatat(parent, leaf, &there, AT_SYMLINK_NOFOLLOW) == 0;
-  if (!exists || there.st_dev != source.st_dev || there.st_ino != source.st_ino) {
-    clear_way(parent, leaf);
-    if (linkat(target_parent, target_leaf, parent, leaf, 0) != 0) break_down("create the hard link");
+  int exists = fstatat(parent, leaf, &existing, AT_SYMLINK_NOFOLLOW) == 0;
+  if (!exists || existing.st_dev != source.st_dev || existing.st_ino != source.st_ino) {
+    remove_existing(parent, leaf);
+    if (linkat(target_parent, target_leaf, parent, leaf, 0) != 0) fail_to("create the hard link");
   }
   close(target_parent);
 }
 
 static void deliver_node(int parent, const char *leaf, const struct entry *entry) {
   struct node node = node_of(entry);
-  clear_way(parent, leaf);
+  remove_existing(parent, leaf);
   /* The umask of this process is 0, so the new file has the given mode, and only its owner must be set by name. */
-  if (mknodat(parent, leaf, node.type | (entry->mode & 01777), node.device) != 0) break_down("create the device");
+  if (mknodat(parent, leaf, node.type | (entry->mode & 01777), node.device) != 0) fail_to("create the device");
   set_owner_and_time(parent, leaf, entry);
 }
 
@@ -174,8 +175,8 @@ static void deliver_entry(const struct entry *entry) {
   path_split(&above, leaf);
   if (leaf[0] == '\0' && entry->kind != ENTRY_FOLDER) refuse("the first entry must be a folder");
   int parent = open_parent(above.text);
-  if (parent < 0) refuse_walk();
-  if (view_is_kernels(parent)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (parent < 0) refuse_parent();
+  if (view_is_kernel_file(parent)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
   if (entry->kind == ENTRY_FILE) deliver_file(parent, leaf, entry);
   else if (entry->kind == ENTRY_FOLDER) deliver_folder(&whole, parent, leaf, entry);
   else if (entry->kind == ENTRY_SYMBOLIC_LINK) deliver_symbolic_link(parent, leaf, entry);
@@ -191,24 +192,24 @@ static void open_destination(const char *path) {
   if (folder < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
   struct statvfs system;
-  if (fstat(folder, &status) != 0 || fstatvfs(folder, &system) != 0) break_down("look at the folder");
+  if (fstat(folder, &status) != 0 || fstatvfs(folder, &system) != 0) fail_to("read the attributes of the folder");
   if (!S_ISDIR(status.st_mode)) decline(EXIT_UNFIT, "it is not a folder");
-  if (view_is_kernels(folder)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (view_is_kernel_file(folder)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
   if (system.f_flag & ST_RDONLY) decline(EXIT_UNFIT, "it is read-only");
   destination = folder;
 }
 
-void deliver_as(uid_t user, gid_t group) {
-  given_user = user;
-  given_group = group;
+void deliver_set_owner(uid_t user, gid_t group) {
+  new_user = user;
+  new_group = group;
 }
 
-void deliver_with(mode_t mode) {
-  given_mode = mode;
-  mode_is_given = 1;
+void deliver_set_mode(mode_t mode) {
+  new_mode = mode;
+  sets_mode = 1;
 }
 
-void deliver_decoded(void) { is_decoded = 1; }
+void deliver_allow_compressed(void) { may_be_compressed = 1; }
 
 void deliver_into(const char *path, int keeps_owner) {
   static struct entry entry;
@@ -216,7 +217,7 @@ void deliver_into(const char *path, int keeps_owner) {
   owner_is_kept = keeps_owner;
   open_destination(path);
   path_allow_any_name();
-  if (is_decoded) {
+  if (may_be_compressed) {
     stream_open(STDIN_FILENO, 0);
     input_open_source(stream_next);
   } else {
@@ -227,6 +228,6 @@ void deliver_into(const char *path, int keeps_owner) {
     deliver_entry(&entry);
   }
   input_drain();
-  refuse_entry(NULL);
+  set_current_entry(NULL);
   set_remembered_times(open_placed_folder);
 }

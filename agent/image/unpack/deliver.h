@@ -4,16 +4,16 @@
 
 #include <sys/types.h>
 
-/* Unpacks into the folder `path` of the view. Without `keeps_owner`, everything belongs to root. */
+/* Unpacks into the folder `path` of the view. If `keeps_owner` is true, files have the owners in the archive. */
 void deliver_into(const char *path, int keeps_owner);
 
-/* Gives all files to this owner instead of that in the archive. Must be called first. */
-void deliver_as(uid_t user, gid_t group);
+/* Sets the owner of the files if `keeps_owner` is false; the default is root. Must be called before deliver_into. */
+void deliver_set_owner(uid_t user, gid_t group);
 
-/* Sets the mode of all files except links. Must be called first. */
-void deliver_with(mode_t mode);
+/* Sets the mode of all files except links. Must be called before deliver_into. */
+void deliver_set_mode(mode_t mode);
 
-/* Allows archives that are compressed with gzip or zstd. Must be called first. */
-void deliver_decoded(void);
+/* Allows compressed archives (decode.h). Must be called before deliver_into. */
+void deliver_allow_compressed(void);
 
 #endif

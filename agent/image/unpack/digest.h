@@ -22,7 +22,6 @@ void digest_open(struct digest *digest);
 void digest_add(struct digest *digest, const void *bytes, size_t length);
 void digest_close(struct digest *digest, unsigned char result[DIGEST_BYTES]);
 
-/* Returns the digest in hexadecimal. */
 void digest_text(const unsigned char result[DIGEST_BYTES], char text[DIGEST_TEXT_BYTES]);
 
 #endif

@@ -25,7 +25,7 @@ static struct map users, groups;
 static void read_map(int process, const char *name, struct map *map) {
   int file = openat(process, name, O_RDONLY | O_CLOEXEC);
   FILE *stream = file < 0 ? NULL : fdopen(file, "r");
-  if (stream == NULL) break_down("read the container's users");
+  if (stream == NULL) fail_to("read the container's users");
   struct range range;
   while (map->count < MAX_RANGES && fscanf(stream, "%u %u %u", &range.inside, &range.outside, &range.count) == 3) {
     map->ranges[map->count++] = range;
@@ -66,5 +66,5 @@ void ids_become_root(void) {
   setfsgid(group);
   setfsuid(user);
   /* These calls do not report failures, so a second call checks the result. */
-  if ((uid_t)setfsuid(user) != user || (gid_t)setfsgid(group) != group) break_down("become the container's root");
+  if ((uid_t)setfsuid(user) != user || (gid_t)setfsgid(group) != group) fail_to("become the container's root");
 }

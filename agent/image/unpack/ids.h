@@ -1,6 +1,6 @@
 /*
  * The ID map of a container with its own users (user_namespaces(7)). Archives and images contain the container's IDs.
- * Without a map, they equal those of the node.
+ * If the container has no map, its IDs equal those of the node.
  */
 #ifndef SKEP_UNPACK_IDS_H
 #define SKEP_UNPACK_IDS_H
@@ -10,10 +10,11 @@
 /* Reads the map of a process; `process` is its opened folder in /proc. */
 void ids_of_process(int process);
 
+/* Returns the container's ID for an ID of the node; 65534 (nobody) = it has none. */
 uid_t user_inside(uid_t outside);
 gid_t group_inside(gid_t outside);
 
-/* Returns the node's ID. Ends the program with an error for an ID that the container does not have. */
+/* Returns the node's ID for an ID of the container. Ends the program if the container does not have the ID. */
 uid_t user_outside(uid_t inside);
 gid_t group_outside(gid_t inside);
 

@@ -9,8 +9,8 @@
 
 #define BUFFER_BYTES (1U << 20)
 
-static input_source *source;
-static void (*listener)(const unsigned char *bytes, size_t length);
+static input_source *current_source;
+static void (*current_listener)(const unsigned char *bytes, size_t length);
 static const unsigned char *next, *end;
 static uint64_t consumed, received;
 
@@ -20,7 +20,7 @@ static int read_stdin(const unsigned char **bytes, size_t *length) {
   do {
     count = read(STDIN_FILENO, buffer, sizeof buffer);
   } while (count < 0 && errno == EINTR);
-  if (count < 0) break_down("read the archive");
+  if (count < 0) fail_to("read the archive");
   *bytes = buffer;
   *length = (size_t)count;
   return count > 0;
@@ -28,21 +28,21 @@ static int read_stdin(const unsigned char **bytes, size_t *length) {
 
 void input_open(void) { input_open_source(read_stdin); }
 
-void input_open_source(input_source *given) { source = given; }
+void input_open_source(input_source *source) { current_source = source; }
 
-void input_listen(void (*given)(const unsigned char *bytes, size_t length)) { listener = given; }
+void input_listen(void (*listener)(const unsigned char *bytes, size_t length)) { current_listener = listener; }
 
 /* Returns 0 at the end of the input. */
 static int fill(void) {
   size_t length;
   if (next < end) return 1;
-  if (!source(&next, &length)) {
+  if (!current_source(&next, &length)) {
     next = end = NULL;
     return 0;
   }
   end = next + length;
   received += length;
-  if (received > MAX_LAYER_BYTES) refuse("the layer is larger than %llu bytes", MAX_LAYER_BYTES);
+  if (received > MAX_LAYER_BYTES) refuse("the layer is larger than %llu GiB", MAX_LAYER_BYTES >> 30);
   return 1;
 }
 
@@ -57,9 +57,10 @@ const unsigned char *input_content(size_t limit, size_t *length) {
   return bytes;
 }
 
-static const unsigned char *input_some(size_t limit, size_t *length) {
+/* Returns bytes that are not file content, and passes them to the listener. */
+static const unsigned char *input_other(size_t limit, size_t *length) {
   const unsigned char *bytes = input_content(limit, length);
-  if (listener != NULL) listener(bytes, *length);
+  if (current_listener != NULL) current_listener(bytes, *length);
   return bytes;
 }
 
@@ -68,7 +69,7 @@ int input_exactly(void *target, size_t length) {
   unsigned char *to = target;
   while (length > 0) {
     size_t count;
-    const unsigned char *bytes = input_some(length, &count);
+    const unsigned char *bytes = input_other(length, &count);
     memcpy(to, bytes, count);
     to += count;
     length -= count;
@@ -79,14 +80,14 @@ int input_exactly(void *target, size_t length) {
 void input_skip(uint64_t length) {
   while (length > 0) {
     size_t count;
-    input_some(length > BUFFER_BYTES ? BUFFER_BYTES : (size_t)length, &count);
+    input_other(length > BUFFER_BYTES ? BUFFER_BYTES : (size_t)length, &count);
     length -= count;
   }
 }
 
 void input_drain(void) {
   size_t count;
-  while (fill()) input_some(SIZE_MAX, &count);
+  while (fill()) input_other(SIZE_MAX, &count);
 }
 
 int input_has_ended(void) { return !fill(); }

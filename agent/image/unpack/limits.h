@@ -7,8 +7,8 @@
 #define MAX_ENTRIES 2000000ULL
 #define MAX_LAYER_BYTES (64ULL << 30)
 /*
- * The maximum ratio of a tar to its compressed form. It does not apply to small ones. Zeros with gzip have a ratio of
- * 1029:1.
+ * The maximum ratio of a tar to its compressed form, and the size up to which tars may exceed it. Zeros with gzip have
+ * a ratio of 1029:1.
  */
 #define MAX_RATIO 1000
 #define FREE_RATIO_BYTES (512ULL << 20)

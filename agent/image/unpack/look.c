@@ -1,10 +1,12 @@
 #define _GNU_SOURCE
 #include "look.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sched.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,16 +15,126 @@
 #include <unistd.h>
 
 #include "build.h"
-#include "changes.h"
 #include "deliver.h"
+#include "ids.h"
 #include "limits.h"
 #include "pack.h"
 #include "refuse.h"
 #include "tar.h"
 #include "view.h"
+#include "walk.h"
+#include "whiteout.h"
+
+#define MAX_CHANGES 100000
+#define MAX_CHANGES_BYTES (8U << 20)
+
+static struct walk walk = {.rooted = 1};
+static uint64_t entries;
+static size_t changes, change_bytes;
+
+static void compare_folder(int upper, int lower, int depth);
+
+static void report(char kind) {
+  change_bytes += walk.length + 2;
+  if (++changes > MAX_CHANGES || change_bytes > MAX_CHANGES_BYTES) {
+    decline(EXIT_UNFIT, "there are more than %d changes", MAX_CHANGES);
+  }
+  putchar(kind);
+  fputs(walk.text, stdout);
+  putchar('\0');
+}
+
+static int same_time(struct timespec first, struct timespec second) {
+  return first.tv_sec == second.tv_sec && first.tv_nsec == second.tv_nsec;
+}
+
+/* Returns the letter of a change for list_changes; '\0' = the folder is unchanged. */
+static char kind_of_folder(const struct stat *upper, const struct stat *lower) {
+  /* Owners in the layers are the container's IDs. */
+  int same_owner = user_inside(upper->st_uid) == lower->st_uid && group_inside(upper->st_gid) == lower->st_gid;
+  if (upper->st_mode != lower->st_mode || !same_owner) return 'M';
+  return same_time(upper->st_mtim, lower->st_mtim) ? '\0' : 'T';
+}
+
+static char kind_of_file(const struct stat *file, int existed) {
+  if (existed) return 'C';
+  if (S_ISDIR(file->st_mode)) return 'F';
+  return S_ISREG(file->st_mode) && file->st_size == 0 ? 'E' : 'A';
+}
+
+static void compare_child(int upper, int lower, const char *name, int depth) {
+  struct stat now, before;
+  if (fstatat(upper, name, &now, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (errno == ENOENT) return;
+    fail_to("read the attributes of a changed file");
+  }
+  int existed = lower >= 0 && fstatat(lower, name, &before, AT_SYMLINK_NOFOLLOW) == 0;
+  if (is_whiteout(&now)) {
+    if (existed) report('D');
+    return;
+  }
+  if (!S_ISDIR(now.st_mode)) return report(kind_of_file(&now, existed));
+  int was_folder = existed && S_ISDIR(before.st_mode);
+  char kind = was_folder ? kind_of_folder(&now, &before) : kind_of_file(&now, existed);
+  if (kind != '\0') report(kind);
+  int upper_folder = openat(upper, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+  if (upper_folder < 0) {
+    /* The file was replaced or removed in the meantime. */
+    if (errno == ENOENT || errno == ENOTDIR || errno == ELOOP) return;
+    fail_to("open a changed folder");
+  }
+  int lower_folder = was_folder ? openat(lower, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC) : -1;
+  compare_folder(upper_folder, lower_folder, depth + 1);
+  close(upper_folder);
+  if (lower_folder >= 0) close(lower_folder);
+}
+
+static const char *next_counted(DIR *list) {
+  const char *name = next_name(list);
+  if (name != NULL && ++entries > MAX_ENTRIES) decline(EXIT_UNFIT, "there are more than %llu files", MAX_ENTRIES);
+  return name;
+}
+
+/* An opaque folder hides the lower folder, so files that exist only in the lower folder were deleted. */
+static void report_hidden(int upper, int lower) {
+  struct stat status;
+  if (!is_opaque(upper)) return;
+  DIR *list = list_of(lower);
+  for (const char *name = next_counted(list); name != NULL; name = next_counted(list)) {
+    if (fstatat(upper, name, &status, AT_SYMLINK_NOFOLLOW) == 0) continue;
+    size_t before = walk_enter(&walk, name);
+    report('D');
+    walk_leave(&walk, before);
+  }
+  closedir(list);
+}
+
+static void compare_folder(int upper, int lower, int depth) {
+  if (depth > MAX_DEPTH) decline(EXIT_UNFIT, "changed folders are nested more than %d deep", MAX_DEPTH);
+  if (lower >= 0) report_hidden(upper, lower);
+  DIR *list = list_of(upper);
+  for (const char *name = next_counted(list); name != NULL; name = next_counted(list)) {
+    size_t before = walk_enter(&walk, name);
+    compare_child(upper, lower, name, depth);
+    walk_leave(&walk, before);
+  }
+  closedir(list);
+}
+
+/*
+ * Writes each change as a letter, the path from the root, and a zero byte: A added file, E added empty file, F added
+ * folder, C changed, M folder with another mode or owner, T folder with only another time, D deleted. `upper` is the
+ * opened upper folder, and `lower` the opened root of the layers.
+ */
+static void list_changes(int upper, int lower) {
+  int below = openat(lower, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  if (below < 0) fail_to("open the layers");
+  compare_folder(upper, below, 0);
+  if (fflush(stdout) != 0) fail_to("write the list");
+}
 
 static _Noreturn void misuse(void) {
-  fputs("usage: see look.h\n", stderr);
+  fputs("skep-unpack: invalid arguments; look.h describes the valid ones\n", stderr);
   exit(EXIT_USAGE);
 }
 
@@ -31,7 +143,7 @@ static void link_target(const char *path, int link, char target[PATH_MAX]) {
   int file = view_open(path, 0);
   if (file >= 0 && view_path(file, target, PATH_MAX)) return;
   ssize_t length = readlinkat(link, "", target, PATH_MAX - 1);
-  if (length < 0) break_down("read the symbolic link");
+  if (length < 0) fail_to("read the symbolic link");
   target[length] = '\0';
 }
 
@@ -40,13 +152,13 @@ static void stat_path(const char *path) {
   int file = view_open(path, 1);
   if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
-  if (fstat(file, &status) != 0) break_down("look at it");
+  if (fstat(file, &status) != 0) fail_to("read its attributes");
   if (S_ISLNK(status.st_mode)) link_target(path, file, target);
   printf("{\"size\":%lld,\"mode\":%u,\"seconds\":%lld,\"nanoseconds\":%ld,\"link\":\"", (long long)status.st_size,
          (unsigned)status.st_mode, (long long)status.st_mtim.tv_sec, status.st_mtim.tv_nsec);
   for (const char *at = target; *at != '\0'; at++) printf("%02x", (unsigned char)*at);
   fputs("\"}\n", stdout);
-  if (fflush(stdout) != 0) break_down("write the answer");
+  if (fflush(stdout) != 0) fail_to("write the answer");
 }
 
 static void place(const char *path, const char *owner) {
@@ -54,12 +166,12 @@ static void place(const char *path, const char *owner) {
   gid_t group = 0;
   int keeps = strcmp(owner, "keep") == 0;
   if (!keeps && !read_owner(owner, &user, &group)) misuse();
-  deliver_as(user, group);
+  deliver_set_owner(user, group);
   deliver_into(path, keeps);
 }
 
-static void work(int count, char **arguments) {
-  if (work_of_build(count, arguments)) return;
+static void run_action(int count, char **arguments) {
+  if (run_build_action(count, arguments)) return;
   /* Opening the view has already created the mount points of the volumes. */
   if (count == 1 && strcmp(arguments[0], "nothing") == 0) return;
   if (count == 2 && strcmp(arguments[0], "stat") == 0) return stat_path(arguments[1]);
@@ -97,27 +209,27 @@ static void look_stopped(int count, char **arguments) {
   }
   view_stopped(&view);
   int used = 5 + 4 * (int)view.volume_count;
-  work(count - used, arguments + used);
+  run_action(count - used, arguments + used);
 }
 
 static void look_changes(char **arguments) {
   const char *options = arguments[1], *layers_folder = arguments[2], *mount_point = arguments[3];
   int lower;
-  /* Must be opened before the mount, which may cover it. */
+  /* This folder must be opened before the mount, which may cover it. */
   int upper = open(arguments[0], O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (upper < 0) break_down("open the container's changes");
+  if (upper < 0) fail_to("open the container's changes");
   if (options[0] == '\0') {
     lower = open(layers_folder, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    if (lower < 0) break_down("open the layer");
+    if (lower < 0) fail_to("open the layer");
   } else {
-    if (unshare(CLONE_NEWNS) != 0) break_down("create a mount namespace");
-    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) break_down("keep mounts private");
+    if (unshare(CLONE_NEWNS) != 0) fail_to("create a mount namespace");
+    if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) fail_to("keep mounts private");
     lower = view_mount(options, layers_folder, mount_point, 1);
   }
   list_changes(upper, lower);
 }
 
-int look(int argument_count, char **arguments) {
+int run_look_action(int argument_count, char **arguments) {
   if (argument_count < 3) return 0;
   const char *mode = arguments[1];
   char **rest = arguments + 2;
@@ -130,15 +242,15 @@ int look(int argument_count, char **arguments) {
   if (strcmp(mode, "--running") == 0) {
     if (count < 3) misuse();
     view_running(rest[0], rest[1]);
-    work(count - 2, rest + 2);
+    run_action(count - 2, rest + 2);
   } else if (strcmp(mode, "--stopped") == 0) {
     look_stopped(count, rest);
   } else if (strcmp(mode, "--folder") == 0) {
     view_folder(rest[0]);
-    work(count - 1, rest + 1);
+    run_action(count - 1, rest + 1);
   } else if (strcmp(mode, "--layer-until") == 0) {
     if (count < 2) misuse();
-    pack_until((time_t)strtoll(rest[0], NULL, 10));
+    pack_limit_times((time_t)strtoll(rest[0], NULL, 10));
     view_folder(rest[1]);
     pack_layer(rest + 2, (size_t)count - 2);
   } else if (strcmp(mode, "--layer") == 0) {

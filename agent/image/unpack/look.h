@@ -5,7 +5,7 @@
  *     --folder FOLDER WORK
  *     --stopped OPTIONS LAYERS MOUNTPOINT rw|ro COUNT (SOURCE BELOW TARGET rw|ro)×COUNT WORK
  *
- * WORK is one of these, or one of those in build.h:
+ * WORK is one of these actions, or an action in build.h:
  *
  *     stat PATH                              writes {"size":…,"mode":…,"seconds":…,"nanoseconds":…,"link":"<hex>"}
  *     pack PATH keep|follow NAME             writes an archive to stdout
@@ -16,12 +16,12 @@
  *
  *     --layer UPPER PID LEFT_OUT…                    writes the folder as a layer to stdout; see pack.h
  *     --layer-until SECONDS UPPER LEFT_OUT…          the same, with SECONDS (since 1970) as the latest time
- *     --changes UPPER OPTIONS LAYERS MOUNTPOINT PID  see changes.h; with empty OPTIONS, LAYERS is the only layer
+ *     --changes UPPER OPTIONS LAYERS MOUNTPOINT PID  see list_changes; with empty OPTIONS, LAYERS is the only layer
  */
 #ifndef SKEP_UNPACK_LOOK_H
 #define SKEP_UNPACK_LOOK_H
 
-/* Returns 0 when the arguments are not for this file. */
-int look(int argument_count, char **arguments);
+/* Runs one of these actions. Returns 0 when the arguments are none of them. */
+int run_look_action(int argument_count, char **arguments);
 
 #endif

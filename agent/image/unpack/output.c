@@ -12,7 +12,7 @@ void write_whole(int file, const void *bytes, size_t length, const char *attempt
   while (length > 0) {
     ssize_t count = write(file, next, length);
     if (count < 0 && errno == EINTR) continue;
-    if (count < 0) break_down(attempt);
+    if (count < 0) fail_to(attempt);
     next += count;
     length -= (size_t)count;
   }
@@ -20,7 +20,7 @@ void write_whole(int file, const void *bytes, size_t length, const char *attempt
 
 ZSTD_CCtx *zstd_make(int level) {
   ZSTD_CCtx *zstd = ZSTD_createCCtx();
-  if (zstd == NULL) break_down("allocate memory");
+  if (zstd == NULL) fail_to("allocate memory");
   ZSTD_CCtx_setParameter(zstd, ZSTD_c_compressionLevel, level);
   ZSTD_CCtx_setParameter(zstd, ZSTD_c_checksumFlag, 1);
   return zstd;
@@ -35,7 +35,7 @@ void zstd_put(ZSTD_CCtx *zstd, const void *bytes, size_t length, ZSTD_EndDirecti
     size_t rest = ZSTD_compressStream2(zstd, &output, &input, directive);
     if (ZSTD_isError(rest)) {
       errno = ENOMEM;
-      break_down("compress the layer");
+      fail_to("compress the layer");
     }
     put(output_bytes, output.pos);
     if (directive == ZSTD_e_end ? rest == 0 : input.pos == input.size) return;

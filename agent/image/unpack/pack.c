@@ -24,11 +24,11 @@
 #define XATTR_LIST_BYTES 65536
 
 static uint64_t entries;
-static int is_layer, is_flat;
-static time_t latest;
-static int has_latest;
-static char *const *places;
-static size_t place_count;
+static int is_layer, omits_children;
+static time_t latest_time;
+static int has_latest_time;
+static char *const *mount_points;
+static size_t mount_point_count;
 static char buffer[BUFFER_BYTES];
 /* The name of the current entry in the archive. */
 static struct walk walk;
@@ -41,7 +41,8 @@ static void clear_entry(void) {
   memset(&entry, 0, sizeof entry);
 }
 
-static void describe(enum entry_kind kind, const struct stat *status) {
+/* Sets the attributes of `entry`. */
+static void begin_entry(enum entry_kind kind, const struct stat *status) {
   if (++entries > MAX_ENTRIES) refuse("there are more than %llu entries", MAX_ENTRIES);
   clear_entry();
   entry.kind = kind;
@@ -50,7 +51,7 @@ static void describe(enum entry_kind kind, const struct stat *status) {
   entry.uid = user_inside(status->st_uid);
   entry.gid = group_inside(status->st_gid);
   entry.modified = status->st_mtim;
-  if (has_latest && entry.modified.tv_sec >= latest) entry.modified = (struct timespec){.tv_sec = latest};
+  if (has_latest_time && entry.modified.tv_sec >= latest_time) entry.modified = (struct timespec){.tv_sec = latest_time};
 }
 
 /* Refuses layers with attributes of overlayfs that an archive cannot represent. */
@@ -64,7 +65,7 @@ static void read_xattrs(int file) {
   static char names[XATTR_LIST_BYTES], value[MAX_XATTR_VALUE_BYTES];
   ssize_t total = flistxattr(file, names, sizeof names);
   if (total < 0 && errno == ENOTSUP) return;
-  if (total < 0) break_down("list the extended attributes");
+  if (total < 0) fail_to("list the extended attributes");
   for (ssize_t at = 0; at < total; at += (ssize_t)strlen(names + at) + 1) {
     const char *name = names + at;
     if (is_layer) check_overlay_attribute(name);
@@ -73,10 +74,10 @@ static void read_xattrs(int file) {
     if (entry.xattr_count == MAX_XATTRS_PER_ENTRY) refuse("more than %d extended attributes", MAX_XATTRS_PER_ENTRY);
     ssize_t length = fgetxattr(file, name, value, sizeof value);
     if (length < 0 && errno == ENODATA) continue;
-    if (length < 0) break_down("read an extended attribute");
+    if (length < 0) fail_to("read an extended attribute");
     struct entry_xattr *xattr = &entry.xattrs[entry.xattr_count];
     xattr->value = malloc((size_t)length + 1);
-    if (xattr->value == NULL) break_down("allocate memory");
+    if (xattr->value == NULL) fail_to("allocate memory");
     memcpy(xattr->value, value, (size_t)length);
     memcpy(xattr->name, name, strlen(name) + 1);
     xattr->length = (size_t)length;
@@ -84,11 +85,11 @@ static void read_xattrs(int file) {
   }
 }
 
-/* Writes a hard link if the same file was already written. Returns 1 then. */
+/* Writes a hard link and returns 1 if the same file was already written. */
 static int pack_known_file(const struct stat *status) {
   char *known = first_name(status, walk.text);
   if (known == NULL) return 0;
-  describe(ENTRY_HARD_LINK, status);
+  begin_entry(ENTRY_HARD_LINK, status);
   entry.link = known;
   tar_write_entry(&entry);
   return 1;
@@ -103,7 +104,7 @@ static void pack_content(int file, uint64_t size) {
   while (rest > 0) {
     ssize_t count = read(file, buffer, rest < sizeof buffer ? (size_t)rest : sizeof buffer);
     if (count < 0 && errno == EINTR) continue;
-    if (count < 0) break_down("read the file");
+    if (count < 0) fail_to("read the file");
     if (count == 0) break;
     tar_write_data(buffer, (size_t)count);
     rest -= (uint64_t)count;
@@ -118,11 +119,11 @@ static void pack_content(int file, uint64_t size) {
 }
 
 static void pack_file(int path_only, const struct stat *status) {
-  if (view_is_kernels(path_only)) return;
+  if (view_is_kernel_file(path_only)) return;
   if (status->st_nlink > 1 && pack_known_file(status)) return;
   int file = view_reopen(path_only, O_RDONLY | O_NONBLOCK | O_NOCTTY);
-  if (file < 0) break_down("open the file");
-  describe(ENTRY_FILE, status);
+  if (file < 0) fail_to("open the file");
+  begin_entry(ENTRY_FILE, status);
   entry.size = (uint64_t)status->st_size;
   read_xattrs(file);
   tar_write_entry(&entry);
@@ -133,15 +134,15 @@ static void pack_file(int path_only, const struct stat *status) {
 static void pack_link(int link, const struct stat *status) {
   static char target[MAX_LINK_TEXT_BYTES + 2];
   ssize_t length = readlinkat(link, "", target, sizeof target - 1);
-  if (length < 0) break_down("read the symbolic link");
+  if (length < 0) fail_to("read the symbolic link");
   target[length] = '\0';
-  describe(ENTRY_SYMBOLIC_LINK, status);
+  begin_entry(ENTRY_SYMBOLIC_LINK, status);
   entry.link = target;
   tar_write_entry(&entry);
 }
 
 static void pack_node(enum entry_kind kind, const struct stat *status) {
-  describe(kind, status);
+  begin_entry(kind, status);
   entry.device_major = kind == ENTRY_FIFO ? 0 : major(status->st_rdev);
   entry.device_minor = kind == ENTRY_FIFO ? 0 : minor(status->st_rdev);
   tar_write_entry(&entry);
@@ -165,32 +166,32 @@ static int is_empty(int folder) {
 }
 
 static int is_left_out(int file, const struct stat *status) {
-  for (size_t i = 0; i < place_count; i++) {
+  for (size_t i = 0; i < mount_point_count; i++) {
     /* Names in a layer begin with `./`. */
-    if (strcmp(places[i], walk.text + 2) != 0) continue;
+    if (strcmp(mount_points[i], walk.text + 2) != 0) continue;
     if (S_ISREG(status->st_mode)) return status->st_size == 0;
     return S_ISDIR(status->st_mode) && is_empty(file);
   }
   return 0;
 }
 
-static void pack_whiteout(const char *hidden) {
+static void pack_whiteout(const char *name) {
   struct stat nothing = {.st_uid = user_outside(0), .st_gid = group_outside(0)};
-  char name[MAX_COMPONENT_BYTES + sizeof WHITEOUT_PREFIX];
-  snprintf(name, sizeof name, "%s%s", WHITEOUT_PREFIX, hidden);
   size_t before = walk_enter(&walk, name);
-  describe(ENTRY_FILE, &nothing);
+  begin_entry(ENTRY_FILE, &nothing);
   tar_write_entry(&entry);
   walk_leave(&walk, before);
 }
 
-/* Handles whiteouts of overlayfs and omitted files. Returns 1 when the entry was one of these. */
+/* Writes whiteouts, and omits files in the list. Returns 0 for all other entries, which the caller must write. */
 static int pack_layer_entry(int file, const char *name, const struct stat *status) {
   if (is_whiteout(status)) {
     if (strlen(name) + strlen(WHITEOUT_PREFIX) > MAX_COMPONENT_BYTES) {
       decline(EXIT_UNFIT, "\"%.100s\" was deleted, but its name is too long for a whiteout", name);
     }
-    pack_whiteout(name);
+    char whiteout[MAX_COMPONENT_BYTES + sizeof WHITEOUT_PREFIX];
+    snprintf(whiteout, sizeof whiteout, "%s%s", WHITEOUT_PREFIX, name);
+    pack_whiteout(whiteout);
     return 1;
   }
   if (strncmp(name, WHITEOUT_PREFIX, strlen(WHITEOUT_PREFIX)) == 0) {
@@ -207,13 +208,13 @@ static void pack_child(int folder, const char *name, int depth) {
   /* The file was removed after the folder was listed. */
   if (file < 0 && errno == ENOENT) return;
   struct stat status;
-  if (file < 0 || fstat(file, &status) != 0) break_down("look at an entry");
+  if (file < 0 || fstat(file, &status) != 0) fail_to("read the attributes of an entry");
   if (!is_layer || !pack_layer_entry(file, name, &status)) {
     size_t before = walk_enter(&walk, name);
-    refuse_entry(walk.text);
+    set_current_entry(walk.text);
     pack_opened(file, &status, depth + 1);
     walk_leave(&walk, before);
-    refuse_entry(walk.text);
+    set_current_entry(walk.text);
   }
   close(file);
 }
@@ -231,10 +232,10 @@ static void pack_children(DIR *list, int folder, int depth) {
     if (count == room) {
       room = room == 0 ? 64 : 2 * room;
       names = realloc(names, room * sizeof *names);
-      if (names == NULL) break_down("allocate memory");
+      if (names == NULL) fail_to("allocate memory");
     }
     names[count] = strdup(name);
-    if (names[count++] == NULL) break_down("allocate memory");
+    if (names[count++] == NULL) fail_to("allocate memory");
   }
   if (count > 1) qsort(names, count, sizeof *names, compare_names);
   for (size_t i = 0; i < count; i++) {
@@ -249,16 +250,16 @@ static void pack_folder(int folder, const struct stat *status, int depth) {
   int listed = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (listed < 0 && errno == ENOENT) return;
   DIR *list = listed < 0 ? NULL : fdopendir(listed);
-  if (list == NULL) break_down("open the folder");
+  if (list == NULL) fail_to("open the folder");
   /* In archives, names of folders end with a slash. */
-  describe(ENTRY_FOLDER, status);
+  begin_entry(ENTRY_FOLDER, status);
   read_xattrs(listed);
   walk.text[walk.length] = '/';
   walk.text[walk.length + 1] = '\0';
   tar_write_entry(&entry);
   walk.text[walk.length] = '\0';
-  if (is_layer && is_opaque(listed)) pack_whiteout(OPAQUE_NAME + strlen(WHITEOUT_PREFIX));
-  if (!is_flat && !view_is_kernels(listed)) pack_children(list, listed, depth);
+  if (is_layer && is_opaque(listed)) pack_whiteout(OPAQUE_NAME);
+  if (!omits_children && !view_is_kernel_file(listed)) pack_children(list, listed, depth);
   closedir(list);
 }
 
@@ -266,39 +267,40 @@ void pack_path(const char *path, int keeps_link, const char *name) {
   int file = view_open(path, keeps_link);
   if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
-  if (fstat(file, &status) != 0) break_down("look at it");
-  if (view_is_kernels(file)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (fstat(file, &status) != 0) fail_to("read its attributes");
+  if (view_is_kernel_file(file)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
   if (S_ISSOCK(status.st_mode)) decline(EXIT_UNFIT, "it is a socket");
   walk_enter(&walk, name);
-  refuse_entry(walk.text);
+  set_current_entry(walk.text);
   pack_opened(file, &status, 0);
   tar_write_end();
 }
 
 void pack_layer(char *const *left_out, size_t left_out_count) {
   is_layer = 1;
-  places = left_out;
-  place_count = left_out_count;
+  mount_points = left_out;
+  mount_point_count = left_out_count;
   pack_path("/", 1, ".");
 }
 
-void pack_until(time_t last) {
-  latest = last;
-  has_latest = 1;
+void pack_limit_times(time_t last) {
+  latest_time = last;
+  has_latest_time = 1;
 }
 
 void pack_listed(int timeless) {
   char *path = NULL, *name = NULL;
   size_t path_room = 0, name_room = 0;
-  is_flat = 1;
-  if (timeless) pack_until(0);
+  omits_children = 1;
+  if (timeless) pack_limit_times(0);
   while (getdelim(&path, &path_room, '\0', stdin) > 0 && getdelim(&name, &name_room, '\0', stdin) > 0) {
     size_t before = walk_enter(&walk, name);
-    refuse_entry(walk.text);
-    int file = view_open(path + 1, path[0] == 'k');
+    set_current_entry(walk.text);
+    int keeps_link = path[0] == 'k';
+    int file = view_open(path + 1, keeps_link);
     if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
     struct stat status;
-    if (fstat(file, &status) != 0) break_down("look at it");
+    if (fstat(file, &status) != 0) fail_to("read its attributes");
     pack_opened(file, &status, 0);
     close(file);
     walk_leave(&walk, before);

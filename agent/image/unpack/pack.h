@@ -14,8 +14,8 @@ void pack_path(const char *path, int keeps_link, const char *name);
  */
 void pack_layer(char *const *left_out, size_t left_out_count);
 
-/* Limits the times of all entries to this one (in seconds since 1970). Must be called first. */
-void pack_until(time_t last);
+/* Replaces later times of entries by `last` (in seconds since 1970). Must be called before the archive is written. */
+void pack_limit_times(time_t last);
 
 /*
  * Writes single entries, folders without their content. stdin contains for each one: `k` or `f` (keep or follow a

@@ -9,8 +9,8 @@ static int any_name;
 void path_allow_any_name(void) { any_name = 1; }
 
 /*
- * The prefix is reserved for whiteouts, which are files (OCI image specification, layers). AUFS also used folders with
- * it.
+ * The prefix `.wh.` is reserved for whiteouts, which are files (OCI image specification, layers). Only AUFS has folders
+ * with this prefix, and their names begin with `.wh..wh.`.
  */
 static int is_reserved(const char *component, size_t length) {
   return length >= 4 && memcmp(component, ".wh.", 4) == 0 && (length < 8 || memcmp(component + 4, ".wh.", 4) != 0);
@@ -39,7 +39,7 @@ static void leave_component(struct path *path, size_t *used) {
 }
 
 /* Names are relative to the root of the layer, with or without leading slashes. */
-static void clean(const char *name, struct path *path) {
+static void normalize(const char *name, struct path *path) {
   size_t used = 0;
   int depth = 0;
   path->text[0] = '\0';
@@ -59,18 +59,18 @@ static void clean(const char *name, struct path *path) {
 }
 
 void path_of_entry(const char *name, struct path *path) {
-  if (name[0] == '\0') refuse("an entry without a name");
-  clean(name, path);
+  if (name[0] == '\0') refuse("the entry has no name");
+  normalize(name, path);
 }
 
 void path_of_link_target(const char *name, struct path *path) {
-  if (name[0] == '\0') refuse("a hard link without a target");
-  clean(name, path);
+  if (name[0] == '\0') refuse("the hard link has no target");
+  normalize(name, path);
 }
 
 void require_link_text(const char *target) {
   size_t length = strlen(target);
-  if (length == 0) refuse("a symbolic link without a target");
+  if (length == 0) refuse("the symbolic link has no target");
   if (length > MAX_LINK_TEXT_BYTES) refuse("the symbolic link's target is too long");
 }
 

@@ -10,10 +10,10 @@ struct path {
   char text[MAX_PATH_BYTES + 1];
 };
 
-/* Normalizes the name of an entry. Refuses an absolute name and one with `..`. */
+/* Normalizes the name of an entry. Refuses a name that leads out of the layer. */
 void path_of_entry(const char *name, struct path *path);
 
-/* Normalizes the target of a hard link. A leading slash means the root of the layer, because some builders write it. */
+/* Normalizes the target of a hard link. Some builders write a leading slash, which means the root of the layer. */
 void path_of_link_target(const char *name, struct path *path);
 
 /* Refuses a symbolic link with an empty or too long target. */

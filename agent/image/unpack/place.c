@@ -34,17 +34,17 @@ static int opaque_root;
 /* The parent folder of the previous entry, because archives list the files of a folder together. */
 static struct path cached_path;
 static int cached_parent = -1;
-/* Its path with resolved links, without outer slashes. Later entries cannot change it while it contains files. */
+/* The path of this folder with resolved links. Later entries cannot change the path while the folder contains files. */
 static char real_parent[MAX_PATH_BYTES + 1];
 
 uint64_t place_content_bytes(void) { return content_bytes; }
 int place_is_opaque_root(void) { return opaque_root; }
 
 void place_open(const char *folder) {
-  if (chdir(folder) != 0) break_down("open the layer's folder");
-  if (chroot(".") != 0 || chdir("/") != 0) break_down("make the layer's folder the root");
+  if (chdir(folder) != 0) fail_to("open the layer's folder");
+  if (chroot(".") != 0 || chdir("/") != 0) fail_to("make the layer's folder the root");
   root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (root < 0) break_down("open the layer's folder");
+  if (root < 0) fail_to("open the layer's folder");
   umask(0);
 }
 
@@ -61,27 +61,28 @@ static int open_beneath(const char *path, uint64_t flags) {
   return (int)result;
 }
 
-static _Noreturn void refuse_walk(const char *path) {
+/* Reports the errno of an attempt to open the folder `path`. */
+static _Noreturn void refuse_folder(const char *path) {
   if (errno == EXDEV) refuse("its path contains a symbolic link that leads out of the layer");
   if (errno == ENOTDIR || errno == ELOOP) refuse("\"%.200s\" is not a folder of this layer", path);
   if (errno == ENAMETOOLONG) refuse("its path is too long after resolving links");
-  break_down("open its folder");
+  fail_to("open its folder");
 }
 
-/* Symbolic links can turn short names into a path that is too long to be removed. */
-static void name_parent(int folder) {
+/* Sets real_parent. Symbolic links can turn short names into a path that is too long to be removed. */
+static void set_real_parent(int folder) {
   char real[MAX_PATH_BYTES + 1];
-  if (fchdir(folder) != 0) break_down("enter its folder");
+  if (fchdir(folder) != 0) fail_to("enter its folder");
   if (getcwd(real, sizeof real) == NULL) {
     if (errno == ERANGE || errno == ENAMETOOLONG) refuse("its path is longer than %d bytes after resolving links", MAX_PATH_BYTES);
-    break_down("find the path of its folder");
+    fail_to("find the path of its folder");
   }
   /* The layer is the root of this process, so the path starts there. */
   if (real[0] != '/') refuse("its folder is outside of the layer");
   memcpy(real_parent, real + 1, strlen(real));
 }
 
-/* Creates the folders that the archive does not list. Each one is checked before the next is created in it. */
+/* Creates the folders that the archive does not list. Each folder is checked before the next is created in it. */
 static int make_parents(const char *path) {
   char prefix[MAX_PATH_BYTES + 1];
   int folder = open_beneath("", O_PATH | O_DIRECTORY);
@@ -95,7 +96,7 @@ static int make_parents(const char *path) {
       const char *leaf = prefix + (at - path);
       if (mkdirat(folder, leaf, 0755) != 0) {
         if (errno == EEXIST) refuse("\"%.200s\" is a broken symbolic link", prefix);
-        break_down("create its folder");
+        fail_to("create its folder");
       }
       next = open_beneath(prefix, O_PATH | O_DIRECTORY);
     }
@@ -117,8 +118,8 @@ static int open_parent(const struct path *path) {
   forget_parent();
   int folder = open_beneath(path->text, O_PATH | O_DIRECTORY);
   if (folder < 0 && errno == ENOENT) folder = make_parents(path->text);
-  if (folder < 0) refuse_walk(path->text);
-  name_parent(folder);
+  if (folder < 0) refuse_folder(path->text);
+  set_real_parent(folder);
   cached_path = *path;
   cached_parent = folder;
   return folder;
@@ -129,52 +130,52 @@ static int remove_earlier(int parent, const char *leaf) {
   struct stat status;
   if (fstatat(parent, leaf, &status, AT_SYMLINK_NOFOLLOW) != 0) {
     if (errno == ENOENT) return 0;
-    break_down("look for an earlier entry");
+    fail_to("look for an earlier entry");
   }
   int is_folder = S_ISDIR(status.st_mode);
-  if (record_gone(parent, real_parent, leaf, &status)) return 0;
+  if (record_replaced(parent, real_parent, leaf, &status)) return 0;
   if (unlinkat(parent, leaf, is_folder ? AT_REMOVEDIR : 0) != 0) {
     if (errno == ENOTEMPTY || errno == EEXIST) refuse("it would replace a folder that is not empty");
-    break_down("replace an earlier entry");
+    fail_to("replace an earlier entry");
   }
   return is_whiteout(&status);
 }
 
 /* The order matters: a change of owner clears set-user-ID bits and capabilities. */
 static void set_attributes(int file, const struct entry *entry) {
-  if (fchown(file, entry->uid, entry->gid) != 0) break_down("set the owner");
-  if (fchmod(file, entry->mode) != 0) break_down("set the mode");
+  if (fchown(file, entry->uid, entry->gid) != 0) fail_to("set the owner");
+  if (fchmod(file, entry->mode) != 0) fail_to("set the mode");
   for (size_t i = 0; i < entry->xattr_count; i++) {
     const struct entry_xattr *xattr = &entry->xattrs[i];
     if (!tar_keeps_xattr(entry, xattr->name)) continue;
     if (fsetxattr(file, xattr->name, xattr->value, xattr->length, 0) != 0) {
       if (errno == EINVAL || errno == ERANGE || errno == E2BIG) refuse("the extended attribute %s is invalid", xattr->name);
-      break_down("set an extended attribute");
+      fail_to("set an extended attribute");
     }
   }
 }
 
 static void set_time(int folder, const char *leaf, struct timespec modified) {
   struct timespec times[2] = {modified, modified};
-  if (utimensat(folder, leaf, times, AT_SYMLINK_NOFOLLOW) != 0) break_down("set the time");
+  if (utimensat(folder, leaf, times, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the time");
 }
 
 static void place_file(int parent, const char *leaf, const struct entry *entry) {
   remove_earlier(parent, leaf);
   int file = openat(parent, leaf, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-  if (file < 0) break_down("create the file");
+  if (file < 0) fail_to("create the file");
   record_entry(real_parent, leaf, entry->is_sparse ? entry->real_size : entry->size);
   content_write(file, entry);
   content_bytes += entry->size;
   set_attributes(file, entry);
   struct timespec times[2] = {entry->modified, entry->modified};
-  if (futimens(file, times) != 0) break_down("set the time");
-  if (close(file) != 0) break_down("close the file");
+  if (futimens(file, times) != 0) fail_to("set the time");
+  if (close(file) != 0) fail_to("close the file");
 }
 
 static int open_folder(int parent, const char *leaf) {
   int folder = openat(parent, leaf, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (folder < 0) break_down("open the folder");
+  if (folder < 0) fail_to("open the folder");
   return folder;
 }
 
@@ -186,7 +187,7 @@ static void place_folder(const struct path *whole, int parent, const char *leaf,
     leaf = ".";
   } else if (fstatat(parent, leaf, &status, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISDIR(status.st_mode)) {
     hides_lower = remove_earlier(parent, leaf);
-    if (mkdirat(parent, leaf, 0700) != 0) break_down("create the folder");
+    if (mkdirat(parent, leaf, 0700) != 0) fail_to("create the folder");
   }
   record_entry(real_parent, is_root ? "" : leaf, 0);
   int folder = open_folder(parent, leaf);
@@ -199,8 +200,8 @@ static void place_folder(const struct path *whole, int parent, const char *leaf,
 static void place_symbolic_link(int parent, const char *leaf, const struct entry *entry) {
   require_link_text(entry->link);
   remove_earlier(parent, leaf);
-  if (symlinkat(entry->link, parent, leaf) != 0) break_down("create the symbolic link");
-  if (fchownat(parent, leaf, entry->uid, entry->gid, AT_SYMLINK_NOFOLLOW) != 0) break_down("set the owner");
+  if (symlinkat(entry->link, parent, leaf) != 0) fail_to("create the symbolic link");
+  if (fchownat(parent, leaf, entry->uid, entry->gid, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the owner");
   set_time(parent, leaf, entry->modified);
   record_entry(real_parent, leaf, 0);
 }
@@ -211,20 +212,20 @@ static void place_hard_link(int parent, const char *leaf, const struct entry *en
   path_of_link_target(entry->link, &target);
   path_split(&target, target_leaf);
   if (strncmp(target_leaf, WHITEOUT_PREFIX, 4) == 0) refuse("a hard link to a whiteout");
-  struct stat source, there;
+  struct stat source, existing;
   int target_parent = open_beneath(target.text, O_PATH | O_DIRECTORY);
-  if (target_parent < 0 && errno != ENOENT) refuse_walk(target.text);
+  if (target_parent < 0 && errno != ENOENT) refuse_folder(target.text);
   if (target_parent < 0 || target_leaf[0] == '\0' ||
       fstatat(target_parent, target_leaf, &source, AT_SYMLINK_NOFOLLOW) != 0 || is_whiteout(&source)) {
     refuse("the hard link's target \"%.200s\" is not in this layer", entry->link);
   }
   if (S_ISDIR(source.st_mode)) refuse("the hard link's target \"%.200s\" is a folder", entry->link);
-  int exists = fstatat(parent, leaf, &there, AT_SYMLINK_NOFOLLOW) == 0;
-  if (!exists || there.st_dev != source.st_dev || there.st_ino != source.st_ino) {
+  int exists = fstatat(parent, leaf, &existing, AT_SYMLINK_NOFOLLOW) == 0;
+  if (!exists || existing.st_dev != source.st_dev || existing.st_ino != source.st_ino) {
     remove_earlier(parent, leaf);
     if (linkat(target_parent, target_leaf, parent, leaf, 0) != 0) {
       if (errno == EMLINK) refuse("too many hard links to one file");
-      break_down("create the hard link");
+      fail_to("create the hard link");
     }
   }
   close(target_parent);
@@ -234,9 +235,9 @@ static void place_hard_link(int parent, const char *leaf, const struct entry *en
 static void place_node(int parent, const char *leaf, const struct entry *entry) {
   struct node node = node_of(entry);
   remove_earlier(parent, leaf);
-  if (mknodat(parent, leaf, node.type | 0600, node.device) != 0) break_down("create the device");
-  if (fchownat(parent, leaf, entry->uid, entry->gid, AT_SYMLINK_NOFOLLOW) != 0) break_down("set the owner");
-  if (fchmodat(parent, leaf, entry->mode, 0) != 0) break_down("set the mode");
+  if (mknodat(parent, leaf, node.type | 0600, node.device) != 0) fail_to("create the device");
+  if (fchownat(parent, leaf, entry->uid, entry->gid, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the owner");
+  if (fchmodat(parent, leaf, entry->mode, 0) != 0) fail_to("set the mode");
   set_time(parent, leaf, entry->modified);
   record_entry(real_parent, leaf, 0);
 }
@@ -255,7 +256,7 @@ static void place_whiteout(const struct path *above, int parent, const char *lea
   }
   const char *hidden = leaf + strlen(WHITEOUT_PREFIX);
   if (hidden[0] == '\0' || strcmp(hidden, ".") == 0 || strcmp(hidden, "..") == 0) {
-    refuse("a whiteout without a name");
+    refuse("the whiteout does not name a file");
   }
   struct stat status;
   if (fstatat(parent, hidden, &status, AT_SYMLINK_NOFOLLOW) == 0) {
@@ -265,7 +266,7 @@ static void place_whiteout(const struct path *above, int parent, const char *lea
     close(folder);
     return;
   }
-  if (mknodat(parent, hidden, S_IFCHR, makedev(0, 0)) != 0) break_down("create the whiteout");
+  if (mknodat(parent, hidden, S_IFCHR, makedev(0, 0)) != 0) fail_to("create the whiteout");
   record_entry(real_parent, hidden, 0);
 }
 
@@ -329,17 +330,14 @@ void place_finish(void) {
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) remove_earlier(parent, name);
   closedir(list);
   forget_parent();
-  if (unlinkat(root, AUFS_LINKS, AT_REMOVEDIR) != 0) break_down("remove the files of AUFS");
+  if (unlinkat(root, AUFS_LINKS, AT_REMOVEDIR) != 0) fail_to("remove the files of AUFS");
 }
 
 static int open_placed_folder(const char *path) {
   return open_beneath(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
 }
 
-void place_close(int syncs) {
+void place_close(void) {
   forget_parent();
   set_remembered_times(open_placed_folder);
-  if (!syncs) return;
-  int folder = open_beneath("", O_RDONLY | O_DIRECTORY);
-  if (folder < 0 || syncfs(folder) != 0) break_down("sync the layer to disk");
 }

@@ -15,11 +15,11 @@ void place_open(const char *folder);
 /* Unpacks an entry, and reads its data from the input. */
 void place_entry(const struct entry *entry);
 
-/* Must be called after the last entry while the record is open. Removes files that were only needed by others. */
+/* Must be called after the last entry while the record is open. Removes files of AUFS that only hard links need. */
 void place_finish(void);
 
-/* Sets the times of the folders, and syncs everything to disk if requested. */
-void place_close(int syncs);
+/* Sets the times of the folders. */
+void place_close(void);
 
 /* Returns the number of bytes of file content, and whether the layer hides everything below it. */
 uint64_t place_content_bytes(void);

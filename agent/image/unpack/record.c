@@ -64,9 +64,9 @@ static void flush_raw(void) {
 
 void record_open(const char *path) {
   folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (folder < 0) break_down("open the folder for the layer's record");
+  if (folder < 0) fail_to("open the folder for the layer's record");
   file = openat(folder, RECORD_NAME, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
-  if (file < 0) break_down("create the layer's record");
+  if (file < 0) fail_to("create the layer's record");
   compressor = zstd_make(ZSTD_LEVEL);
   put(RECORD_MAGIC, strlen(RECORD_MAGIC));
 }
@@ -100,12 +100,12 @@ void record_content(uint64_t offset, uint64_t length) {
 
 static void open_kept(void) {
   if (kept_folder >= 0) return;
-  if (mkdirat(folder, KEPT_NAME, 0700) != 0) break_down("create the folder for replaced files");
+  if (mkdirat(folder, KEPT_NAME, 0700) != 0) fail_to("create the folder for replaced files");
   kept_folder = openat(folder, KEPT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (kept_folder < 0) break_down("open the folder for replaced files");
+  if (kept_folder < 0) fail_to("open the folder for replaced files");
 }
 
-int record_gone(int parent_folder, const char *parent, const char *leaf, const struct stat *status) {
+int record_replaced(int parent_folder, const char *parent, const char *leaf, const struct stat *status) {
   char name[24];
   if (file < 0) return 0;
   int keeps = S_ISREG(status->st_mode) && status->st_size > 0;
@@ -116,7 +116,7 @@ int record_gone(int parent_folder, const char *parent, const char *leaf, const s
   if (++kept_count > MAX_KEPT) refuse("the layer replaces more than %u of its own files", MAX_KEPT);
   open_kept();
   snprintf(name, sizeof name, "%llu", (unsigned long long)kept_count);
-  if (renameat(parent_folder, leaf, kept_folder, name) != 0) break_down("keep a replaced file");
+  if (renameat(parent_folder, leaf, kept_folder, name) != 0) fail_to("keep a replaced file");
   return 1;
 }
 
@@ -126,5 +126,5 @@ void record_close(uint64_t tar_bytes, const unsigned char digest[DIGEST_BYTES]) 
   put_step('Z', tar_bytes);
   put(digest, DIGEST_BYTES);
   zstd_put(compressor, NULL, 0, ZSTD_e_end, write_out);
-  if (close(file) != 0) break_down("write the layer's record");
+  if (close(file) != 0) fail_to("write the layer's record");
 }

@@ -8,8 +8,8 @@
  *     G length path number      the entry at this path is replaced; with number > 0 its content is in `kept`, under that number
  *     Z length digest           the end: the length of the tar and its SHA-256
  *
- * C refers to the file that was at the path at that time. If a later G of the same path has a number, it is now the kept
- * file.
+ * C refers to the file that was at the path at that time. If a later G of the same path has a number, the content is
+ * now in the kept file with this number.
  */
 #ifndef SKEP_UNPACK_RECORD_H
 #define SKEP_UNPACK_RECORD_H
@@ -36,11 +36,8 @@ void record_raw(const unsigned char *bytes, size_t length);
 void record_entry(const char *parent, const char *leaf, uint64_t size);
 void record_content(uint64_t offset, uint64_t length);
 
-/*
- * Must be called before the file `leaf` in the opened folder is replaced. Returns 1 when the file was moved away to
- * keep its content.
- */
-int record_gone(int folder, const char *parent, const char *leaf, const struct stat *status);
+/* Must be called before `leaf` is replaced. Returns 1 when the file was moved away to keep its content. */
+int record_replaced(int folder, const char *parent, const char *leaf, const struct stat *status);
 
 void record_close(uint64_t tar_bytes, const unsigned char digest[DIGEST_BYTES]);
 

@@ -10,7 +10,7 @@
 
 static const char *current_entry;
 
-void refuse_entry(const char *name) { current_entry = name; }
+void set_current_entry(const char *name) { current_entry = name; }
 
 /* Replaces control characters, because the name comes from the archive, and the message is shown in a terminal. */
 static void show_entry(void) {
@@ -50,7 +50,7 @@ _Noreturn void decline(int exit_code, const char *format, ...) {
   end(exit_code, format, arguments);
 }
 
-_Noreturn void break_down(const char *attempt) {
+_Noreturn void fail_to(const char *attempt) {
   int number = errno;
   show_entry();
   fprintf(stderr, "cannot %s: %s\n", attempt, strerror(number));

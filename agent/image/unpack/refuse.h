@@ -15,11 +15,11 @@
 #define EXIT_NO_PATH 4
 #define EXIT_UNFIT 5
 #define EXIT_GONE 6
-/* The layer in the store differs from the unpacked one. */
+/* The layer in the store was changed or damaged after it was unpacked. */
 #define EXIT_DAMAGED 7
 
 /* Sets the name of the entry for later messages; NULL = none. The text must stay valid. */
-void refuse_entry(const char *name);
+void set_current_entry(const char *name);
 
 /* Ends the program with a line on stderr: the entry and the reason. */
 _Noreturn void refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
@@ -28,6 +28,6 @@ _Noreturn void refuse(const char *format, ...) __attribute__((format(printf, 1, 
 _Noreturn void decline(int exit_code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Ends the program with a line on stderr: the failed action and the text of errno. */
-_Noreturn void break_down(const char *attempt);
+_Noreturn void fail_to(const char *attempt);
 
 #endif

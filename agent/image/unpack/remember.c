@@ -27,7 +27,7 @@ static struct remembered *remember(const char *name, const char *what) {
   remembered_bytes += sizeof(struct remembered) + length;
   if (remembered_bytes > MAX_REMEMBERED_BYTES) refuse("there are too many %s", what);
   struct remembered *made = calloc(1, sizeof *made + length);
-  if (made == NULL) break_down("allocate memory");
+  if (made == NULL) fail_to("allocate memory");
   memcpy(made->name, name, length);
   return made;
 }
@@ -57,7 +57,7 @@ void set_remembered_times(int (*open_folder)(const char *path)) {
     int folder = open_folder(at->name);
     if (folder < 0) continue; /* It was replaced in the meantime. */
     struct timespec times[2] = {at->modified, at->modified};
-    if (futimens(folder, times) != 0) break_down("set a folder's time");
+    if (futimens(folder, times) != 0) fail_to("set a folder's time");
     close(folder);
   }
 }

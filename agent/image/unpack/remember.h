@@ -10,7 +10,7 @@ char *first_name(const struct stat *status, const char *name);
 /* Stores the time of a folder, which is set at the end, because each new file in the folder changes it. */
 void remember_time(const char *folder, struct timespec modified);
 
-/* Sets the stored times. The last entry for a folder wins. Folders that `open_folder` does not find are ignored. */
+/* The last entry for a folder wins. Folders that `open_folder` does not find are ignored. */
 void set_remembered_times(int (*open_folder)(const char *path));
 
 #endif

@@ -35,7 +35,7 @@ static void open_gzip(void) {
   gzip.level = GZIP_LEVEL;
   gzip.level_buf_size = ISAL_DEF_LVL2_DEFAULT;
   gzip.level_buf = malloc(gzip.level_buf_size);
-  if (gzip.level_buf == NULL) break_down("allocate memory");
+  if (gzip.level_buf == NULL) fail_to("allocate memory");
   /* This form of the header has no time and no name. */
   gzip.gzip_flag = IGZIP_GZIP;
 }
@@ -51,7 +51,7 @@ static void put_gzip(const unsigned char *bytes, size_t length, int is_last) {
       gzip.avail_out = sizeof output_bytes;
       if (isal_deflate(&gzip) != COMP_OK) {
         errno = EINVAL;
-        break_down("compress the layer");
+        fail_to("compress the layer");
       }
       put(output_bytes, sizeof output_bytes - gzip.avail_out);
     } while (gzip.avail_out == 0);
@@ -60,10 +60,10 @@ static void put_gzip(const unsigned char *bytes, size_t length, int is_last) {
   } while (length > 0);
 }
 
-void sink_open(int given, enum sink_format given_format, int given_hashes) {
-  file = given;
-  format = given_format;
-  hashes = given_hashes;
+void sink_open(int output_file, enum sink_format output_format, int hashes_output) {
+  file = output_file;
+  format = output_format;
+  hashes = hashes_output;
   written = 0;
   digest_open(&digest);
   if (format == SINK_GZIP) open_gzip();

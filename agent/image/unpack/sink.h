@@ -9,10 +9,7 @@
 
 enum sink_format { SINK_PLAIN, SINK_GZIP, SINK_ZSTD };
 
-/*
- * Opens the output. With `hashes`, the bytes written to `file` are hashed. Can be called again after sink_close, except
- * for gzip.
- */
+/* With `hashes`, the bytes written to `file` are hashed. Can be called again after sink_close, except for gzip. */
 void sink_open(int file, enum sink_format format, int hashes);
 void sink_write(const unsigned char *bytes, size_t length);
 

@@ -8,7 +8,7 @@
 #include "tar.h"
 
 /* The PAX records about a sparse file before its header. */
-struct sparse_said {
+struct sparse_records {
   struct sparse_part *parts;
   size_t part_count, part_room;
   uint64_t real_size, major, minor;
@@ -16,13 +16,13 @@ struct sparse_said {
   int has_real_size, has_major, has_offset, is_sparse;
 };
 
-/* Adds a record. `key` is without the prefix `GNU.sparse.`. */
-void sparse_record(struct sparse_said *said, const char *key, const char *value, size_t length);
+/* `key` is without the prefix `GNU.sparse.`. */
+void sparse_record(struct sparse_records *records, const char *key, const char *value, size_t length);
 
 /*
  * Makes the entry sparse if there were records about it. In format 1.0 the data begin with the map. Frees the records.
  */
-void sparse_finish(struct sparse_said *said, struct entry *entry);
+void sparse_finish(struct sparse_records *records, struct entry *entry);
 
 /* Reads the map of an old GNU header, which may continue in the blocks after it. */
 void sparse_old(struct entry *entry, const unsigned char header[BLOCK_BYTES]);

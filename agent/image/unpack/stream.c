@@ -38,14 +38,11 @@ static void wait_for_change(void) {
   if (pthread_cond_wait(&changed, &mutex) != 0) abort();
 }
 
-static void tell(void) {
+static void signal_change(void) {
   if (pthread_cond_signal(&changed) != 0) abort();
 }
 
-/*
- * Fills a slot with the available data without waiting for more, so that errors in a slow stream are found early.
- * Returns 0 at the end.
- */
+/* Does not wait for more data, so that errors in a slow stream are found early. Returns 0 at the end. */
 static size_t fill_slot(struct slot *slot) {
   slot->length = 0;
   do {
@@ -75,7 +72,7 @@ static void *produce(void *unused) {
     lock();
     if (length > 0) filled = number + 1;
     is_done = length == 0;
-    tell();
+    signal_change();
     unlock();
     if (length == 0) return NULL;
   }
@@ -84,10 +81,10 @@ static void *produce(void *unused) {
 void stream_open(int file, int hashes_input) {
   pthread_t thread;
   slots = malloc(SLOTS * sizeof *slots);
-  if (slots == NULL) break_down("allocate memory");
+  if (slots == NULL) fail_to("allocate memory");
   decode_open(&decoder, file, hashes_input);
   errno = pthread_create(&thread, NULL, produce, NULL);
-  if (errno != 0) break_down("start a thread");
+  if (errno != 0) fail_to("start a thread");
   pthread_detach(thread);
 }
 
@@ -96,7 +93,7 @@ int stream_next(const unsigned char **bytes, size_t *length) {
   if (has_slot) {
     released++;
     has_slot = 0;
-    tell();
+    signal_change();
   }
   while (filled == released && !is_done) wait_for_change();
   has_slot = filled > released;
@@ -109,7 +106,7 @@ int stream_next(const unsigned char **bytes, size_t *length) {
   }
   if (decoder.fault == DECODE_BAD_INPUT) refuse("%s", decoder.reason);
   errno = decoder.number;
-  if (decoder.fault == DECODE_BROKEN) break_down("read the layer");
+  if (decoder.fault == DECODE_BROKEN) fail_to("read the layer");
   return 0;
 }
 

@@ -9,13 +9,9 @@
 
 void stream_open(int file, int hashes_input);
 
-/*
- * Returns the next uncompressed bytes, which are valid until the next call; 0 at the end. Ends the program when the
- * input is invalid.
- */
+/* Returns 0 at the end. The bytes are valid until the next call. Ends the program when the input is invalid. */
 int stream_next(const unsigned char **bytes, size_t *length);
 
-/* Returns the number of input bytes read so far. */
 uint64_t stream_input_bytes(void);
 
 /* After the end: returns the length of the uncompressed tar, its digest, and that of the input. */

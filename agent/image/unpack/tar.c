@@ -8,19 +8,13 @@
 #include "refuse.h"
 #include "sparse.h"
 
-struct header {
-  char name[100], mode[8], uid[8], gid[8], size[12], modified[12], checksum[8], type;
-  char link[100], magic[8], user[32], group[32], major[8], minor[8], prefix[155], padding[12];
-};
-_Static_assert(sizeof(struct header) == BLOCK_BYTES, "a tar header is one block");
-
 /* Values from extended headers for the next entry. NULL, or 0 in has_…, means not set. */
 struct extension {
   char *pax_name, *pax_link, *gnu_name, *gnu_link;
   uint64_t size, uid, gid;
   struct timespec modified;
   int has_size, has_uid, has_gid, has_modified;
-  struct sparse_said sparse;
+  struct sparse_records sparse;
 };
 
 static int64_t base256(const unsigned char *field, size_t length) {
@@ -30,6 +24,7 @@ static int64_t base256(const unsigned char *field, size_t length) {
   for (size_t i = 0; i < length; i++) {
     unsigned char byte = field[i];
     if (i == 0) byte = negative ? (unsigned char)(byte | 0x80) : (unsigned char)(byte & 0x7f);
+    /* The first nine bits must all equal the sign. Otherwise the shift below would lose a digit. */
     uint64_t top = value >> 55;
     if (top != 0 && top != 0x1ff) refuse("a number in the header is too large");
     value = (value << 8) | byte;
@@ -68,7 +63,8 @@ static void check_checksum(const struct header *header) {
   const unsigned char *bytes = (const unsigned char *)header;
   int64_t plain = 0, with_sign = 0; /* Some old writers summed signed characters. */
   for (size_t i = 0; i < BLOCK_BYTES; i++) {
-    unsigned char byte = i >= 148 && i < 156 ? ' ' : bytes[i];
+    int is_checksum = i >= offsetof(struct header, checksum) && i < offsetof(struct header, type);
+    unsigned char byte = is_checksum ? ' ' : bytes[i];
     plain += byte;
     with_sign += (signed char)byte;
   }
@@ -97,7 +93,7 @@ void tar_skip_padding(uint64_t size) {
 
 static char *copy_text(const char *bytes, size_t length) {
   char *text = malloc(length + 1);
-  if (text == NULL) break_down("allocate memory");
+  if (text == NULL) fail_to("allocate memory");
   memcpy(text, bytes, length);
   text[length] = '\0';
   return text;
@@ -112,7 +108,7 @@ static void keep_text(char **place, const char *bytes, size_t length, const char
 static char *read_extension(uint64_t size) {
   if (size > MAX_EXTENSION_BYTES) refuse("an extended header is larger than %u bytes", MAX_EXTENSION_BYTES);
   char *text = malloc(size + 1);
-  if (text == NULL) break_down("allocate memory");
+  if (text == NULL) fail_to("allocate memory");
   if (size > 0 && !input_exactly(text, size)) refuse("the archive is truncated in an extended header");
   text[size] = '\0';
   tar_skip_padding(size);
@@ -164,34 +160,34 @@ static void keep_xattr(struct entry *entry, const char *name, const char *value,
   entry->xattr_count++;
 }
 
-static void apply_record(struct extension *said, struct entry *entry, const char *key, const char *value,
+static void apply_record(struct extension *extension, struct entry *entry, const char *key, const char *value,
                          size_t length) {
   static const char xattr_prefix[] = "SCHILY.xattr.";
   if (strcmp(key, "path") == 0) {
-    keep_text(&said->pax_name, value, length, "PAX path");
+    keep_text(&extension->pax_name, value, length, "PAX path");
   } else if (strcmp(key, "linkpath") == 0) {
-    keep_text(&said->pax_link, value, length, "PAX linkpath");
+    keep_text(&extension->pax_link, value, length, "PAX linkpath");
   } else if (strcmp(key, "size") == 0) {
-    said->size = pax_count(value, length, "size");
-    said->has_size = 1;
+    extension->size = pax_count(value, length, "size");
+    extension->has_size = 1;
   } else if (strcmp(key, "uid") == 0) {
-    said->uid = pax_count(value, length, "uid");
-    said->has_uid = 1;
+    extension->uid = pax_count(value, length, "uid");
+    extension->has_uid = 1;
   } else if (strcmp(key, "gid") == 0) {
-    said->gid = pax_count(value, length, "gid");
-    said->has_gid = 1;
+    extension->gid = pax_count(value, length, "gid");
+    extension->has_gid = 1;
   } else if (strcmp(key, "mtime") == 0) {
-    said->modified = pax_time(value, length);
-    said->has_modified = 1;
+    extension->modified = pax_time(value, length);
+    extension->has_modified = 1;
   } else if (strncmp(key, xattr_prefix, sizeof xattr_prefix - 1) == 0) {
     keep_xattr(entry, key + sizeof xattr_prefix - 1, value, length);
   } else if (strncmp(key, "GNU.sparse.", 11) == 0) {
-    sparse_record(&said->sparse, key + 11, value, length);
+    sparse_record(&extension->sparse, key + 11, value, length);
   }
 }
 
 /* Parses records `<length> <key>=<value>\n`. The length includes itself, and the value may contain any byte. */
-static void read_pax(struct extension *said, struct entry *entry, uint64_t size) {
+static void read_pax(struct extension *extension, struct entry *entry, uint64_t size) {
   char *text = read_extension(size);
   for (size_t at = 0; at < size;) {
     size_t length = 0, digits = at;
@@ -209,7 +205,7 @@ static void read_pax(struct extension *said, struct entry *entry, uint64_t size)
       refuse("a PAX record is malformed");
     }
     *equals = '\0';
-    apply_record(said, entry, key, equals + 1, (size_t)(end - equals - 1));
+    apply_record(extension, entry, key, equals + 1, (size_t)(end - equals - 1));
     at += length;
   }
   free(text);
@@ -261,21 +257,21 @@ static enum entry_kind kind_of(const struct header *header, const char *name) {
   }
 }
 
-static void fill_numbers(struct entry *entry, const struct header *header, const struct extension *said) {
-  uint64_t uid = said->has_uid ? said->uid : tar_number(header->uid, sizeof header->uid, "user");
-  uint64_t gid = said->has_gid ? said->gid : tar_number(header->gid, sizeof header->gid, "group");
+static void fill_numbers(struct entry *entry, const struct header *header, const struct extension *extension) {
+  uint64_t uid = extension->has_uid ? extension->uid : tar_number(header->uid, sizeof header->uid, "user");
+  uint64_t gid = extension->has_gid ? extension->gid : tar_number(header->gid, sizeof header->gid, "group");
   if (uid >= UINT32_MAX || gid >= UINT32_MAX) refuse("the owner is out of range");
   entry->uid = (uid_t)uid;
   entry->gid = (gid_t)gid;
   entry->mode = (mode_t)(tar_number(header->mode, sizeof header->mode, "mode") & 07777);
   entry->modified.tv_sec = (time_t)header_number(header->modified, sizeof header->modified, "time");
   entry->modified.tv_nsec = 0;
-  if (said->has_modified) entry->modified = said->modified;
+  if (extension->has_modified) entry->modified = extension->modified;
   entry->size = 0;
   /* Links, folders and devices have no data, whatever their size field contains. */
   if (entry->kind == ENTRY_FILE) {
-    entry->size = said->has_size ? said->size : tar_number(header->size, sizeof header->size, "size");
-    if (entry->size > MAX_LAYER_BYTES) refuse("the file is larger than %llu bytes", MAX_LAYER_BYTES);
+    entry->size = extension->has_size ? extension->size : tar_number(header->size, sizeof header->size, "size");
+    if (entry->size > MAX_LAYER_BYTES) refuse("the file is larger than %llu GiB", MAX_LAYER_BYTES >> 30);
   }
   if (entry->kind == ENTRY_CHARACTER_DEVICE || entry->kind == ENTRY_BLOCK_DEVICE) {
     uint64_t major = tar_number(header->major, sizeof header->major, "device");
@@ -286,6 +282,7 @@ static void fill_numbers(struct entry *entry, const struct header *header, const
   }
 }
 
+/* Returns the first text that is set, and frees the others. */
 static char *choose(char **first, char **second, char *plain) {
   char **chosen = *first != NULL ? first : *second != NULL ? second : &plain;
   char *text = *chosen;
@@ -310,8 +307,8 @@ static void clear_entry(struct entry *entry) {
 
 int tar_next(struct entry *entry) {
   struct header header;
-  struct extension said = {0};
-  refuse_entry(NULL);
+  struct extension extension = {0};
+  set_current_entry(NULL);
   clear_entry(entry);
   for (int extensions = 0;; extensions++) {
     if (!input_exactly(&header, sizeof header)) {
@@ -326,19 +323,19 @@ int tar_next(struct entry *entry) {
     if (header.type != 'x' && header.type != 'g' && header.type != 'L' && header.type != 'K') break;
     if (extensions == MAX_EXTENSIONS_PER_ENTRY) refuse("too many extended headers before one entry");
     uint64_t size = tar_number(header.size, sizeof header.size, "size");
-    if (header.type == 'x') read_pax(&said, entry, size);
-    if (header.type == 'L') read_gnu_text(&said.gnu_name, size, "name");
-    if (header.type == 'K') read_gnu_text(&said.gnu_link, size, "link");
+    if (header.type == 'x') read_pax(&extension, entry, size);
+    if (header.type == 'L') read_gnu_text(&extension.gnu_name, size, "name");
+    if (header.type == 'K') read_gnu_text(&extension.gnu_link, size, "link");
     /* A global header contains only comments (git archive). */
     if (header.type == 'g') free(read_extension(size));
   }
-  entry->name = choose(&said.pax_name, &said.gnu_name, plain_name(&header));
+  entry->name = choose(&extension.pax_name, &extension.gnu_name, plain_name(&header));
   size_t link_length = strnlen(header.link, sizeof header.link);
-  entry->link = choose(&said.pax_link, &said.gnu_link, copy_text(header.link, link_length));
-  refuse_entry(entry->name);
+  entry->link = choose(&extension.pax_link, &extension.gnu_link, copy_text(header.link, link_length));
+  set_current_entry(entry->name);
   entry->kind = kind_of(&header, entry->name);
-  fill_numbers(entry, &header, &said);
-  sparse_finish(&said.sparse, entry);
+  fill_numbers(entry, &header, &extension);
+  sparse_finish(&extension.sparse, entry);
   if (header.type == 'S') {
     if (entry->is_sparse) refuse("a sparse file uses two formats at once");
     sparse_old(entry, (const unsigned char *)&header);

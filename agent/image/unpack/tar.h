@@ -9,6 +9,12 @@
 
 #include "limits.h"
 
+struct header {
+  char name[100], mode[8], uid[8], gid[8], size[12], modified[12], checksum[8], type;
+  char link[100], magic[8], user[32], group[32], major[8], minor[8], prefix[155], padding[12];
+};
+_Static_assert(sizeof(struct header) == BLOCK_BYTES, "a tar header is one block");
+
 enum entry_kind {
   ENTRY_FILE,
   ENTRY_HARD_LINK,
@@ -51,22 +57,22 @@ struct entry {
 
 /*
  * Accepts an archive without the end marker and the padding of the last file, which some tools omit. Must be called
- * first, and only if another check ensures that nothing is missing.
+ * before tar_next, and only if another check ensures that nothing is missing.
  */
 void tar_allow_open_end(void);
 
 /* Reads the headers of the next entry. Its data follow in the input. Returns 0 at the end of the archive. */
 int tar_next(struct entry *entry);
 
-/* Parses an octal or base-256 number of a header. Refuses negative ones; `what` is for the message. */
+/* Parses an octal or base-256 number of a header. Refuses negative numbers; `what` names the field in the message. */
 uint64_t tar_number(const char *text, size_t length, const char *what);
 
-/* Reports whether a layer may contain the attribute: those of the user, but never those of overlayfs. */
+/* Reports whether a layer may contain the attribute: capabilities, and `user.` attributes except for overlayfs. */
 int tar_keeps_xattr(const struct entry *entry, const char *name);
 
 int tar_has_xattr(const struct entry *entry, const char *name);
 
-/* Reports whether the attribute occurs again after number `index`. The last one counts. */
+/* Reports whether the attribute at `index` occurs again later in the entry. Only its last value is used. */
 int tar_has_later_xattr(const struct entry *entry, size_t index);
 
 /* Skips the padding after `size` bytes of data. */

@@ -12,12 +12,6 @@
 #define MAX_OCTAL_7 07777777ULL
 #define MAX_OCTAL_11 077777777777ULL
 
-struct header {
-  char name[100], mode[8], uid[8], gid[8], size[12], modified[12], checksum[8], type;
-  char link[100], magic[8], user[32], group[32], major[8], minor[8], prefix[155], padding[12];
-};
-_Static_assert(sizeof(struct header) == BLOCK_BYTES, "a tar header is one block");
-
 static char buffer[BUFFER_BYTES];
 static size_t used;
 static uint64_t written;
@@ -32,7 +26,7 @@ static void flush(void) {
 void tar_write_data(const void *bytes, size_t length) {
   const char *next = bytes;
   written += length;
-  if (written > MAX_LAYER_BYTES) refuse("the archive is larger than %llu bytes", MAX_LAYER_BYTES);
+  if (written > MAX_LAYER_BYTES) refuse("the archive is larger than %llu GiB", MAX_LAYER_BYTES >> 30);
   while (length > 0) {
     if (used == sizeof buffer) flush();
     size_t count = sizeof buffer - used < length ? sizeof buffer - used : length;
@@ -54,8 +48,9 @@ static void add_record(const char *key, const void *value, size_t length) {
   size_t rest = 1 + strlen(key) + 1 + length + 1;
   char digits[24];
   int count = snprintf(digits, sizeof digits, "%zu", rest);
-  if (count < 0) break_down("write a number");
+  if (count < 0) fail_to("write a number");
   count = snprintf(digits, sizeof digits, "%zu", rest + (size_t)count);
+  /* The additional digits can make the number longer once more. */
   count = snprintf(digits, sizeof digits, "%zu", rest + (size_t)count);
   size_t total = rest + (size_t)count;
   if (total > sizeof records - records_used) refuse("its name and extended attributes are too large for an archive");

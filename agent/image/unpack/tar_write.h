@@ -4,7 +4,7 @@
 
 #include "tar.h"
 
-/* Writes the headers of an entry. Its data and padding must follow. */
+/* The data and the padding of the entry must follow. */
 void tar_write_entry(const struct entry *entry);
 void tar_write_data(const void *bytes, size_t length);
 /* Writes the padding after `size` bytes of data. */

@@ -31,11 +31,11 @@ static int own_files = -1;
 
 void view_prepare(void) {
   if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) {
-    break_down("prepare the process");
+    fail_to("prepare the process");
   }
-  if (syscall(SYS_close_range, 3U, ~0U, 0U) != 0) break_down("close inherited files");
+  if (syscall(SYS_close_range, 3U, ~0U, 0U) != 0) fail_to("close inherited files");
   own_files = open("/proc/self/fd", O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (own_files < 0) break_down("open /proc/self/fd");
+  if (own_files < 0) fail_to("open /proc/self/fd");
   umask(0);
 }
 
@@ -51,18 +51,18 @@ static void drop_capabilities(void) {
     data[kept[i] / 32].effective |= 1U << (kept[i] % 32);
     data[kept[i] / 32].permitted |= 1U << (kept[i] % 32);
   }
-  if (syscall(SYS_capset, &header, data) != 0) break_down("drop capabilities");
+  if (syscall(SYS_capset, &header, data) != 0) fail_to("drop capabilities");
 }
 
 static void make_root(int root) {
-  if (fchdir(root) != 0 || chroot(".") != 0 || chdir("/") != 0) break_down("make the folder the root");
+  if (fchdir(root) != 0 || chroot(".") != 0 || chdir("/") != 0) fail_to("make the folder the root");
   close(root);
   ids_become_root();
   drop_capabilities();
 }
 
 /* Each line has the form `number:controllers:path`. */
-static int line_is_in(const char *line, size_t length, const char *cgroup) {
+static int line_has_cgroup(const char *line, size_t length, const char *cgroup) {
   const char *end = line + length;
   const char *path = memchr(line, ':', length);
   path = path == NULL ? NULL : memchr(path + 1, ':', (size_t)(end - path - 1));
@@ -85,7 +85,7 @@ static int is_in_cgroup(int process, const char *cgroup) {
   for (size_t at = 0; at < used;) {
     const char *newline = memchr(text + at, '\n', used - at);
     size_t length = newline == NULL ? used - at : (size_t)(newline - (text + at));
-    if (line_is_in(text + at, length, cgroup)) return 1;
+    if (line_has_cgroup(text + at, length, cgroup)) return 1;
     at += length + 1;
   }
   return 0;
@@ -127,11 +127,11 @@ static int open_from(int folder, const char *path, int flags, unsigned long long
 }
 
 int view_mount(const char *options, const char *layers_folder, const char *mount_point, int is_read_only) {
-  if (chdir(layers_folder) != 0) break_down("enter the folder of the layers");
+  if (chdir(layers_folder) != 0) fail_to("enter the folder of the layers");
   unsigned long flags = MS_NOSUID | MS_NODEV | MS_NOEXEC | (is_read_only ? MS_RDONLY : 0);
-  if (mount("overlay", mount_point, "overlay", flags, options) != 0) break_down("mount the container's files");
+  if (mount("overlay", mount_point, "overlay", flags, options) != 0) fail_to("mount the container's files");
   int root = open(mount_point, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (root < 0) break_down("open the container's files");
+  if (root < 0) fail_to("open the container's files");
   return root;
 }
 
@@ -139,7 +139,7 @@ int view_mount(const char *options, const char *layers_folder, const char *mount
  * Creates the missing parts of a path; the last one is a folder or an empty file. Failures are ignored, for example in
  * a read-only volume, because the start of the container will report them.
  */
-static void make_place(int root, const char *target, int is_folder) {
+static void make_mount_point(int root, const char *target, int is_folder) {
   char path[PATH_MAX];
   if (strlen(target) >= sizeof path) return;
   strcpy(path, target);
@@ -163,17 +163,17 @@ static void make_place(int root, const char *target, int is_folder) {
   if (parent >= 0) close(parent);
 }
 
-static void place_volume(int root, int tree, const char *target, int may_make) {
+static void mount_volume(int root, int tree, const char *target, int may_make) {
   if (may_make) {
     struct stat status;
-    if (fstat(tree, &status) != 0) break_down("look at a volume");
-    make_place(root, target, S_ISDIR(status.st_mode));
+    if (fstat(tree, &status) != 0) fail_to("read the attributes of a volume");
+    make_mount_point(root, target, S_ISDIR(status.st_mode));
   }
   int place = open_from(root, target, O_PATH, RESOLVE_IN_ROOT);
   if (place < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return;
-  if (place < 0) break_down("open the mount point of a volume");
+  if (place < 0) fail_to("open the mount point of a volume");
   if (move_mount(tree, "", place, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) != 0) {
-    break_down("mount a volume");
+    fail_to("mount a volume");
   }
   close(place);
 }
@@ -193,22 +193,22 @@ static int clone_volume(const struct volume *volume) {
 
 void view_stopped(const struct stopped_view *view) {
   int trees[MAX_VOLUMES];
-  if (unshare(CLONE_NEWNS) != 0) break_down("create a mount namespace");
-  if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) break_down("keep mounts private");
+  if (unshare(CLONE_NEWNS) != 0) fail_to("create a mount namespace");
+  if (mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) fail_to("keep mounts private");
   for (size_t i = 0; i < view->volume_count; i++) {
     trees[i] = clone_volume(&view->volumes[i]);
     if (trees[i] < 0 && errno == ENOENT) continue;
-    if (trees[i] < 0) break_down("open a volume");
+    if (trees[i] < 0) fail_to("open a volume");
     struct mount_attr attributes = {.attr_set = view->volumes[i].is_read_only ? MOUNT_ATTR_RDONLY : 0};
     attributes.attr_set |= MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
     if (mount_setattr(trees[i], "", AT_EMPTY_PATH | AT_RECURSIVE, &attributes, sizeof attributes) != 0) {
-      break_down("prepare a volume");
+      fail_to("prepare a volume");
     }
   }
   int root = view_mount(view->overlay_options, view->layers_folder, view->mount_point, view->is_read_only);
   for (size_t i = 0; i < view->volume_count; i++) {
     if (trees[i] < 0) continue;
-    place_volume(root, trees[i], view->volumes[i].target, !view->is_read_only);
+    mount_volume(root, trees[i], view->volumes[i].target, !view->is_read_only);
     close(trees[i]);
   }
   make_root(root);
@@ -216,13 +216,13 @@ void view_stopped(const struct stopped_view *view) {
 
 void view_folder(const char *folder) {
   int root = open(folder, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (root < 0) break_down("open the folder");
+  if (root < 0) fail_to("open the folder");
   make_root(root);
 }
 
 int view_open(const char *path, int keeps_link) {
   int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (root < 0) break_down("open the root");
+  if (root < 0) fail_to("open the root");
   int file = -1;
   /* openat2 returns EAGAIN when another process renamed a file at the same time. */
   for (int attempt = 0; attempt < 100; attempt++) {
@@ -254,9 +254,9 @@ int view_path(int file, char *path, size_t size) {
   return 1;
 }
 
-int view_is_kernels(int file) {
+int view_is_kernel_file(int file) {
   struct statfs status;
-  if (fstatfs(file, &status) != 0) break_down("look at the file system");
+  if (fstatfs(file, &status) != 0) fail_to("read the attributes of the file system");
   switch ((unsigned long)status.f_type) {
     case PROC_SUPER_MAGIC:
     case SYSFS_MAGIC:

@@ -1,6 +1,6 @@
 /*
- * Makes the root of a container the root of this process: for a running container as its first process sees it, for
- * others with a temporary mount. After that, no path leads to the rest of the node.
+ * Changes the root of this process to the root of a container, so that no path leads to the rest of the node. A running
+ * container has a mounted root. The root of a stopped container is mounted temporarily.
  */
 #ifndef SKEP_UNPACK_VIEW_H
 #define SKEP_UNPACK_VIEW_H
@@ -29,13 +29,10 @@ struct stopped_view {
   size_t volume_count;
 };
 
-/* Closes all files except the standard streams, and ends this process with the daemon. Must be called first. */
+/* Closes all files except the standard streams, and ends this process with the daemon. Must be the first call. */
 void view_prepare(void);
 
-/*
- * Opens the root of a running container. The process must be in this control group or below it, because its PID may
- * have been reused.
- */
+/* The process must be in this control group or below it, because its PID may have been reused. */
 void view_running(const char *pid, const char *cgroup);
 /* Uses the users and groups of a process in the container; 0 = the node's. Must be called before view_folder. */
 void view_ids(const char *pid);
@@ -43,25 +40,22 @@ void view_stopped(const struct stopped_view *view);
 /* Uses a folder of the node as the root. */
 void view_folder(const char *folder);
 
-/*
- * Mounts an overlay in a separate mount namespace, with the arguments of mount(2). Returns its root, opened with
- * O_PATH.
- */
+/* Uses a separate mount namespace, and the arguments of mount(2). Returns the root, opened with O_PATH. */
 int view_mount(const char *options, const char *layers_folder, const char *mount_point, int is_read_only);
 
-/* Opens a path with O_PATH. Links are followed only inside the root; `keeps_link` does not follow the last one. */
+/* Opens a path with O_PATH. Links are followed only inside the root; `keeps_link` opens a final link itself. */
 int view_open(const char *path, int keeps_link);
 
 /* Like view_open, but relative to a folder, for names from archives. */
 int view_open_at(int folder, const char *path, int flags);
 
-/* Opens the file behind an O_PATH descriptor, even if its name now belongs to another one. */
+/* Opens the file behind an O_PATH descriptor, even if its name now belongs to another file. */
 int view_reopen(int file, int flags);
 
 /* Finds the path of an open file from the root. Returns 0 when it has none. */
 int view_path(int file, char *path, size_t size);
 
 /* Reports whether a file is in /proc, /sys or a similar file system, where files have no real content. */
-int view_is_kernels(int file);
+int view_is_kernel_file(int file);
 
 #endif

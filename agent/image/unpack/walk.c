@@ -25,7 +25,7 @@ void walk_leave(struct walk *walk, size_t before) {
 DIR *list_of(int folder) {
   int listed = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   DIR *list = listed < 0 ? NULL : fdopendir(listed);
-  if (list == NULL) break_down("open a folder");
+  if (list == NULL) fail_to("open a folder");
   return list;
 }
 
@@ -33,7 +33,7 @@ const char *next_name(DIR *list) {
   for (;;) {
     errno = 0;
     const struct dirent *found = readdir(list);
-    if (found == NULL && errno != 0 && errno != ENOENT) break_down("list a folder");
+    if (found == NULL && errno != 0 && errno != ENOENT) fail_to("list a folder");
     if (found == NULL) return NULL;
     if (strcmp(found->d_name, ".") != 0 && strcmp(found->d_name, "..") != 0) return found->d_name;
   }

@@ -11,7 +11,7 @@ struct walk {
   /* Includes space for a slash at the end of a folder's name. */
   char text[MAX_PATH_BYTES + 2];
   size_t length;
-  /* Paths begin with a slash. */
+  /* True when paths begin with a slash. */
   int rooted;
 };
 
@@ -19,7 +19,7 @@ struct walk {
 size_t walk_enter(struct walk *walk, const char *name);
 void walk_leave(struct walk *walk, size_t before);
 
-/* Opens a folder for reading. The descriptor is not closed. */
+/* Opens the list of names in a folder. The descriptor `folder` stays open. */
 DIR *list_of(int folder);
 
 /* Returns the next name except `.` and `..`; NULL at the end, or when the folder was removed. */

@@ -18,7 +18,7 @@ int is_opaque(int folder) {
 }
 
 void make_opaque(int folder) {
-  if (fsetxattr(folder, OPAQUE_ATTRIBUTE, "y", 1, 0) != 0) break_down("mark a folder as opaque");
+  if (fsetxattr(folder, OPAQUE_ATTRIBUTE, "y", 1, 0) != 0) fail_to("mark a folder as opaque");
 }
 
 struct node node_of(const struct entry *entry) {

@@ -6,7 +6,7 @@
 
 #include "tar.h"
 
-/* In archives: a file whose name is the prefix and the hidden name, or one that hides the whole folder. */
+/* In archives: a file with this prefix hides the rest of its name, and OPAQUE_NAME hides everything in its folder. */
 #define WHITEOUT_PREFIX ".wh."
 #define OPAQUE_NAME ".wh..wh..opq"
 

@@ -1,9 +1,10 @@
-import { createHistogram, type Distribution } from '../../../lib/time/histogram.ts';
+import { idInTaskName } from '../../../lib/identifiers.ts';
+import { RESPONSE_BOUNDS_MS, type RequestCounts } from '../../../lib/services/load-windows.ts';
+import { createHistogram, type Distribution, type Histogram } from '../../../lib/time/histogram.ts';
 
 /** Why a request was not answered completely. */
 export type RequestError = 'no_task' | 'connection' | 'timeout' | 'answer' | 'client' | 'refused';
 
-/** The requests for a service since the start of the daemon. */
 export interface ServiceRequests {
   /** Empty for requests that belong to no service. */
   readonly service: string;
@@ -14,15 +15,24 @@ export interface ServiceRequests {
   readonly responseSeconds: Distribution;
 }
 
-export interface AccessCounts {
-  /** Adds complete lines of the access log. */
-  add(lines: string): void;
-  read(): readonly ServiceRequests[];
+/** The requests for a service by task ID; empty for those that found no task. */
+export interface RequestsByTask {
+  readonly sinceMs: number;
+  readonly tasks: ReadonlyMap<string, RequestCounts>;
 }
 
-const BOUNDS_SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
+export interface AccessCounts {
+  add(lines: string): void;
+  read(): readonly ServiceRequests[];
+  /** From now on, counts the requests by task only for these services. */
+  countTasks(services: readonly string[], nowMs: number): void;
+  /** Returns the requests by service name. Removes the counters of ended tasks without new requests. */
+  readTasks(isLive: (taskId: string) => boolean): ReadonlyMap<string, RequestsByTask>;
+}
+
 const MS_PER_SECOND = 1_000;
-/** What the log contains instead of a task. */
+const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECOND);
+/** The name of the task in the log when HAProxy selected none. */
 const NO_TASK = '<NOSRV>';
 const NO_SERVICE = '-';
 const RECORD =
@@ -30,13 +40,67 @@ const RECORD =
 
 /** Returns the reason of an incomplete answer from HAProxy's termination state (section 8.5 of its manual). */
 export function errorOf(end: string, task: string): RequestError | undefined {
-  const [who = '-', when = '-'] = end;
-  if (who === 'C' || who === 'c') return 'client';
-  if (when === 'Q' || (when === 'C' && task === NO_TASK)) return 'no_task';
-  if (who === 's') return 'timeout';
-  if (who === 'P') return when === 'H' ? 'answer' : 'refused';
-  if (who === 'L' || who === '-') return undefined;
-  return when === 'C' ? 'connection' : 'answer';
+  const [cause = '-', phase = '-'] = end;
+  if (cause === 'C' || cause === 'c') return 'client';
+  if (phase === 'Q' || (phase === 'C' && task === NO_TASK)) return 'no_task';
+  if (cause === 's') return 'timeout';
+  if (cause === 'P') return phase === 'H' ? 'answer' : 'refused';
+  if (cause === 'L' || cause === '-') return undefined;
+  return phase === 'C' ? 'connection' : 'answer';
+}
+
+/** Errors that are not the fault of a client. */
+const SERVER_ERRORS = new Set<RequestError | undefined>(['no_task', 'connection', 'timeout', 'answer']);
+
+interface CountedTask {
+  requests: number;
+  errors: number;
+  readonly responseMs: Histogram;
+  isChanged: boolean;
+}
+
+interface CountedTasks {
+  readonly sinceMs: number;
+  readonly tasks: Map<string, CountedTask>;
+}
+
+interface TaskRecord {
+  readonly task: string;
+  readonly status: number;
+  readonly error: RequestError | undefined;
+  /** Undefined without an answer. */
+  readonly waitedMs: number | undefined;
+}
+
+function countTask({ tasks }: CountedTasks, { task, status, error, waitedMs }: TaskRecord): void {
+  // HAProxy answered such a request itself, for example with a redirect.
+  if (task === NO_TASK && error !== 'no_task') return;
+  const id = task === NO_TASK ? '' : idInTaskName(task);
+  const counted = tasks.get(id) ?? {
+    requests: 0,
+    errors: 0,
+    isChanged: true,
+    responseMs: createHistogram(RESPONSE_BOUNDS_MS),
+  };
+  tasks.set(id, counted);
+  counted.requests += 1;
+  if (status >= 500 || SERVER_ERRORS.has(error)) counted.errors += 1;
+  if (waitedMs !== undefined) counted.responseMs.observe(waitedMs);
+  counted.isChanged = true;
+}
+
+function readCounted({ tasks }: CountedTasks, isLive: (taskId: string) => boolean) {
+  const counts = new Map<string, RequestCounts>();
+  for (const [id, task] of tasks) {
+    if (!task.isChanged && id !== '' && !isLive(id)) {
+      tasks.delete(id);
+      continue;
+    }
+    task.isChanged = false;
+    const { requests, errors, responseMs } = task;
+    counts.set(id, { requests, errors, responseTimes: responseMs.read().counts });
+  }
+  return counts;
 }
 
 interface Counted {
@@ -49,9 +113,9 @@ function increase<Key>(counts: Map<Key, number>, key: Key): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-/** Creates counters that start at zero. */
 export function createAccessCounts(): AccessCounts {
   const services = new Map<string, Counted>();
+  const byTask = new Map<string, CountedTasks>();
   const countedOf = (service: string): Counted => {
     const known = services.get(service);
     if (known !== undefined) return known;
@@ -72,13 +136,30 @@ export function createAccessCounts(): AccessCounts {
         increase(statuses, `${status.charAt(0)}xx`);
         const error = errorOf(end, task);
         if (error !== undefined) increase(errors, error);
-        const waitedMs = Number(connectMs) + Number(responseMs);
-        if (Number(responseMs) >= 0) responseSeconds.observe(waitedMs / MS_PER_SECOND);
+        const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
+        if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
+        const tasks = byTask.get(service);
+        if (tasks !== undefined) countTask(tasks, { task, status: Number(status), error, waitedMs });
       }
     },
+    countTasks(names, nowMs) {
+      for (const name of byTask.keys()) if (!names.includes(name)) byTask.delete(name);
+      for (const name of names) {
+        if (!byTask.has(name)) byTask.set(name, { sinceMs: nowMs, tasks: new Map() });
+      }
+    },
+    readTasks: (isLive) =>
+      new Map(
+        [...byTask].map(([name, counted]) => [
+          name,
+          { sinceMs: counted.sinceMs, tasks: readCounted(counted, isLive) },
+        ]),
+      ),
     read: () =>
       [...services].map(([service, { statuses, errors, responseSeconds }]) => ({
-        ...{ service, statuses, errors },
+        service,
+        statuses,
+        errors,
         responseSeconds: responseSeconds.read(),
       })),
   };

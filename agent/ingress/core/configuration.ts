@@ -3,12 +3,10 @@ import { section } from './service-sections.ts';
 
 /** The certificate of the node, for host names that have none. */
 export const NODE_CERTIFICATE_FILE = 'node.pem';
-/** The list of the certificates of web sites. */
 export const CERTIFICATE_LIST_FILE = 'certificates.txt';
 /** The folder that the workers see as their root. */
 export const EMPTY_FOLDER = 'empty';
 
-/** What the configuration needs to know about the node. */
 export interface WebServerFacts {
   readonly hasIpv6: boolean;
   /** The user and group of Debian's package; false = the workers stay root. */
@@ -25,7 +23,7 @@ export interface WebServerFacts {
 /** Connections may use a quarter of the memory; one with TLS and both buffers needs this much. */
 const CONNECTION_BYTES = 64 * 1024;
 const FEWEST_CONNECTIONS = 2_000;
-const MOST_CONNECTIONS = 50_000;
+const MAX_CONNECTIONS = 50_000;
 
 /** HAProxy needs two files for each connection, and some for listeners, logs and idle connections. */
 const FILES_PER_CONNECTION = 2.2;
@@ -34,25 +32,37 @@ const OTHER_FILES = 500;
 function maxConnections({ memoryBytes, maxOpenFiles }: WebServerFacts): number {
   const affordable = Math.max(FEWEST_CONNECTIONS, Math.floor(memoryBytes / 4 / CONNECTION_BYTES));
   const possible = Math.floor((maxOpenFiles - OTHER_FILES) / FILES_PER_CONNECTION);
-  return Math.max(1, Math.min(MOST_CONNECTIONS, affordable, possible));
+  return Math.max(1, Math.min(MAX_CONNECTIONS, affordable, possible));
 }
 
 /** Mozilla's intermediate list of December 2026. */
 const CIPHERS = [
-  ...['ECDHE-ECDSA-AES128-GCM-SHA256', 'ECDHE-RSA-AES128-GCM-SHA256', 'ECDHE-ECDSA-AES256-GCM-SHA384'],
-  ...['ECDHE-RSA-AES256-GCM-SHA384', 'ECDHE-ECDSA-CHACHA20-POLY1305', 'ECDHE-RSA-CHACHA20-POLY1305'],
+  'ECDHE-ECDSA-AES128-GCM-SHA256',
+  'ECDHE-RSA-AES128-GCM-SHA256',
+  'ECDHE-ECDSA-AES256-GCM-SHA384',
+  'ECDHE-RSA-AES256-GCM-SHA384',
+  'ECDHE-ECDSA-CHACHA20-POLY1305',
+  'ECDHE-RSA-CHACHA20-POLY1305',
 ].join(':');
+
+const MAX_RELOADS = 25;
 
 function globalSection(facts: WebServerFacts): string {
   return section('global', [
     `maxconn ${maxConnections(facts)}`,
     ...(facts.hasOwnUser ? ['user haproxy', 'group haproxy'] : []),
     `chroot ${EMPTY_FOLDER}`,
-    // Another program on the ports is an error, instead of a second receiver of some connections.
+    `lua-load ${PASSWORD_SCRIPT_FILE}`,
+    `lua-load ${WAITING_SCRIPT_FILE}`,
+    // A worker with open WebSockets survives this many reloads.
+    `mworker-max-reloads ${MAX_RELOADS}`,
+    // With SO_REUSEPORT, another program could listen on the same ports and get some of the connections.
     'noreuseport',
     'ssl-default-bind-options ssl-min-ver TLSv1.2',
     `ssl-default-bind-ciphers ${CIPHERS}`,
     'tune.h2.max-concurrent-streams 100',
+    // Clients resume TLS sessions with tickets. Clearing a cache of the default size takes a third of a reload.
+    'tune.ssl.cachesize 1000',
     // HAProxy sends no requests of its own, and would read all certificate authorities at each reload.
     'httpclient.ssl.verify none',
   ]);
@@ -76,7 +86,10 @@ const DEFAULTS = section('defaults', [
   'timeout tunnel 1h',
   // A silent connection to a lost node or client ends after a minute.
   ...['clitcpka', 'srvtcpka'].flatMap((side) => [
-    ...[`option ${side}`, `${side}-idle 30s`, `${side}-intvl 10s`, `${side}-cnt 3`],
+    `option ${side}`,
+    `${side}-idle 30s`,
+    `${side}-intvl 10s`,
+    `${side}-cnt 3`,
   ]),
   ...[502, 503, 504].map((status) => `errorfile ${status} ${errorFile(status)}`),
 ]);
@@ -86,14 +99,13 @@ export function errorFile(status: number): string {
   return `${status}.http`;
 }
 
-/** Returns the name of the file with a table. */
 export function mapFileName(file: MapFile): string {
   return `${file}.map`;
 }
 
 /**
  * The fields of a record in the access log. `access-counts.ts` reads the second line. Text of clients is escaped, so it
- * cannot look like a field. Names that begin with a colon are not those of services.
+ * cannot look like a field. Names of services never begin with a colon.
  */
 const LOG_FORMAT = [
   '{"timeMs":%Ts%ms',
@@ -117,7 +129,7 @@ function bindLines({ hasIpv6 }: WebServerFacts, port: number, words: string): re
 }
 
 /** A request may pass several trusted load balancers; each one adds the address from which it got the request. */
-const MOST_PROXIES = 3;
+const MAX_PROXIES = 3;
 
 /** These come before the lines that use the address of the client. */
 function proxyLines({ trustedProxies, usesProxyProtocol }: WebServerFacts): readonly string[] {
@@ -127,8 +139,8 @@ function proxyLines({ trustedProxies, usesProxyProtocol }: WebServerFacts): read
     ...(usesProxyProtocol ? ['tcp-request connection expect-proxy layer4 if trusted'] : []),
     'http-request set-var(txn.proxied) bool(true) if trusted { req.hdr(x-forwarded-proto) -i https }',
     ...Array.from(
-      { length: MOST_PROXIES },
-      (_, place) => `http-request set-src req.hdr_ip(x-forwarded-for,-${place + 1}) if trusted`,
+      { length: MAX_PROXIES },
+      (_, index) => `http-request set-src req.hdr_ip(x-forwarded-for,-${index + 1}) if trusted`,
     ),
   ];
 }
@@ -137,24 +149,62 @@ function lookup(file: MapFile, kind: 'beg' | 'str'): string {
   return `map_${kind}(${mapFileName(file)})`;
 }
 
+/** Removes the first label of a host name, to look up wildcards. */
 const PARENT = 'field(2,.,0)';
 
-/** Finds the backend of a request, and tells the task only what this node knows about the connection. */
+/** Selects the route of a request, and replaces headers about the connection that a client could forge. */
 const REQUEST_LINES = [
   'http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)',
   'http-request set-var(txn.path) path',
-  // A request never has the last character in its path, so only exact routes end with it.
+  // Exact routes end with `#`, which the path of a request cannot contain.
   `http-request set-var(txn.route) 'var(txn.host),concat(,txn.path,/#),${lookup('routes', 'beg')}'`,
   `http-request set-var(txn.route) 'var(txn.host),${PARENT},concat(,txn.path,/#),${lookup('wildcard-routes', 'beg')}' unless { var(txn.route) -m found }`,
   'http-request del-header x-forwarded- -m beg',
   'http-request del-header forwarded',
   'http-request del-header x-real-ip',
-  // Formatting an address takes longer than to add a header, so it is done once.
+  // Formats the address only once, because this takes longer than adding a header.
   'http-request set-var-fmt(txn.client) %[src]',
   'http-request add-header X-Forwarded-For %[var(txn.client)]',
   'http-request add-header X-Real-IP %[var(txn.client)]',
   'http-request add-header X-Forwarded-Host %[req.hdr(host)]',
 ];
+
+/** The cookie that keeps a visitor with one version of a service. */
+const VERSION_COOKIE = 'skep-version';
+
+/**
+ * Divides the requests between two versions. The value of the route has the backend, the release, the share in percent
+ * and the path. A visitor with a cookie stays with the new version until the end of the release, and with the old one
+ * until the next step. All others get the new version if its share of the requests is too low.
+ */
+function splitLines(): readonly string[] {
+  const isSplit = '{ var(txn.release) -m found }';
+  const isUndecided = `${isSplit} !{ var(txn.seen) -m str new } !{ var(txn.seen) -m str old }`;
+  const cookie = `req.cook(${VERSION_COOKIE})`;
+  return [
+    "http-request set-var(txn.release) var(txn.route),field(2,~) if { var(txn.route) -m sub '~' }",
+    `http-request set-var(txn.share) var(txn.route),field(3,~),add(0) if ${isSplit}`,
+    `http-request set-var(txn.stay) var(txn.release),concat(-,txn.share) if ${isSplit}`,
+    `http-request set-var(txn.scope) var(txn.route),field(4,~,0) if ${isSplit}`,
+    `http-request set-var(txn.route) var(txn.route),field(1,~) if ${isSplit}`,
+    `http-request track-sc2 var(txn.stay) table :versions if ${isSplit}`,
+    `http-request sc-inc-gpc0(2) if ${isSplit}`,
+    `http-request set-var(txn.seen) str(new) if ${isSplit} { ${cookie},strcmp(txn.release) eq 0 }`,
+    `http-request set-var(txn.seen) str(old) if ${isSplit} { ${cookie},strcmp(txn.stay) eq 0 }`,
+    `http-request set-var(txn.due) sc2_get_gpc0(:versions),mul(txn.share) if ${isUndecided}`,
+    `http-request set-var(txn.version) var(txn.stay) if ${isUndecided}`,
+    `http-request set-var(txn.version) var(txn.release) if ${isUndecided} { sc2_get_gpc1(:versions),add(1),mul(100),sub(txn.due) le 0 }`,
+    `http-request set-var(txn.seen) str(new) if ${isSplit} { var(txn.version),strcmp(txn.release) eq 0 }`,
+    `http-request sc-inc-gpc1(2) if ${isSplit} { var(txn.seen) -m str new }`,
+    `http-request set-var(txn.route) var(txn.route),concat(:new) if ${isSplit} { var(txn.seen) -m str new }`,
+    `http-after-response add-header Set-Cookie '${VERSION_COOKIE}=%[var(txn.version)]; Path=%[var(txn.scope)]; HttpOnly; SameSite=Lax' if { var(txn.version) -m found }`,
+  ];
+}
+
+/** Counts the requests of each release and step, and those of its new version. */
+const VERSIONS = section('backend :versions', [
+  'stick-table type string len 64 size 1k expire 1h store gpc0,gpc1',
+]);
 
 /** Requests of gRPC need HTTP/2 up to the task. Those of gRPC-Web do not. */
 const BACKEND_LINES = [
@@ -174,14 +224,14 @@ function schemeLines(scheme: 'http' | 'https', port: number, condition = ''): re
 
 const CHALLENGE = `path,field(4,/),${lookup('challenges', 'str')}`;
 
-/** `txn.plain` is set when nobody encrypted the request, and `txn.certified` when it could have been. */
-function httpFrontend(facts: WebServerFacts): string {
+/** `txn.plain` is set for unencrypted requests, and `txn.certified` if their host has a certificate. */
+function httpFrontend(facts: WebServerFacts, hasSplits: boolean): string {
   const isPlain = '{ var(txn.plain) -m found }';
   return section('frontend :http', [
     ...bindLines(facts, 80, ''),
     ...LOG_LINES,
     ...proxyLines(facts),
-    // Before all rules of services, because an authority cannot log in.
+    // This rule precedes those of services, because a certificate authority cannot log in.
     `http-request return status 200 content-type text/plain lf-string %[${CHALLENGE}] if { path_beg /.well-known/acme-challenge/ } { ${CHALLENGE} -m found }`,
     'http-request set-var(txn.plain) bool(true) unless { var(txn.proxied) -m found }',
     ...REQUEST_LINES,
@@ -190,11 +240,12 @@ function httpFrontend(facts: WebServerFacts): string {
     ...(facts.trustedProxies.length === 0
       ? schemeLines('http', 80)
       : [...schemeLines('http', 80, ` if ${isPlain}`), ...schemeLines('https', 443, ` unless ${isPlain}`)]),
+    ...(hasSplits ? splitLines() : []),
     ...BACKEND_LINES,
   ]);
 }
 
-function httpsFrontend(facts: WebServerFacts): string {
+function httpsFrontend(facts: WebServerFacts, hasSplits: boolean): string {
   const tls = ` ssl crt ${NODE_CERTIFICATE_FILE} crt-list ${CERTIFICATE_LIST_FILE} alpn h2,http/1.1`;
   return section('frontend :https', [
     ...bindLines(facts, 443, tls),
@@ -202,6 +253,7 @@ function httpsFrontend(facts: WebServerFacts): string {
     ...proxyLines(facts),
     ...REQUEST_LINES,
     ...schemeLines('https', 443),
+    ...(hasSplits ? splitLines() : []),
     ...BACKEND_LINES,
   ]);
 }
@@ -210,9 +262,11 @@ const UNKNOWN_HOST = section('backend :unknown-host', [
   `http-request return status 404 content-type 'text/html; charset=utf-8' file unknown-host.html`,
 ]);
 
-/** Returns the sections that do not depend on services. */
-export function frameOf(facts: WebServerFacts): string {
-  return [globalSection(facts), DEFAULTS, httpFrontend(facts), httpsFrontend(facts), UNKNOWN_HOST].join('\n');
+/** Returns the sections that all services share. */
+export function frameOf(facts: WebServerFacts, hasSplits: boolean): string {
+  const frontends = [httpFrontend(facts, hasSplits), httpsFrontend(facts, hasSplits)];
+  const tables = hasSplits ? [VERSIONS] : [];
+  return [globalSection(facts), DEFAULTS, ...frontends, UNKNOWN_HOST, ...tables].join('\n');
 }
 
 /** Returns the parameters of a server, for a configuration and for `add server`. */
@@ -226,7 +280,7 @@ function serverLines(backend: string, servers: PlannedServers): string {
   return [...servers].map(([name, server]) => `  server ${name} ${serverWords(backend, server)}\n`).join('');
 }
 
-/** Returns the whole configuration. HAProxy reports `mark`, which shows what it runs with. */
+/** Returns the whole configuration. HAProxy reports `mark`, which identifies its current configuration. */
 export function configurationText(frame: string, plan: IngressPlan, mark: string): string {
   const services = [...plan.sections].map(([head, text]) => {
     const backend = head.replace(/^backend /, '');
@@ -234,3 +288,101 @@ export function configurationText(frame: string, plan: IngressPlan, mark: string
   });
   return [section('global', [`description ${mark}`]), frame, ...services].join('\n');
 }
+
+export const PASSWORD_SCRIPT_FILE = 'passwords.lua';
+
+/**
+ * HAProxy checks passwords with crypt(3), which does not know the hashes of Apache. The script adds the test
+ * `lua.apache_password(HASH)` for `$apr1$…` and `{SHA}…`.
+ */
+export const PASSWORD_SCRIPT = String.raw`local ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
+
+local function apr1(md5, password, salt)
+  local inner = md5(password .. salt .. password)
+  local parts = { password, '$apr1$', salt, inner:rep(#password // 16 + 1):sub(1, #password) }
+  local rest = #password
+  while rest > 0 do
+    parts[#parts + 1] = rest & 1 == 1 and '\0' or password:sub(1, 1)
+    rest = rest >> 1
+  end
+  local digest = md5(table.concat(parts))
+  for round = 0, 999 do
+    local isOdd = round & 1 == 1
+    digest = md5((isOdd and password or digest) .. (round % 3 == 0 and '' or salt)
+      .. (round % 7 == 0 and '' or password) .. (isOdd and digest or password))
+  end
+  local text = {}
+  local function write(value, count)
+    for _ = 1, count do
+      text[#text + 1] = ALPHABET:sub((value & 63) + 1, (value & 63) + 1)
+      value = value >> 6
+    end
+  end
+  local function byte(place) return digest:byte(place + 1) end
+  for place = 0, 4 do
+    write(byte(place) << 16 | byte(place + 6) << 8 | byte(place == 4 and 5 or place + 12), 4)
+  end
+  write(byte(11), 2)
+  return '$apr1$' .. salt .. '$' .. table.concat(text)
+end
+
+core.register_fetches('apache_password', function(txn, hash)
+  local password = txn.sf:http_auth_pass()
+  if password == nil then return false end
+  local salt = hash:match('^%$apr1%$([^$]*)%$')
+  if salt == nil then return '{SHA}' .. txn.c:base64(txn.c:digest(password, 'sha1')) == hash end
+  return apr1(function(text) return txn.c:digest(text, 'md5') end, password, salt) == hash
+end)
+`;
+
+export const WAITING_SCRIPT_FILE = 'waiting.lua';
+/** The socket of the agent, in the folder that the workers see as their root. */
+export const WAITING_SOCKET = 'waiting.sock';
+
+/** How long a request waits for a task, which may need its image first. */
+const LONGEST_WAIT_SECONDS = 30;
+/** Further requests are refused at once. */
+const MAX_WAITING = 1_000;
+/** The interval of messages to the agent. They are repeated, because the agent or the leader may restart. */
+const MESSAGE_INTERVAL_SECONDS = 1;
+
+/**
+ * The action `lua.wait_for_task SERVICE` holds a request while its backend has no server, and tells the agent which
+ * service is needed. Afterwards the request continues; without a server, it gets the page for the status 503.
+ *
+ * Requests of disconnected clients end without a notice, so each waiting request counts itself again every second.
+ */
+export const WAITING_SCRIPT = String.raw`local second, before, waiting = 0, 0, 0
+local told = {}
+
+local function count()
+  local now = core.now().sec
+  if now ~= second then
+    before = now == second + 1 and waiting or 0
+    second, waiting = now, 0
+  end
+  waiting = waiting + 1
+  return now
+end
+
+local function tell(service, now)
+  if now - (told[service] or 0) < ${MESSAGE_INTERVAL_SECONDS} then return end
+  told[service] = now
+  local socket = core.tcp()
+  socket:settimeout(1)
+  if socket:connect('unix@/${WAITING_SOCKET}') then socket:send(service .. '\n') end
+  socket:close()
+end
+
+core.register_action('wait_for_task', { 'http-req' }, function(txn, service)
+  local backend = txn.f:be_name()
+  local now = count()
+  if math.max(before, waiting) > ${MAX_WAITING} then return end
+  local last = now + ${LONGEST_WAIT_SECONDS}
+  while txn.f:nbsrv(backend) == 0 and now <= last do
+    tell(service, now)
+    core.msleep(10 + math.max(before, waiting) // 10)
+    if core.now().sec ~= now then now = count() end
+  end
+end, 1)
+`;

@@ -3,6 +3,7 @@ import type {
   BalancerItem,
   CertificateItem,
   IngressState,
+  TrafficSplit,
 } from '../../../lib/domain/assignment.ts';
 import type { Ingress, IngressRoute } from '../../../lib/domain/objects.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
@@ -11,7 +12,6 @@ import { type BackendOptions, grpcName, redirectSection, serviceSections } from 
 /** The files with tables that HAProxy looks requests up in. */
 export const MAP_FILES = ['routes', 'wildcard-routes', 'secure', 'wildcard-secure', 'challenges'] as const;
 export type MapFile = (typeof MAP_FILES)[number];
-/** The values by key. */
 export type MapContent = ReadonlyMap<string, string>;
 
 /** Where HAProxy sends the requests for a task. */
@@ -25,8 +25,10 @@ export interface PlannedServer {
 /** The servers of a backend, by the name of their task. */
 export type PlannedServers = ReadonlyMap<string, PlannedServer>;
 
-/** What HAProxy should do. Only new or changed sections need a reload. */
+/** The desired state of HAProxy. Only new or changed sections need a reload. */
 export interface IngressPlan {
+  /** True when a service can divide its requests between two versions. */
+  readonly hasSplits: boolean;
   /** The sections of services by their first line, without the servers. */
   readonly sections: ReadonlyMap<string, string>;
   /** By the name of the backend. */
@@ -36,23 +38,21 @@ export interface IngressPlan {
 }
 
 export interface PlannedCertificate {
-  /** A name that follows from the content, so a renewed certificate is another file. */
+  /** The name contains a digest of the content, so a renewed certificate is another file. */
   readonly file: string;
   /** The key and the certificates, without empty lines. */
   readonly pem: string;
 }
 
-/** The folder of the certificates of web sites. */
 export const CERTIFICATE_FOLDER = 'certificates';
 
 const HOST = /^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$/;
 /** A path without a slash at the end. */
 const PATH = /^(?:\/[!-~]*[!-.0-~])?$/;
 const MAX_PORT = 65_535;
-/** `BackendItem.weight` of a task with all its connections. */
+/** The default of `BackendItem.weight`. */
 const FULL_WEIGHT = 4;
 
-/** Returns the plan of a node for these web requests. */
 export function planIngress(state: IngressState): IngressPlan {
   const sections = new Map<string, string>();
   const servers = new Map<string, PlannedServers>();
@@ -66,10 +66,11 @@ export function planIngress(state: IngressState): IngressPlan {
   for (const { names } of state.certificates)
     for (const name of names) addHost(maps, 'secure', name, '', '1');
   for (const { id, answer } of state.challenges) maps.challenges.set(id, answer);
-  return { sections, servers, maps, certificates: state.certificates.map(plannedCertificate) };
+  const hasSplits = state.balancers.some(({ split }) => split !== undefined);
+  return { hasSplits, sections, servers, maps, certificates: state.certificates.map(plannedCertificate) };
 }
 
-/** The characters of a digest that keep the certificates of a node apart. */
+/** The length of the digest that identifies a certificate in names. */
 const DIGEST_CHARACTERS = 16;
 
 function plannedCertificate({ id, pem }: CertificateItem): PlannedCertificate {
@@ -85,7 +86,7 @@ interface GrowingPlan {
   readonly maps: Record<MapFile, Map<string, string>>;
 }
 
-function emptyMaps(): Record<MapFile, Map<string, string>> {
+export function emptyMaps(): Record<MapFile, Map<string, string>> {
   return {
     routes: new Map(),
     'wildcard-routes': new Map(),
@@ -95,11 +96,12 @@ function emptyMaps(): Record<MapFile, Map<string, string>> {
   };
 }
 
-/** A ready task with its address in the ingress network. */
 interface ReadyTask {
   readonly name: string;
   readonly address: string;
+  /** In relation to the other tasks. */
   readonly weight: number;
+  readonly isNew: boolean;
 }
 
 function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<string, readonly ReadyTask[]> {
@@ -114,11 +116,23 @@ function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<stri
   return tasks;
 }
 
-function readyTask({ ready, attachments, taskName, weight }: BackendItem, networkId: string) {
+function readyTask(
+  { ready, attachments, taskName, weight = FULL_WEIGHT, isNew = false }: BackendItem,
+  networkId: string,
+): ReadyTask | undefined {
   const attachment = attachments.find((candidate) => candidate.networkId === networkId);
   if (!ready || attachment === undefined || attachment.address === '') return undefined;
-  const share = (weight ?? FULL_WEIGHT) / FULL_WEIGHT;
-  return { name: taskName, address: attachment.address, weight: Math.max(1, Math.round(share * 100)) };
+  return { name: taskName, address: attachment.address, weight, isNew };
+}
+
+function serversFor(tasks: readonly ReadyTask[], port: number): PlannedServers {
+  const largest = tasks.reduce((most, { weight }) => Math.max(most, weight), FULL_WEIGHT);
+  return new Map(
+    tasks.map(({ name, address, weight }) => [
+      name,
+      { address, port, weight: Math.max(1, Math.round((weight / largest) * 100)) },
+    ]),
+  );
 }
 
 function isUsable({ host, path, port }: IngressRoute): boolean {
@@ -130,32 +144,39 @@ function trimmed(path: string): string {
 }
 
 /** The sections of services that have not changed since the last plan, because their items stay the same objects. */
-const SECTIONS = new WeakMap<Ingress, ReturnType<typeof serviceSections>>();
+const SECTIONS = new WeakMap<BalancerItem, ReturnType<typeof serviceSections>>();
 
 function planService(
   plan: GrowingPlan,
-  { id, name }: BalancerItem,
+  balancer: BalancerItem,
   routing: Ingress,
   tasks: readonly ReadyTask[],
 ): void {
+  const { id, name, split, sleeps = false } = balancer;
+  const newTasks = tasks.filter(({ isNew }) => isNew);
+  const oldTasks = tasks.filter(({ isNew }) => !isNew);
+  // With the tasks of only one version, there is nothing to divide.
+  const isSplit = split !== undefined && split.release !== '' && newTasks.length > 0 && oldTasks.length > 0;
   const routes = routing.routes.filter(isUsable);
   const backends = new Map<string, BackendOptions>();
   for (const { host, path, port, stripPath, exactPath } of routes) {
     const stripped = stripPath === true ? trimmed(path) : '';
     const backend = backendName(name, port, stripped);
     backends.set(backend, { name: backend, port, stripped });
+    if (split !== undefined) backends.set(newName(backend), { name: newName(backend), port, stripped });
     const end = exactPath === true ? `${trimmed(path) || '/'}/#` : `${trimmed(path)}/`;
-    addHost(plan.maps, 'routes', host, end, backend);
+    addHost(plan.maps, 'routes', host, end, isSplit ? splitRoute(backend, split, trimmed(path)) : backend);
   }
   if (backends.size === 0) return;
   const sections =
-    SECTIONS.get(routing) ?? serviceSections({ id, name, routing, backends: [...backends.values()] });
-  SECTIONS.set(routing, sections);
+    SECTIONS.get(balancer) ??
+    serviceSections({ id, name, sleeps, routing, backends: [...backends.values()] });
+  SECTIONS.set(balancer, sections);
   for (const [head, text] of sections) plan.sections.set(head, text);
   for (const { name: backend, port } of backends.values()) {
-    const servers = new Map(
-      tasks.map(({ name: task, address, weight }) => [task, { address, port, weight }]),
-    );
+    // Without a split, both backends have all tasks, so no request is lost between the updates of servers and routes.
+    const oneVersion = backend.endsWith(NEW_SUFFIX) ? newTasks : oldTasks;
+    const servers = serversFor(isSplit ? oneVersion : tasks, port);
     plan.servers.set(backend, servers);
     plan.servers.set(grpcName(backend), servers);
   }
@@ -171,7 +192,22 @@ function planRedirects(plan: GrowingPlan, service: string, routing: Ingress): vo
   for (const host of hosts) addHost(plan.maps, 'routes', host, '/', backend);
 }
 
-/** Names contain no slash, so the path is written in another way that keeps different paths apart. */
+/** The end of the names of the backends for the new version of a service. */
+const NEW_SUFFIX = ':new';
+
+function newName(backend: string): string {
+  return `${backend}${NEW_SUFFIX}`;
+}
+
+/** Paths that are safe in the attribute of a cookie. */
+const COOKIE_PATH = /^[\w/.-]+$/;
+
+/** Returns the value of a route with two versions, which `splitLines` in `configuration.ts` reads. */
+function splitRoute(backend: string, { release, share }: TrafficSplit, path: string): string {
+  return [backend, release, share, COOKIE_PATH.test(path) ? path : '/'].join('~');
+}
+
+/** Names cannot contain slashes, so the path is escaped. */
 function backendName(service: string, port: number, stripped: string): string {
   const path = stripped.replaceAll(
     /[^A-Za-z0-9.-]/g,

@@ -1,4 +1,5 @@
 import type { Ingress, IngressHeader, IngressUser } from '../../../lib/domain/objects.ts';
+import { isApacheHash } from '../../../lib/ingress/access.ts';
 import { parseBlock, parseBlock6 } from '../../../lib/network/ip-address.ts';
 
 /** Quotes a text as one word of a configuration. Line ends cannot be written, so they become spaces. */
@@ -6,20 +7,18 @@ export function quoted(text: string): string {
   return `'${text.replaceAll(/[\r\n\0]/g, ' ').replaceAll("'", "'\\''")}'`;
 }
 
-/** Quotes a text where HAProxy expects a format, in which `%` begins a variable. */
+/** Quotes a text for a format string of HAProxy, in which `%` begins a variable. */
 export function quotedFormat(text: string): string {
   return quoted(text.replaceAll('%', '%%'));
 }
 
-/** Returns a section: its first line, and the others indented. */
 export function section(head: string, lines: readonly string[]): string {
   return [head, ...lines.map((line) => `  ${line}`), ''].join('\n');
 }
 
-/** The page of a service under maintenance. */
 export const MAINTENANCE_FILE = 'maintenance.html';
 
-/** Clients are asked to come back after this time. */
+/** The time in `Retry-After`. */
 const MAINTENANCE_RETRY_SECONDS = 300;
 /** Request rates are averages over this time, because browsers send many requests at once. */
 const RATE_SECONDS = 10;
@@ -33,7 +32,6 @@ const LARGEST_NUMBER = 2_000_000_000;
 const ADDRESSES_PER_LINE = 50;
 const TOKEN = /^[A-Za-z0-9!#$&*+.^_`|~-]+$/;
 
-/** A port of the tasks. */
 export interface BackendOptions {
   readonly name: string;
   /** The path that the tasks do not see; empty = none. */
@@ -45,6 +43,8 @@ export interface RoutedService {
   readonly id: string;
   readonly name: string;
   readonly routing: Ingress;
+  /** True when requests have to wait for the first task. */
+  readonly sleeps: boolean;
   readonly backends: readonly BackendOptions[];
 }
 
@@ -67,7 +67,6 @@ function named(head: string, lines: readonly string[]): Section {
   return [head, section(head, lines)];
 }
 
-/** Returns the sections of a service without its servers. */
 export function serviceSections(service: RoutedService): readonly Section[] {
   const { name, routing, backends } = service;
   const users = routing.users ?? [];
@@ -88,7 +87,9 @@ export function serviceSections(service: RoutedService): readonly Section[] {
 const LONGEST_STREAM_MS = 3_600_000;
 
 function userList(service: string, users: readonly IngressUser[]): Section {
-  const usable = users.filter(({ name, passwordHash }) => name !== '' && /^[!-~]+$/.test(passwordHash));
+  const usable = users.filter(
+    ({ name, passwordHash }) => name !== '' && /^[!-~]+$/.test(passwordHash) && !isApacheHash(passwordHash),
+  );
   const lines = usable.map(
     ({ name, passwordHash }) => `user ${quoted(name)} password ${quoted(passwordHash)}`,
   );
@@ -113,14 +114,18 @@ function timeoutLines({ responseTimeoutMs }: Pick<Ingress, 'responseTimeoutMs'>)
 }
 
 /** Returns the rules for requests in the order in which they apply. */
-function backendLines({ id, name, routing }: RoutedService, { stripped }: BackendOptions): readonly string[] {
+function backendLines(
+  { id, name, routing, sleeps }: RoutedService,
+  { stripped }: BackendOptions,
+): readonly string[] {
   return [
     ...(routing.headers ?? []).flatMap(headerLine),
     ...(routing.plainHttp === true ? [] : [httpsLine((routing.users ?? []).length > 0)]),
     ...allowedLines(routing.allowed ?? []),
     ...rateLines(name, rateLimitOf(routing)),
     ...(routing.maintenance === true ? [maintenanceLine()] : []),
-    ...((routing.users ?? []).length === 0 ? [] : loginLines(name)),
+    ...((routing.users ?? []).length === 0 ? [] : loginLines(name, routing.users ?? [])),
+    ...(sleeps ? [`http-request lua.wait_for_task ${quoted(id)} if { nbsrv eq 0 }`] : []),
     ...stripLines(stripped),
     ...cookieLines(id, routing),
   ];
@@ -160,11 +165,11 @@ function rateLimitOf({ rateLimit }: Ingress): number | undefined {
 
 function rateLines(service: string, rateLimit: number | undefined): readonly string[] {
   if (rateLimit === undefined) return [];
-  const most = Math.min(LARGEST_NUMBER, Math.ceil(rateLimit * RATE_SECONDS));
+  const burst = Math.min(LARGEST_NUMBER, Math.ceil(rateLimit * RATE_SECONDS));
   const answer = `status 429 content-type text/plain string 'Too many requests.' hdr Retry-After ${RATE_SECONDS}`;
   return [
     `http-request track-sc0 src table ${clientsTable(service)}`,
-    `http-request return ${answer} if { sc0_http_req_rate(${clientsTable(service)}) gt ${most} }`,
+    `http-request return ${answer} if { sc0_http_req_rate(${clientsTable(service)}) gt ${burst} }`,
   ];
 }
 
@@ -173,11 +178,18 @@ function maintenanceLine(): string {
   return `http-request return status 503 ${page} hdr Retry-After ${MAINTENANCE_RETRY_SECONDS} hdr Cache-Control no-store`;
 }
 
-function loginLines(service: string): readonly string[] {
+function loginLines(service: string, users: readonly IngressUser[]): readonly string[] {
   const table = loginsTable(service);
+  const isKnown = `{ sc1_get_gpt0(${table}) eq 1 }`;
   return [
     `http-request track-sc1 req.hdr(authorization),sha2(256) table ${table} if { req.hdr(authorization) -m found }`,
-    `http-request auth realm ${quoted(service)} unless { sc1_get_gpt0(${table}) eq 1 } or { http_auth(${service}) }`,
+    ...users
+      .filter(({ name, passwordHash }) => name !== '' && isApacheHash(passwordHash))
+      .map(({ name, passwordHash }) => {
+        const isRight = `{ http_auth_user -m str -- ${quoted(name)} } { ${quoted(`lua.apache_password(${passwordHash})`)} -m bool }`;
+        return `http-request set-var(txn.login) bool(true) if !${isKnown} ${isRight}`;
+      }),
+    `http-request auth realm ${quoted(service)} unless ${isKnown} or { http_auth(${service}) } or { var(txn.login) -m found }`,
     'http-request sc-set-gpt0(1) 1',
   ];
 }
@@ -190,7 +202,7 @@ function stripLines(stripped: string): readonly string[] {
   ];
 }
 
-/** All nodes give a task the same cookie, because it follows from its address and the key. */
+/** HAProxy computes the cookie from the address of the task and the key, so all nodes use the same one. */
 function cookieLines(serviceId: string, { stickyCookie, plainHttp }: Ingress): readonly string[] {
   if (stickyCookie === undefined || !TOKEN.test(stickyCookie)) return [];
   const secure = plainHttp === true ? '' : ' secure';

@@ -11,7 +11,7 @@ import type { ActualServer, WorkerState } from './worker-state.ts';
 
 const NO_SERVERS: PlannedServers = new Map();
 
-/** The difference between the routes of a plan and those of a worker only matters when it knows all the backends. */
+/** Routes are only updated on the current worker, and only if its configuration has all backends. */
 export interface WorkerRole {
   /** True when the worker accepts connections. */
   readonly isCurrent: boolean;
@@ -19,7 +19,6 @@ export interface WorkerRole {
   readonly hasSections: boolean;
 }
 
-/** Returns the commands that bring a worker to the plan; none when it is there. */
 export function workerCommands(plan: IngressPlan, worker: WorkerState, role: WorkerRole): readonly string[] {
   const servers = [...worker.servers].flatMap(([backend, actual]) =>
     serverCommands(backend, plan.servers.get(backend) ?? NO_SERVERS, actual),
@@ -28,7 +27,7 @@ export function workerCommands(plan: IngressPlan, worker: WorkerState, role: Wor
   const maps = MAP_FILES.filter((file) => role.hasSections || !file.endsWith('routes')).flatMap((file) =>
     mapCommands(file, plan.maps[file], worker.maps[file]),
   );
-  // A certificate is there before a redirect leads to it.
+  // Certificates come before the redirects that need them.
   return [...servers, ...certificateCommands(plan, worker.certificates), ...maps];
 }
 
@@ -43,7 +42,7 @@ function serverCommands(
   const opened = [...planned].flatMap(([name, server]) =>
     openCommands(`${backend}/${name}`, server, actual.get(name)),
   );
-  // A service is never without servers in between.
+  // New servers come first, so that the service always has a server.
   return [...opened, ...closed];
 }
 
@@ -79,7 +78,7 @@ export function removalCommands({ servers }: Pick<WorkerState, 'servers'>): read
   );
 }
 
-/** Escapes what separates commands and words. */
+/** Escapes the separators of commands and words. */
 function word(text: string): string {
   return text.replaceAll(/[\\; ]/g, '\\$&');
 }
@@ -120,7 +119,7 @@ const LONGEST_REQUEST = 12_000;
 
 /**
  * Returns the texts that send commands to a worker through the socket of its master, one for each connection. A command
- * with a payload has its own, because a semicolon does not end it.
+ * with a payload needs a separate connection, because a semicolon does not end it.
  */
 export function requestTexts(pid: number, commands: readonly string[]): readonly string[] {
   const texts: string[] = [];

@@ -1,6 +1,5 @@
-import { MAP_FILES, type MapContent, type MapFile, type PlannedServer } from './ingress-plan.ts';
+import type { MapContent, MapFile, PlannedServer } from './ingress-plan.ts';
 
-/** A server as a worker knows it. */
 export interface ActualServer extends PlannedServer {
   /** False when it gets no requests. */
   readonly isOpen: boolean;
@@ -8,7 +7,7 @@ export interface ActualServer extends PlannedServer {
 
 export type ActualServers = ReadonlyMap<string, ReadonlyMap<string, ActualServer>>;
 
-/** What a worker process of HAProxy works with. */
+/** The current state of a worker process of HAProxy. */
 export interface WorkerState {
   /** By backend and name. */
   readonly servers: ActualServers;
@@ -50,7 +49,7 @@ export function parseProcesses(text: string): WorkerProcesses {
   return { master, current: pids.workers?.at(-1), old: pids['old workers'] ?? [], reloads, hasFailed };
 }
 
-/** Administrative states that keep requests away; the others only note where a state comes from. */
+/** The administrative states in which a server gets no requests; other bits only show the origin of a state. */
 const CLOSED = 0x01 | 0x02 | 0x04 | 0x08 | 0x10;
 
 /**
@@ -96,11 +95,4 @@ export function parseCertificateList(text: string): ReadonlySet<string> {
       .map((line) => line.trim())
       .filter((line) => line !== '' && !line.startsWith('#')),
   );
-}
-
-export function emptyMapContents(): Record<MapFile, MapContent> {
-  return Object.fromEntries(MAP_FILES.map((file) => [file, new Map()])) as unknown as Record<
-    MapFile,
-    MapContent
-  >;
 }

@@ -21,11 +21,11 @@
 #define CHILD_JOIN_IPC 7
 #define CHILD_JOIN_NET 8
 #define CHILD_USERS 9
-/* A one-shot start has no reaper of the keeper, so its gate uses that place. */
+/* A one-shot start has no reaper, so its gate replaces the reaper's program. */
 #define CHILD_GATE CHILD_PROGRAM
 #define FIRST_KEEPER_DESCRIPTOR 10
 
-/* Sent on the status socket right before the exec. If the socket closes after that, the exec has succeeded. */
+/* Sent on the status socket right before the exec. If the socket closes afterwards, the exec has succeeded. */
 #define STATUS_ABOUT_TO_EXEC 'X'
 /* Sent with two descriptors: the terminal's master and its slave. */
 #define STATUS_TERMINAL 'T'
@@ -50,7 +50,7 @@ struct namespace_joins {
   /* True when they are joined after the child has entered its user namespace, not at the start. */
   bool late;
 };
-/* Sent to the one-shot keeper: the hooks can run now, or the program waits for `start`. */
+/* Sent to the one-shot keeper: WAITING = the hooks can run now, AT_GATE = the program waits for `start`. */
 #define STATUS_WAITING 'W'
 #define STATUS_AT_GATE 'R'
 
@@ -71,7 +71,7 @@ struct child {
   gid_t root_group;
   /* The folder for device nodes that are bound into the container; -1 = none. */
   int device_folder;
-  /* A procfs without a mount point, for a child that can no longer mount one; -1 = none. */
+  /* A procfs without a mount point, for a child that can no longer mount a procfs; -1 = none. */
   int procfs;
   /* The mount namespace of the program while the child is in a temporary one; -1 = none. */
   int mounts;
@@ -80,9 +80,9 @@ struct child {
   uint32_t filter_index;
   /* The details of a failure; empty when errno is enough. */
   char text[sizeof(((struct step_failure *)0)->text)];
-  char home[PATH_MAX + 8];
+  char home_variable[PATH_MAX + 8];
   /* True when nobody reads the status socket any more, so that failures are written to standard error. */
-  bool unheard;
+  bool status_unread;
 };
 
 struct child_setup {

@@ -19,7 +19,7 @@
  */
 #define HEAD_BYTES 256
 #define MAX_INTERPRETERS 5
-/* More program headers than any program has before the one that names its loader. */
+/* The header that names the loader is one of the first. This limits the search in invalid files. */
 #define MAX_PROGRAM_HEADERS 64
 
 #if defined(__x86_64__)
@@ -36,7 +36,8 @@ struct head {
   int file;
 };
 
-__attribute__((format(printf, 3, 4))) static void tell(struct exec_fault *fault, int error, const char *format, ...) {
+__attribute__((format(printf, 3, 4))) static void set_fault(struct exec_fault *fault, int error, const char *format,
+                                                            ...) {
   va_list arguments;
   va_start(arguments, format);
   (void)vsnprintf(fault->text, sizeof fault->text, format, arguments);
@@ -78,17 +79,17 @@ static uint64_t read_number(const struct head *head, const char *bytes, size_t a
 
 /* Finds the path of a dynamic program's loader; false when it has none. */
 static bool read_loader(const struct head *head, char *out, size_t size) {
-  bool wide = head->bytes[EI_CLASS] == ELFCLASS64;
-  uint64_t offset = wide ? read_number(head, head->bytes, offsetof(Elf64_Ehdr, e_phoff), 8)
+  bool is_64_bit = head->bytes[EI_CLASS] == ELFCLASS64;
+  uint64_t offset = is_64_bit ? read_number(head, head->bytes, offsetof(Elf64_Ehdr, e_phoff), 8)
                          : read_number(head, head->bytes, offsetof(Elf32_Ehdr, e_phoff), 4);
-  size_t place = wide ? offsetof(Elf64_Ehdr, e_phnum) : offsetof(Elf32_Ehdr, e_phnum);
+  size_t place = is_64_bit ? offsetof(Elf64_Ehdr, e_phnum) : offsetof(Elf32_Ehdr, e_phnum);
   uint64_t count = read_number(head, head->bytes, place, 2);
-  size_t length = wide ? sizeof(Elf64_Phdr) : sizeof(Elf32_Phdr);
+  size_t length = is_64_bit ? sizeof(Elf64_Phdr) : sizeof(Elf32_Phdr);
   for (uint64_t index = 0; index < count && index < MAX_PROGRAM_HEADERS; index++) {
     char header[sizeof(Elf64_Phdr)];
     if (pread(head->file, header, length, (off_t)(offset + index * length)) != (ssize_t)length) return false;
     if (read_number(head, header, 0, 4) != PT_INTERP) continue;
-    uint64_t from = wide ? read_number(head, header, offsetof(Elf64_Phdr, p_offset), 8)
+    uint64_t from = is_64_bit ? read_number(head, header, offsetof(Elf64_Phdr, p_offset), 8)
                          : read_number(head, header, offsetof(Elf32_Phdr, p_offset), 4);
     ssize_t received = pread(head->file, out, size - 1, (off_t)from);
     out[received < 0 ? 0 : received] = 0;
@@ -103,22 +104,23 @@ static void examine_binary(const struct head *head, const char *subject, struct 
   /* A kernel for amd64 may also run programs for 386. */
   bool foreign = machine != OWN_MACHINE && !(OWN_MACHINE == EM_X86_64 && machine == EM_386);
   if (!foreign && read_loader(head, loader, sizeof loader) && is_missing(loader))
-    return tell(fault, ENOENT, "%s needs the missing loader %s", subject, loader);
+    return set_fault(fault, ENOENT, "%s needs the missing loader %s", subject, loader);
   if (machine != OWN_MACHINE)
-    tell(fault, ENOEXEC, "%s is a program for %s, but this node is %s", subject, machine_name(machine),
+    set_fault(fault, ENOEXEC, "%s is a program for %s, but this node is %s", subject, machine_name(machine),
          machine_name(OWN_MACHINE));
 }
 
 static void examine_text(const struct head *head, const char *subject, struct exec_fault *fault) {
   const uint8_t *start = (const uint8_t *)head->bytes;
-  if (head->length == 0) return tell(fault, ENOEXEC, "%s is empty", subject);
+  if (head->length == 0) return set_fault(fault, ENOEXEC, "%s is empty", subject);
   if (memcmp(start, "\xef\xbb\xbf", 3) == 0)
-    return tell(fault, ENOEXEC, "%s starts with a byte-order mark instead of #!; save it without byte-order mark",
+    return set_fault(fault, ENOEXEC, "%s starts with a byte-order mark instead of #!; save it without byte-order mark",
                 subject);
   if (memcmp(start, "\xff\xfe", 2) == 0 || memcmp(start, "\xfe\xff", 2) == 0)
-    return tell(fault, ENOEXEC, "%s is in UTF-16; save it as UTF-8", subject);
+    return set_fault(fault, ENOEXEC, "%s is in UTF-16; save it as UTF-8", subject);
   if (memchr(start, 0, head->length) == NULL)
-    tell(fault, ENOEXEC, "%s is a text file without an interpreter; start it with a line such as #!/bin/sh", subject);
+    set_fault(fault, ENOEXEC, "%s is a text file without an interpreter; start it with a line such as #!/bin/sh",
+              subject);
 }
 
 /* Returns the interpreter of a script up to the first blank, like the kernel; empty when there is none. */
@@ -133,19 +135,22 @@ static void read_interpreter(const struct head *head, char *out) {
 /* Reports whether the interpreter exists, so that it must be checked too. */
 static bool examine_script(char *interpreter, const char *subject, struct exec_fault *fault) {
   size_t length = strlen(interpreter);
-  if (length == 0) return tell(fault, ENOEXEC, "%s has no interpreter after #!", subject), false;
+  if (length == 0) {
+    set_fault(fault, ENOEXEC, "%s has no interpreter after #!", subject);
+    return false;
+  }
   if (check_program(interpreter, fault) == 0) return true;
   int error = errno;
   if (error == ENOENT && interpreter[length - 1] == '\r') {
     interpreter[length - 1] = 0;
-    tell(fault, error,
+    set_fault(fault, error,
          "the first line of %s ends with a carriage return (CR), as in Windows, which the kernel reads as a part "
          "of the interpreter's name %s; save the file with Unix line endings",
          subject, interpreter);
   } else if (error == ENOENT) {
-    tell(fault, error, "the interpreter %s in the first line of %s is missing", interpreter, subject);
+    set_fault(fault, error, "the interpreter %s in the first line of %s is missing", interpreter, subject);
   } else {
-    tell(fault, error, "the interpreter %s in the first line of %s is not executable", interpreter,
+    set_fault(fault, error, "the interpreter %s in the first line of %s is not executable", interpreter,
          subject);
   }
   return false;
@@ -160,7 +165,7 @@ static bool read_head(const char *path, struct head *head) {
   return received >= 0;
 }
 
-void foresee_exec_fault(const char *path, struct exec_fault *fault) {
+void predict_exec_fault(const char *path, struct exec_fault *fault) {
   char interpreter[HEAD_BYTES + 1];
   char subject[HEAD_BYTES + 32] = "the file";
   fault->error = 0;
@@ -184,8 +189,8 @@ int check_program(const char *path, struct exec_fault *fault) {
   struct statvfs filesystem;
   fault->error = 0;
   if (stat(path, &status) < 0) return -1;
-  if (S_ISDIR(status.st_mode)) tell(fault, EACCES, "it is a folder");
-  else if (!S_ISREG(status.st_mode)) tell(fault, EACCES, "it is not a regular file");
+  if (S_ISDIR(status.st_mode)) set_fault(fault, EACCES, "it is a folder");
+  else if (!S_ISREG(status.st_mode)) set_fault(fault, EACCES, "it is not a regular file");
   if (fault->error != 0) {
     errno = EACCES;
     return -1;
@@ -198,16 +203,16 @@ int check_program(const char *path, struct exec_fault *fault) {
   int error = errno;
   unsigned int mode = status.st_mode & 07777;
   if (error == EACCES && statvfs(path, &filesystem) == 0 && (filesystem.f_flag & ST_NOEXEC) != 0)
-    tell(fault, error, "its file system is mounted with noexec");
+    set_fault(fault, error, "its file system is mounted with noexec");
   else if (error == EACCES && (mode & 0111) == 0)
-    tell(fault, error, "its mode %04o does not allow execution; use chmod +x", mode);
+    set_fault(fault, error, "its mode %04o does not allow execution; use chmod +x", mode);
   else if (error == EACCES)
-    tell(fault, error, "its mode %04o does not allow user %u to execute it", mode, (unsigned int)geteuid());
+    set_fault(fault, error, "its mode %04o does not allow user %u to execute it", mode, (unsigned int)geteuid());
   errno = error;
   return -1;
 }
 
-static const char *word_error(int error) {
+static const char *error_text(int error) {
   switch (error) {
     case ENOENT: return "no such file or directory";
     case EACCES: return "permission denied";
@@ -216,12 +221,12 @@ static const char *word_error(int error) {
   }
 }
 
-void word_exec_failure(char *out, size_t size, const char *program, int error, const struct exec_fault *fault) {
+void format_exec_failure(char *out, size_t size, const char *program, int error, const struct exec_fault *fault) {
   bool known = fault->error != 0 && fault->error == error;
   if (error == ENOENT && !known) {
     (void)snprintf(out, size, "cannot start \"%s\": no such file or directory in the container", program);
     return;
   }
-  (void)snprintf(out, size, "exec: \"%s\": %s%s%s", program, word_error(error), known ? ": " : "",
+  (void)snprintf(out, size, "exec: \"%s\": %s%s%s", program, error_text(error), known ? ": " : "",
                  known ? fault->text : "");
 }

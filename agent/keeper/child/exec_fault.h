@@ -14,10 +14,10 @@ struct exec_fault {
  * Looks for reasons why execve(2) may fail, while all files can still be read. The result is only a hint, because the
  * kernel may have another way to run the file (binfmt_misc).
  */
-void foresee_exec_fault(const char *path, struct exec_fault *fault);
+void predict_exec_fault(const char *path, struct exec_fault *fault);
 /* Returns 0 when the file can be executed; otherwise -1, with an explanation in `fault` if errno is not enough. */
 int check_program(const char *path, struct exec_fault *fault);
-/* Writes `exec: "program": reason`, with the fault if it belongs to `error`. */
-void word_exec_failure(char *out, size_t size, const char *program, int error, const struct exec_fault *fault);
+/* Formats the error as `exec: "program": reason`, with the text of the fault if it belongs to `error`. */
+void format_exec_failure(char *out, size_t size, const char *program, int error, const struct exec_fault *fault);
 
 #endif

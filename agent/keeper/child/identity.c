@@ -43,7 +43,7 @@ static int open_account_file(struct child *child, const char *path) {
   return take_descriptor(&file);
 }
 
-/* The file that is being read. There is only one at a time. */
+/* The current file. Only one file is read at a time. */
 static struct account_file accounts;
 
 /* Opens a file of users or groups. Returns a negative number when it is missing. The caller closes it. */
@@ -115,18 +115,18 @@ struct identity {
 };
 
 /* Finds a user by name or number in /etc/passwd. Returns false when the file does not contain it. */
-static bool find_user(struct child *child, const char *wanted, struct identity *identity) {
+static bool find_user(struct child *child, const char *name_or_id, struct identity *identity) {
   SCOPED_FD file = begin_accounts(child, "/etc/passwd");
   if (file < 0) return false;
   uint32_t number = 0;
-  bool by_number = parse_id(wanted, &number);
+  bool by_number = parse_id(name_or_id, &number);
   for (char *line; (line = next_line(&accounts)) != NULL;) {
     char *parts[6];
     split_line(line, parts, 6);
     uint32_t user;
     uint32_t group;
     if (!parse_id(parts[2], &user) || !parse_id(parts[3], &group)) continue;
-    if (strcmp(parts[0], wanted) != 0 && !(by_number && user == number)) continue;
+    if (strcmp(parts[0], name_or_id) != 0 && !(by_number && user == number)) continue;
     identity->user = user;
     identity->group = group;
     (void)snprintf(identity->name, sizeof identity->name, "%s", parts[0]);
@@ -142,11 +142,8 @@ static bool lists_member(char *members, const char *name) {
   return false;
 }
 
-/*
- * Reads /etc/group once for the named group and for the groups of the user. Returns false when the named group is
- * missing.
- */
-static bool find_groups(struct child *child, const char *wanted, struct identity *identity) {
+/* Reads /etc/group only once. Returns false when the named group is missing. */
+static bool find_groups(struct child *child, const char *name, struct identity *identity) {
   SCOPED_FD file = begin_accounts(child, "/etc/group");
   if (file < 0) return false;
   bool found = false;
@@ -155,37 +152,37 @@ static bool find_groups(struct child *child, const char *wanted, struct identity
     split_line(line, parts, 4);
     uint32_t group;
     if (!parse_id(parts[2], &group)) continue;
-    if (wanted != NULL && strcmp(parts[0], wanted) == 0) {
+    if (name != NULL && strcmp(parts[0], name) == 0) {
       identity->group = group;
       found = true;
     }
-    if (wanted == NULL && identity->name[0] != 0 && identity->group_count < MAX_GROUPS &&
+    if (name == NULL && identity->name[0] != 0 && identity->group_count < MAX_GROUPS &&
         lists_member(parts[3], identity->name))
       identity->groups[identity->group_count++] = group;
   }
   return found;
 }
 
-/* Finds the number of a group by name or number. Returns false when /etc/group does not contain it. */
-static bool find_group(struct child *child, const char *wanted, uint32_t *out) {
+/* Finds the number of a group by name. Returns false when /etc/group does not contain it. */
+static bool find_group(struct child *child, const char *name, uint32_t *out) {
   SCOPED_FD file = begin_accounts(child, "/etc/group");
   if (file < 0) return false;
   for (char *line; (line = next_line(&accounts)) != NULL;) {
     char *parts[3];
     split_line(line, parts, 3);
-    if (strcmp(parts[0], wanted) == 0 && parse_id(parts[2], out)) return true;
+    if (strcmp(parts[0], name) == 0 && parse_id(parts[2], out)) return true;
   }
   return false;
 }
 
-/* Adds the groups that the step names to those of the user, each once. */
-static int add_further_groups(struct child *child, struct identity *identity) {
+/* Adds the groups in STEP_ARGV to the user's groups, without duplicates. */
+static int add_requested_groups(struct child *child, struct identity *identity) {
   if (child->step->argv == NULL) return 0;
-  for (char **wanted = child->step->argv; *wanted != NULL; wanted++) {
+  for (char **name = child->step->argv; *name != NULL; name++) {
     uint32_t group = 0;
-    if (!find_group(child, *wanted, &group) && !parse_id(*wanted, &group)) {
+    if (!find_group(child, *name, &group) && !parse_id(*name, &group)) {
       errno = ENOENT;
-      return explain(child, "unable to find group %s: no matching entries in group file", *wanted);
+      return explain(child, "unable to find group %s: no matching entries in group file", *name);
     }
     bool known = false;
     for (size_t index = 0; index < identity->group_count; index++)
@@ -193,7 +190,7 @@ static int add_further_groups(struct child *child, struct identity *identity) {
     if (known) continue;
     if (identity->group_count >= MAX_GROUPS) {
       errno = E2BIG;
-      return explain(child, "more than %d groups", MAX_GROUPS);
+      return explain(child, "the user has more than %d groups", MAX_GROUPS);
     }
     identity->groups[identity->group_count++] = group;
   }
@@ -229,15 +226,15 @@ static int apply_identity(struct identity *identity) {
 
 int become_user(struct child *child) {
   static struct identity identity;
-  char wanted[MAX_NAME];
-  if (strlen(child->step->text) >= sizeof wanted) {
+  char names[MAX_NAME];
+  if (strlen(child->step->text) >= sizeof names) {
     errno = ENAMETOOLONG;
     return -1;
   }
-  (void)strcpy(wanted, child->step->text);
-  char *group = strchr(wanted, ':');
+  (void)strcpy(names, child->step->text);
+  char *group = strchr(names, ':');
   if (group != NULL) *group++ = 0;
-  const char *user = wanted[0] == 0 ? "0" : wanted;
+  const char *user = names[0] == 0 ? "0" : names;
   if (!find_user(child, user, &identity) && !parse_id(user, &identity.user)) {
     errno = ENOENT;
     return explain(child, "unable to find user %s: no matching entries in passwd file", user);
@@ -251,9 +248,9 @@ int become_user(struct child *child) {
     (void)find_groups(child, NULL, &identity);
   }
   if ((child->step->flags & USER_EXACT_GROUPS) == 0) add_primary_group(&identity);
-  if (add_further_groups(child, &identity) < 0) return -1;
+  if (add_requested_groups(child, &identity) < 0) return -1;
   const char *home = identity.home[0] == '/' ? identity.home : "/";
-  (void)snprintf(child->home, sizeof child->home, "HOME=%s", home);
+  (void)snprintf(child->home_variable, sizeof child->home_variable, "HOME=%s", home);
   return apply_identity(&identity);
 }
 
@@ -261,7 +258,7 @@ int drop_bounding(struct child *child) {
   for (int capability = 0; capability <= LAST_POSSIBLE_CAPABILITY; capability++) {
     if ((child->step->flags >> capability & 1) != 0) continue;
     if (prctl(PR_CAPBSET_DROP, capability, 0, 0, 0) == 0) continue;
-    /* Ends after the last capability of the kernel. */
+    /* The kernel has no further capabilities. */
     if (errno == EINVAL) return 0;
     return -1;
   }
@@ -269,8 +266,8 @@ int drop_bounding(struct child *child) {
 }
 
 /*
- * Sets the permitted and effective capabilities to the wanted ones that the process has, and clears the inheritable and
- * ambient ones (CVE-2022-24769). The capability to load a filter stays until the exec, which drops it because the
+ * Sets the permitted and effective capabilities to those in STEP_FLAGS that the process has, and clears the inheritable
+ * and ambient ones (CVE-2022-24769). The capability to load a filter stays until the exec, which drops it because the
  * bounding set does not contain it.
  */
 int set_capabilities(struct child *child) {
@@ -293,6 +290,6 @@ int set_capabilities(struct child *child) {
   uint64_t ambient = read_u64(child->step->bytes + 16);
   for (int capability = 0; capability <= LAST_POSSIBLE_CAPABILITY; capability++)
     if ((ambient >> capability & 1) != 0 && prctl(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE, capability, 0, 0) < 0)
-      return explain(child, "ambient capability %d", capability);
+      return explain(child, "cannot set ambient capability %d", capability);
   return 0;
 }

@@ -15,23 +15,23 @@
 #include "child/exec_fault.h"
 #include "protocol/steps.h"
 
-static struct exec_fault foreseen;
+static struct exec_fault predicted;
 
 /* Removes the explanation from the environment of the program, where it is the last variable. */
-static void take_fault(char **env) {
+static void take_predicted_fault(char **env) {
   char **last = env;
   while (*last != NULL && last[1] != NULL) last++;
   if (*last == NULL || strncmp(*last, INIT_FAULT, strlen(INIT_FAULT)) != 0) return;
   char *text = NULL;
-  foreseen.error = (int)strtol(*last + strlen(INIT_FAULT), &text, 10);
-  (void)snprintf(foreseen.text, sizeof foreseen.text, "%s", *text == ' ' ? text + 1 : text);
+  predicted.error = (int)strtol(*last + strlen(INIT_FAULT), &text, 10);
+  (void)snprintf(predicted.text, sizeof predicted.text, "%s", *text == ' ' ? text + 1 : text);
   *last = NULL;
 }
 
 /* Sends the reason for the failed exec to the keeper, and exits. */
-static noreturn void give_up(const char *program, int error) {
+static noreturn void report_and_exit(const char *program, int error) {
   struct step_failure failure = {.step = UINT32_MAX, .error = error};
-  word_exec_failure(failure.text, sizeof failure.text, program, error, &foreseen);
+  format_exec_failure(failure.text, sizeof failure.text, program, error, &predicted);
   if (write(CHILD_STATUS, &failure, sizeof failure) < 0) _exit(126);
   _exit(error == ENOENT ? 127 : 126);
 }
@@ -46,7 +46,7 @@ static noreturn void become_program(char **argv, char **env, const sigset_t *mas
   if (isatty(STDIN_FILENO) == 1) (void)tcsetpgrp(STDIN_FILENO, getpgrp());
   (void)sigprocmask(SIG_SETMASK, mask, NULL);
   (void)execve(argv[1], argv + 2, env);
-  give_up(argv[2], errno);
+  report_and_exit(argv[2], errno);
 }
 
 /* Reaps all children, and exits when the program has ended. */
@@ -61,17 +61,17 @@ static void reap(pid_t program) {
 
 noreturn void run_init(char **argv, char **env) {
   sigset_t all;
-  sigset_t before;
+  sigset_t original_mask;
   (void)prctl(PR_SET_NAME, INIT_NAME, 0, 0, 0);
   /* In the PID namespace of another container, init is not PID 1 and would not get orphaned processes. */
   (void)prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0);
   (void)sigfillset(&all);
-  (void)sigprocmask(SIG_SETMASK, &all, &before);
+  (void)sigprocmask(SIG_SETMASK, &all, &original_mask);
   if (fcntl(CHILD_STATUS, F_SETFD, FD_CLOEXEC) < 0 && ioctl(CHILD_STATUS, FIOCLEX) < 0) _exit(126);
-  take_fault(env);
+  take_predicted_fault(env);
   pid_t program = fork();
-  if (program < 0) give_up(argv[2], errno);
-  if (program == 0) become_program(argv, env, &before);
+  if (program < 0) report_and_exit(argv[2], errno);
+  if (program == 0) become_program(argv, env, &original_mask);
   (void)close(CHILD_STATUS);
   for (;;) {
     siginfo_t information;

@@ -9,10 +9,7 @@
 /* The variable with the expected problem of the program: `errno text`. It is not passed to the program. */
 #define INIT_FAULT "SKEP_INIT_FAULT="
 
-/*
- * Runs the reaper. `argv` is skep-init, the path of the program, and the arguments of the program. It exits with the
- * program's exit code or signal.
- */
+/* `argv` is skep-init, the path of the program, and its arguments. Exits with the program's exit code or signal. */
 noreturn void run_init(char **argv, char **env);
 
 #endif

@@ -45,7 +45,7 @@ static const char *find_variable(char *const *env, const char *name) {
 }
 
 static int explain_program(struct child *child, const char *program, int error, const struct exec_fault *fault) {
-  word_exec_failure(child->text, sizeof child->text, program, error, fault);
+  format_exec_failure(child->text, sizeof child->text, program, error, fault);
   errno = error;
   return -1;
 }
@@ -87,8 +87,8 @@ static void add_variable(char **env, char *variable) {
 
 static void add_home(struct child *child) {
   char **env = child->step->env;
-  if (find_variable(env, "HOME") != NULL || child->home[0] == 0) return;
-  add_variable(env, child->home);
+  if (find_variable(env, "HOME") != NULL || child->home_variable[0] == 0) return;
+  add_variable(env, child->home_variable);
 }
 
 /*
@@ -97,14 +97,14 @@ static void add_home(struct child *child) {
  */
 static void execute_init(struct child *child, const char *path, const struct exec_fault *fault) {
   static char *arguments[MAX_STRINGS + 3];
-  static char foreseen[sizeof fault->text + sizeof INIT_FAULT + 16];
+  static char predicted[sizeof fault->text + sizeof INIT_FAULT + 16];
   int count = 0;
   arguments[count++] = (char *)(uintptr_t)INIT_NAME;
   arguments[count++] = (char *)(uintptr_t)path;
   for (char **argument = child->step->argv; *argument != NULL; argument++) arguments[count++] = *argument;
   if (fault->error != 0) {
-    (void)snprintf(foreseen, sizeof foreseen, INIT_FAULT "%d %s", fault->error, fault->text);
-    add_variable(child->step->env, foreseen);
+    (void)snprintf(predicted, sizeof predicted, INIT_FAULT "%d %s", fault->error, fault->text);
+    add_variable(child->step->env, predicted);
   }
   (void)execve(INIT_PROGRAM, arguments, child->step->env);
   (void)fexecve(CHILD_PROGRAM, arguments, child->step->env);
@@ -115,7 +115,7 @@ static void execute_init(struct child *child, const char *path, const struct exe
  * joined container could access them through /proc. So only the descriptor of the reaper's program is left open, which
  * contains no secrets.
  */
-static void close_own(struct child *child, bool is_init) {
+static void close_descriptors(struct child *child, bool is_init) {
   int *const owned[] = {&child->root, &child->users, &child->device_folder, &child->procfs, &child->mounts,
                         &child->joins.pid, &child->joins.ipc, &child->joins.net, &child->joins.users};
   for (size_t index = 0; index < sizeof owned / sizeof owned[0]; index++) close_descriptor(owned[index]);
@@ -130,14 +130,14 @@ int execute(struct child *child) {
   char path[PATH_MAX];
   struct exec_fault fault;
   if (find_program(child, step->argv[0], path, sizeof path) < 0) return -1;
-  foresee_exec_fault(path, &fault);
+  predict_exec_fault(path, &fault);
   add_home(child);
   /* Kills the container when the keeper dies, because the next keeper could not find out how it ended. */
   bool outlives = (step->flags & EXEC_OUTLIVES_KEEPER) != 0;
   if (!outlives && prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) < 0) return -1;
   bool is_init = (step->flags & EXEC_INIT) != 0;
   if (is_init && fcntl(CHILD_STATUS, F_SETFD, 0) < 0) return -1;
-  close_own(child, is_init);
+  close_descriptors(child, is_init);
   char about_to_exec = STATUS_ABOUT_TO_EXEC;
   if (write(CHILD_STATUS, &about_to_exec, 1) != 1) return -1;
   if (load_filter(child) < 0) return -1;

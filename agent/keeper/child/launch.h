@@ -7,10 +7,7 @@
 #include "child/child.h"
 
 int enter_workdir(struct child *child);
-/*
- * Checks that the program exists, using PATH from the step's environment. Returns -1 with an explanation. Must be
- * called before a filter is loaded.
- */
+/* Uses PATH of the step's environment. Returns -1 with an explanation. Must be called before a filter is loaded. */
 int find_program(struct child *child, const char *program, char *out, size_t size);
 int execute(struct child *child);
 

@@ -24,14 +24,10 @@
 #define ATTRIBUTE_BITS 0xffffffffull
 #define PROPAGATION_BITS (MS_PRIVATE | MS_SHARED | MS_SLAVE | MS_UNBINDABLE)
 
-int make_private_root(struct child *child) {
+int set_propagation(struct child *child) {
   return mount(NULL, child->step->path, NULL, (unsigned long)child->step->flags, NULL);
 }
 
-/*
- * Changes to the folder of the layers, because relative names keep the options within the limit of one page in
- * mount(2).
- */
 /* Mounts the folder on itself, because the root must be a mount. */
 int bind_root(struct child *child) {
   const char *path = child->step->path;
@@ -42,6 +38,10 @@ int bind_root(struct child *child) {
   return child->root < 0 ? -1 : 0;
 }
 
+/*
+ * Changes to the folder of the layers, because relative names keep the options within the limit of one page in
+ * mount(2).
+ */
 int mount_overlay(struct child *child) {
   const struct step *step = child->step;
   if (chdir(step->other) < 0) return explain(child, "cannot open the layer folder %s", step->other);
@@ -80,10 +80,7 @@ static int explain_filesystem(struct child *child, int filesystem) {
   return explain(child, "%s", message + 2);
 }
 
-/*
- * Returns the next option. Commas within quotes belong to the option, because SELinux labels contain them; the quotes
- * are removed. NULL at the end.
- */
+/* Commas within quotes belong to the option, because SELinux labels contain them. The quotes are removed. */
 static char *next_option(char **rest) {
   char *option = *rest, *to = option;
   bool quoted = false;
@@ -139,15 +136,15 @@ static int open_mount_point(struct child *child) {
   return target;
 }
 
-/* Returns the options of the step, and the mode of the covered folder, unless that was only created for the mount. */
+/* Returns the options of the step, and adds the mode of the folder that the mount will cover, if this folder exists. */
 static const char *options_with_mode(struct child *child, char *buffer, size_t size) {
   const struct step *step = child->step;
   bool links = (step->flags & MOUNT_REFUSE_LINKS) == 0;
   struct stat status;
   SCOPED_FD covered = open_in_root(child->root, step->path, O_PATH | O_DIRECTORY, 0, links);
   if (covered < 0 || fstat(covered, &status) < 0) return step->text;
-  const char *given = step->text == NULL ? "" : step->text;
-  int length = snprintf(buffer, size, "%s,mode=%o", given, status.st_mode & 07777);
+  const char *options = step->text == NULL ? "" : step->text;
+  int length = snprintf(buffer, size, "%s,mode=%o", options, status.st_mode & 07777);
   return length > 0 && (size_t)length < size ? buffer : step->text;
 }
 
@@ -169,8 +166,8 @@ int mount_new(struct child *child) {
 
 static int clone_into_slot(struct child *child, int folder, const char *path) {
   const struct step *step = child->step;
-  unsigned int below = (step->flags & TREE_OPEN_ALONE) != 0 ? 0 : AT_RECURSIVE;
-  int tree = open_tree(folder, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | below);
+  unsigned int recursive = (step->flags & TREE_OPEN_ALONE) != 0 ? 0 : AT_RECURSIVE;
+  int tree = open_tree(folder, path, OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | recursive);
   child->trees[step->number] = tree;
   if (tree < 0) return explain(child, "cannot open the bind source %s", step->path);
   return (step->flags & TREE_MAPPED) != 0 && child->users >= 0 ? map_tree(child, tree) : 0;
@@ -209,9 +206,9 @@ static int set_tree_attributes(int tree, uint64_t flags) {
 }
 
 /*
- * Replaces a mount without a gap: the new one is mounted below the old one, which is then removed. Kernels before 6.5
- * cannot do that, so there the new mount covers the old one until the container ends. The old mount is identified by
- * its descriptor, because its path could be changed in the meantime.
+ * Replaces a mount without a gap: attaches the new mount below the old one, and then removes the old one. Kernels
+ * before 6.5 do not support this, so the new mount covers the old one until the container ends. The old mount is
+ * identified by its descriptor, because its path could be changed in the meantime.
  */
 static int replace_mount(int tree, int target) {
   char name[64];
@@ -291,7 +288,7 @@ int make_root_read_only(struct child *child) {
 
 int pivot_root_step(struct child *child) {
   if (fchdir(child->root) < 0) return -1;
-  /* The old root is mounted on top of the new one and then removed, so that no folder is needed for it. */
+  /* The old root is mounted on top of the new root and then removed, so that it needs no folder. */
   if (syscall(SYS_pivot_root, ".", ".") < 0) return -1;
   if (umount2(".", MNT_DETACH) < 0) return -1;
   if (chdir("/") < 0) return -1;
@@ -309,6 +306,6 @@ int set_attributes(struct child *child) {
     .attr_clr = step->mode,
     .propagation = step->flags >> ATTRIBUTES_PROPAGATION,
   };
-  unsigned int below = step->number == 1 ? AT_RECURSIVE : 0;
-  return mount_setattr(target, "", AT_EMPTY_PATH | below, &attributes, sizeof attributes);
+  unsigned int recursive = step->number == 1 ? AT_RECURSIVE : 0;
+  return mount_setattr(target, "", AT_EMPTY_PATH | recursive, &attributes, sizeof attributes);
 }

@@ -4,7 +4,7 @@
 
 #include "child/child.h"
 
-int make_private_root(struct child *child);
+int set_propagation(struct child *child);
 int bind_root(struct child *child);
 int mount_overlay(struct child *child);
 int mount_new(struct child *child);

@@ -32,14 +32,14 @@ int join_early(struct child *child) {
 }
 
 /*
- * CVE-2016-9962: joins the user namespace first, so that processes of the container cannot access this one with the
- * rights of the node.
+ * CVE-2016-9962: joins the user namespace first, so that processes of the container cannot access this process while it
+ * has the rights of the node.
  */
 int join_container(struct child *child) {
   const struct step *step = child->step;
   /* The root of the other container may differ from the root of its mount namespace. */
-  SCOPED_FD elsewhere = step->path == NULL ? -1 : open(step->path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (step->path != NULL && elsewhere < 0) return explain(child, "cannot enter the root of the container");
+  SCOPED_FD other_root = step->path == NULL ? -1 : open(step->path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+  if (step->path != NULL && other_root < 0) return explain(child, "cannot enter the root of the container");
   if ((step->flags & JOIN_USERS) == 0) {
     if (setns(CHILD_NAMESPACES, NAMESPACES_TO_JOIN) < 0) return -1;
   } else {
@@ -47,14 +47,14 @@ int join_container(struct child *child) {
     child->root_group = (gid_t)step->mode;
     if (become_mapped_root(child, CHILD_NAMESPACES, CLONE_NEWUSER | NAMESPACES_TO_JOIN) < 0) return -1;
   }
-  if (elsewhere >= 0 && (fchdir(elsewhere) < 0 || chroot(".") < 0)) return -1;
+  if (other_root >= 0 && (fchdir(other_root) < 0 || chroot(".") < 0)) return -1;
   close_descriptor(&child->root);
   child->root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
   return child->root < 0 ? -1 : 0;
 }
 
 /*
- * Clones /dev/shm of another container. This is possible only in its mount namespace, so the child joins that for a
+ * Clones /dev/shm of another container. This is possible only in its mount namespace, so the child joins it for a
  * moment. The path is resolved without links, because root in that container could have replaced a folder with one.
  */
 int open_shm_slot(struct child *child) {
@@ -76,8 +76,8 @@ int open_shm_slot(struct child *child) {
 int join_path(struct child *child) {
   const struct step *step = child->step;
   if ((step->flags & CLONE_NEWPID) != 0 && !has_step(child->list, DO_ENTER_USERS)) return 0;
-  SCOPED_FD space = open(step->path, O_RDONLY | O_CLOEXEC);
-  if (space < 0 || setns(space, (int)step->flags) < 0)
+  SCOPED_FD namespace = open(step->path, O_RDONLY | O_CLOEXEC);
+  if (namespace < 0 || setns(namespace, (int)step->flags) < 0)
     return explain(child, "cannot join the namespace %s", step->path);
   return 0;
 }
@@ -105,5 +105,5 @@ static int return_to_mounts(struct child *child) {
 }
 
 int borrow_mounts(struct child *child) {
-  return (child->step->flags & BORROWED_BACK) != 0 ? return_to_mounts(child) : leave_mounts(child);
+  return (child->step->flags & RETURN_TO_MOUNTS) != 0 ? return_to_mounts(child) : leave_mounts(child);
 }

@@ -26,7 +26,7 @@ static int open_socket(int protocol) {
   return take_descriptor(&netlink);
 }
 
-/* NLMSGERR_ATTR_MSG in an extended acknowledgement. */
+/* Copies the kernel's error text (NLMSGERR_ATTR_MSG) from an extended acknowledgement. */
 static void copy_kernel_text(const struct nlmsghdr *header, char *text, size_t text_size) {
   if ((header->nlmsg_flags & NLM_F_ACK_TLVS) == 0 || text_size == 0) return;
   const struct nlmsgerr *error = NLMSG_DATA(header);
@@ -122,12 +122,13 @@ int send_netlink_step(const struct step *step, int container_net, char *text, si
     return -1;
   }
   memcpy(request, step->bytes, step->byte_count);
-  if (step->mode != NO_NAMESPACE) {
-    if (container_net < 0 || step->mode > step->byte_count || step->byte_count - step->mode < 4) {
+  uint64_t namespace_offset = step->mode;
+  if (namespace_offset != NO_NAMESPACE) {
+    if (container_net < 0 || namespace_offset > step->byte_count || step->byte_count - namespace_offset < 4) {
       errno = EINVAL;
       return -1;
     }
-    memcpy(request + step->mode, &container_net, 4);
+    memcpy(request + namespace_offset, &container_net, 4);
   }
   int error = netlink_exchange((int)step->number, request, step->byte_count, NULL, text, text_size);
   if (error > 0) {

@@ -166,7 +166,7 @@ static int empty_folder(struct removal *removal, int opened, int depth) {
   return result;
 }
 
-/* A container may nest folders without limit. Those that are too deep are moved up, and removed in a later round. */
+/* A container may nest folders without limit. Folders that are too deep are moved up, and removed in a later round. */
 static int move_up(struct removal *removal, int folder, const char *name) {
   char moved[32];
   (void)snprintf(moved, sizeof moved, ".deep-%u", removal->moved++);

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-/* Calls openat2 with RESOLVE_IN_ROOT and RESOLVE_NO_MAGICLINKS. Without `links`, all symbolic links are refused. */
+/* Calls openat2 with RESOLVE_IN_ROOT and RESOLVE_NO_MAGICLINKS. If `links` is false, it refuses symbolic links. */
 int open_in_root(int root, const char *path, int flags, mode_t mode, bool links);
 /* Calls openat2 with RESOLVE_BENEATH. Fails with EXDEV when a link or `..` leads out of `folder`. */
 int open_below(int folder, const char *path, int flags);

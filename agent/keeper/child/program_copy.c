@@ -11,12 +11,12 @@
 #define PROGRAM_NAME "skep-init"
 #define PROGRAM_MODE 0555
 
-int copy_program(int own, int copy) {
+int copy_program(int original, int copy) {
   struct stat status;
-  if (fstat(own, &status) < 0) return -1;
+  if (fstat(original, &status) < 0) return -1;
   off_t at = 0;
   while (at < status.st_size)
-    if (sendfile(copy, own, &at, (size_t)(status.st_size - at)) <= 0) return -1;
+    if (sendfile(copy, original, &at, (size_t)(status.st_size - at)) <= 0) return -1;
   return 0;
 }
 
@@ -33,11 +33,11 @@ static int mount_memory(const char *label) {
  * memfd protect the content but not the mode, so `chmod 0 /proc/1/exe` would break the reaper for all other containers.
  * A separate read-only mount protects the mode too.
  */
-int open_unchangeable_program(int own, int lowest, const char *label) {
+int open_unchangeable_program(int original, int lowest, const char *label) {
   SCOPED_FD mount = mount_memory(label);
   if (mount < 0) return -1;
   SCOPED_FD copy = openat(mount, PROGRAM_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, PROGRAM_MODE);
-  if (copy < 0 || fchmod(copy, PROGRAM_MODE) < 0 || copy_program(own, copy) < 0) return -1;
+  if (copy < 0 || fchmod(copy, PROGRAM_MODE) < 0 || copy_program(original, copy) < 0) return -1;
   /* A file that is open for writing cannot be executed. */
   close_descriptor(&copy);
   struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};

@@ -2,12 +2,12 @@
 #ifndef SKEP_PROGRAM_COPY_H
 #define SKEP_PROGRAM_COPY_H
 
-/* Copies the content of `own` to the empty file `copy`. */
-int copy_program(int own, int copy);
+/* Copies the content of `original` to the empty file `copy`. */
+int copy_program(int original, int copy);
 /*
- * Creates a copy of the program `own` that any user may run and nobody can change. Returns a descriptor of at least
- * `lowest`, or -1 with errno. `label` is its SELinux label; NULL = the default for files in memory.
+ * Creates a copy of a program that any user may run and nobody can change. Returns a descriptor of at least
+ * `lowest`, or -1 with errno. `label` is the SELinux label; NULL = the default for files in memory.
  */
-int open_unchangeable_program(int own, int lowest, const char *label);
+int open_unchangeable_program(int original, int lowest, const char *label);
 
 #endif

@@ -19,9 +19,9 @@ int keep_rights(void) { return prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0); }
 
 /*
  * Remembers the filter, which is loaded right before the exec. So a profile only has to allow the system calls of the
- * program, and not those of these steps.
+ * program, and not the system calls of these steps.
  */
-int hold_filter(struct child *child) {
+int remember_filter(struct child *child) {
   child->filter = child->step;
   child->filter_index = child->index;
   if ((child->step->flags & FILTER_WITH_KEPT_RIGHTS) == 0) return 0;

@@ -37,7 +37,7 @@ static int bind_console(struct child *child, int slave) {
   return explain(child, "cannot bind the terminal to /dev/console");
 }
 
-struct terminal_wish {
+struct terminal_request {
   uint16_t columns;
   uint16_t rows;
   bool on_console;
@@ -46,42 +46,43 @@ struct terminal_wish {
 };
 
 /* The child is already a session leader. The slave is opened through the master and not by its name. */
-static int open_terminal(struct child *child, const struct terminal_wish *wish) {
+static int open_terminal(struct child *child, const struct terminal_request *request) {
   SCOPED_FD master = open_multiplexer(child);
   int unlocked = 0;
   if (master < 0 || ioctl(master, TIOCSPTLCK, &unlocked) < 0) return -1;
   SCOPED_FD slave = ioctl(master, TIOCGPTPEER, O_RDWR | O_NOCTTY | O_CLOEXEC);
   if (slave < 0) return explain(child, "cannot open the terminal");
-  if (wish->columns + wish->rows != 0 && !resize_terminal(master, wish->columns, wish->rows)) return -1;
-  if (wish->on_console && bind_console(child, slave) < 0) return -1;
+  if (request->columns + request->rows != 0 && !resize_terminal(master, request->columns, request->rows)) return -1;
+  if (request->on_console && bind_console(child, slave) < 0) return -1;
   if (ioctl(slave, TIOCSCTTY, 0) < 0) return explain(child, "cannot set the controlling terminal");
   for (int stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++)
     if (dup2(slave, stream) < 0) return -1;
   const char kind = STATUS_TERMINAL;
   const int ends[TERMINAL_DESCRIPTORS] = {master, slave};
-  return send_with_descriptors(CHILD_STATUS, &kind, 1, ends, wish->ends);
+  return send_with_descriptors(CHILD_STATUS, &kind, 1, ends, request->ends);
 }
 
 int make_terminal(struct child *child) {
   const struct step *step = child->step;
-  const struct terminal_wish wish = {
+  const struct terminal_request request = {
     .columns = (uint16_t)step->number,
     .rows = (uint16_t)(step->number >> 16),
     .on_console = (step->flags & TERMINAL_CONSOLE) != 0,
     .ends = TERMINAL_DESCRIPTORS,
   };
-  return open_terminal(child, &wish);
+  return open_terminal(child, &request);
 }
 
+/* The caller of a one-shot start gets only the master. */
 int make_one_shot_terminal(struct child *child) {
   const struct step *step = child->step;
-  const struct terminal_wish wish = {
+  const struct terminal_request request = {
     .columns = (uint16_t)step->number,
     .rows = (uint16_t)step->mode,
     .on_console = (step->flags & CONSOLE_PLACE) != 0,
     .ends = 1,
   };
-  return open_terminal(child, &wish);
+  return open_terminal(child, &request);
 }
 
 bool resize_terminal(int master, uint16_t columns, uint16_t rows) {

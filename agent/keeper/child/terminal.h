@@ -8,7 +8,7 @@
 #include "child/child.h"
 
 int make_terminal(struct child *child);
-/* For a one-shot start, whose caller gets only the master. */
+/* Like make_terminal, for a one-shot start: its caller gets only the master. */
 int make_one_shot_terminal(struct child *child);
 bool resize_terminal(int master, uint16_t columns, uint16_t rows);
 

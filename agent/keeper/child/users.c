@@ -29,7 +29,7 @@ static int write_map(pid_t holder, const char *file, const char *map) {
   return write(target, map, strlen(map)) == (ssize_t)strlen(map) ? 0 : -1;
 }
 
-static int read_users(struct child *child, pid_t holder) {
+static int map_users(struct child *child, pid_t holder) {
   const struct step *step = child->step;
   if (write_map(holder, "uid_map", step->text) < 0) return explain(child, "the kernel refuses the map of users");
   if (write_map(holder, "gid_map", step->other) < 0) return explain(child, "the kernel refuses the map of groups");
@@ -53,7 +53,7 @@ int make_user_namespace(struct child *child) {
     (void)close_range(0, ~0u, 0);
     for (;;) (void)pause();
   }
-  int result = read_users(child, holder);
+  int result = map_users(child, holder);
   int saved = errno;
   (void)kill(holder, SIGKILL);
   while (waitpid(holder, NULL, 0) < 0 && errno == EINTR) continue;
@@ -76,7 +76,7 @@ int mount_mapped_layers(struct child *child) {
   return move_mount(layers, "", AT_FDCWD, step->other, MOVE_MOUNT_F_EMPTY_PATH);
 }
 
-/* Creates the file system outside the user namespace, because device nodes on one from inside could not be opened. */
+/* Mounts the folder outside the user namespace, because a file system from inside does not allow access to devices. */
 static int mount_device_folder(struct child *child) {
   SCOPED_FD filesystem = fsopen("tmpfs", FSOPEN_CLOEXEC);
   if (filesystem < 0) return -1;
@@ -141,9 +141,9 @@ static noreturn void end_first_stage(pid_t next) {
 }
 
 /*
- * The second stage cannot use a mount of the first stage as its root, because those are locked. A clone that was
- * detached in the meantime is not locked. It is mounted on top of the old root, so the mapped root needs no access to
- * the node's folders.
+ * The second stage cannot use a mount of the first stage as its root, because the kernel locks these mounts. A detached
+ * clone is not locked. The clone is mounted on top of the old root, so the mapped root needs no access to the node's
+ * folders.
  */
 static int begin_second_stage(struct child *child, int overlay) {
   (void)setsid();

@@ -45,12 +45,15 @@ static void output_ready(struct watch *watch, uint32_t events) {
   if (!read_output((struct captured *)watch)) loop_close(watch);
 }
 
-static struct execution *make(uint64_t timeout_ms, struct reply_address reply) {
-  struct captured *program = (struct captured *)execution_make(&captured_exec, sizeof *program, reply);
-  if (program == NULL) return answer_error(reply, ERROR_SYSTEM, ENOMEM, "out of memory"), NULL;
+static struct execution *create(uint64_t timeout_ms, struct reply_address reply) {
+  struct captured *program = (struct captured *)execution_create(&captured_exec, sizeof *program, reply);
+  if (program == NULL) {
+    answer_error(reply, ERROR_SYSTEM, ENOMEM, "out of memory");
+    return NULL;
+  }
   program->status = -1;
   if (timeout_ms > MAX_CAPTURED_EXEC_MS) timeout_ms = MAX_CAPTURED_EXEC_MS;
-  execution_await(&program->execution, monotonic_ms() + (int64_t)timeout_ms);
+  execution_set_deadline(&program->execution, monotonic_ms() + (int64_t)timeout_ms);
   return &program->execution;
 }
 
@@ -59,12 +62,12 @@ static void prepare(const struct execution *execution, struct spawn_request *req
   request->merged_output = true;
 }
 
-static void take(struct execution *execution, const struct spawned *spawned) {
+static void on_clone(struct execution *execution, const struct spawned *spawned) {
   ((struct captured *)execution)->status = spawned->status;
   if (!loop_add(&execution->watch, spawned->output, EPOLLIN, output_ready)) (void)close(spawned->output);
 }
 
-/* Reads the report of a failed step, if there is one on the status socket. */
+/* Reads the status socket. Returns true when it contains the report of a failed step. */
 static bool read_failure(const struct captured *program, struct step_failure *failure) {
   struct terminal terminal = {.master = -1, .slave = -1};
   bool about_to_exec = false;
@@ -87,7 +90,7 @@ static void answer(const struct captured *program, int exit_code) {
   send_answer(reply, &writer);
 }
 
-static void ended(struct execution *execution, int status) {
+static void on_exit_status(struct execution *execution, int status) {
   struct captured *program = (struct captured *)execution;
   struct step_failure failure;
   bool failed = read_failure(program, &failure);
@@ -109,11 +112,11 @@ static void kill_program(struct captured *program) {
   (void)pidfd_send_signal(program->execution.pidfd, SIGKILL, NULL, 0);
 }
 
-static void late(struct execution *execution) {
+static void on_deadline(struct execution *execution) {
   struct captured *program = (struct captured *)execution;
-  if (program->timed_out) return ended(execution, SIGKILL);
+  if (program->timed_out) return on_exit_status(execution, SIGKILL);
   kill_program(program);
-  execution_await(execution, execution->deadline_ms + UNREAPED_GRACE_MS);
+  execution_set_deadline(execution, execution->deadline_ms + UNREAPED_GRACE_MS);
 }
 
 static void close_program(struct execution *execution) { close_descriptor(&((struct captured *)execution)->status); }
@@ -121,15 +124,15 @@ static void close_program(struct execution *execution) { close_descriptor(&((str
 const struct execution_kind captured_exec = {
   .option = FIELD_TIMEOUT_MS,
   .needs_option = true,
-  .make = make,
+  .create = create,
   .prepare = prepare,
-  .take = take,
-  .late = late,
-  .ended = ended,
+  .on_clone = on_clone,
+  .on_deadline = on_deadline,
+  .on_exit = on_exit_status,
   .close = close_program,
 };
 
-void captured_exec_give_up_all(const char *reason) {
+void captured_exec_cancel_all(const char *reason) {
   struct execution *execution;
   while ((execution = execution_next(&captured_exec, NULL)) != NULL) {
     kill_program((struct captured *)execution);

@@ -10,7 +10,7 @@
 
 extern const struct execution_kind captured_exec;
 
-/* Ends all of them with an error, before a takeover. */
-void captured_exec_give_up_all(const char *reason);
+/* Kills all these programs before a takeover, and sends an error to their clients. */
+void captured_exec_cancel_all(const char *reason);
 
 #endif

@@ -21,25 +21,17 @@
 /* The number of levels below a container's group that are removed. */
 #define MAX_GROUP_DEPTH 16
 
-static char folder_of_state[PATH_MAX];
+static char containers_folder[PATH_MAX];
 
 void set_state_folder(const char *folder) {
-  (void)snprintf(folder_of_state, sizeof folder_of_state, "%s", folder);
+  (void)snprintf(containers_folder, sizeof containers_folder, "%s", folder);
 }
 
-const char *state_folder(void) { return folder_of_state; }
+const char *state_folder(void) { return containers_folder; }
 
-/*
- * Version 2 kills a group with all its subgroups in one step, so that no process can escape with a fork (kernel 5.14).
- */
-static bool kill_whole(const char *cgroup) {
-  char path[PATH_MAX];
-  if (snprintf(path, sizeof path, "%s/cgroup.kill", cgroup) >= (int)sizeof path) return false;
-  SCOPED_FD file = open(path, O_WRONLY | O_CLOEXEC);
-  return file >= 0 && write(file, "1", 1) == 1;
-}
-
-static void kill_listed(const char *cgroup) {
+/* Version 2 kills a group with its subgroups in one step, so that no process escapes with a fork (kernel 5.14). */
+static void kill_processes(const char *cgroup) {
+  if (write_group_file(cgroup, "cgroup.kill", "1")) return;
   char path[PATH_MAX];
   if (snprintf(path, sizeof path, "%s/cgroup.procs", cgroup) >= (int)sizeof path) return;
   FILE *members = fopen(path, "re");
@@ -50,36 +42,20 @@ static void kill_listed(const char *cgroup) {
   (void)fclose(members);
 }
 
-static void kill_members(const char *cgroup) {
-  /* In version 1 frozen processes cannot be killed, so they are thawed first. */
-  thaw_group(cgroup);
-  if (!kill_whole(cgroup)) kill_listed(cgroup);
-}
-
-/* Only for version 1: freezes the group, so that no new process is created while its processes are killed. */
-static void set_frozen(const char *cgroup, const char *state) {
-  char path[PATH_MAX];
-  if (snprintf(path, sizeof path, "%s/freezer.state", cgroup) >= (int)sizeof path) return;
-  SCOPED_FD file = open(path, O_WRONLY | O_CLOEXEC);
-  if (file >= 0) (void)!write(file, state, strlen(state));
-}
-
-static bool has_members(const char *cgroup) {
-  char path[PATH_MAX];
-  if (snprintf(path, sizeof path, "%s/cgroup.procs", cgroup) >= (int)sizeof path) return false;
-  SCOPED_FD file = open(path, O_RDONLY | O_CLOEXEC);
+static bool has_processes(const char *cgroup) {
+  SCOPED_FD file = open_group_file(cgroup, "cgroup.procs", O_RDONLY);
   char first;
   return file >= 0 && read(file, &first, 1) == 1;
 }
 
-int end_members(char *const *cgroups, int count) {
+int kill_all_processes(char *const *cgroups, int count) {
   for (int attempt = 0; attempt < REMOVE_ATTEMPTS; attempt++) {
     bool busy = false;
-    for (int index = 0; index < count; index++) busy = busy || has_members(cgroups[index]);
+    for (int index = 0; index < count; index++) busy = busy || has_processes(cgroups[index]);
     if (!busy) return 0;
-    for (int index = 0; index < count; index++) set_frozen(cgroups[index], "FROZEN");
-    for (int index = 0; index < count; index++)
-      if (!kill_whole(cgroups[index])) kill_listed(cgroups[index]);
+    /* In version 1, no new process is created while the others are killed, because all are frozen. */
+    for (int index = 0; index < count; index++) (void)write_group_file(cgroups[index], "freezer.state", "FROZEN");
+    for (int index = 0; index < count; index++) kill_processes(cgroups[index]);
     thaw_groups(cgroups, count);
     struct timespec pause = {.tv_nsec = REMOVE_PAUSE_NS};
     (void)nanosleep(&pause, NULL);
@@ -106,7 +82,9 @@ static int remove_cgroup(const char *path, int depth) {
   for (int attempt = 0; attempt < REMOVE_ATTEMPTS; attempt++) {
     if (rmdir(path) == 0 || errno == ENOENT) return 0;
     if (errno != EBUSY) return errno;
-    kill_members(path);
+    /* In version 1 frozen processes cannot be killed, so they are thawed first. */
+    thaw_group(path);
+    kill_processes(path);
     if (depth < MAX_GROUP_DEPTH) remove_groups_below(path, depth);
     struct timespec pause = {.tv_nsec = REMOVE_PAUSE_NS};
     (void)nanosleep(&pause, NULL);
@@ -122,9 +100,9 @@ int clean_up(const char *id, char *const *cgroups, int count) {
     int error = remove_cgroup(cgroups[index], 0);
     if (error != 0) failure = error;
   }
-  if (folder_of_state[0] == 0) return failure;
+  if (containers_folder[0] == 0) return failure;
   char path[PATH_MAX];
-  if (snprintf(path, sizeof path, "%s/%s", folder_of_state, id) >= (int)sizeof path) return ENAMETOOLONG;
+  if (snprintf(path, sizeof path, "%s/%s", containers_folder, id) >= (int)sizeof path) return ENAMETOOLONG;
   if (remove_tree(path) < 0) failure = errno;
   return failure;
 }
@@ -132,9 +110,9 @@ int clean_up(const char *id, char *const *cgroups, int count) {
 bool clean_up_at_once(const char *id, char *const *cgroups, int count) {
   for (int index = count - 1; index >= 0; index--)
     if (rmdir(cgroups[index]) < 0 && errno != ENOENT) return false;
-  if (folder_of_state[0] == 0) return true;
+  if (containers_folder[0] == 0) return true;
   char path[PATH_MAX];
-  int length = snprintf(path, sizeof path, "%s/%s/upper", folder_of_state, id);
+  int length = snprintf(path, sizeof path, "%s/%s/upper", containers_folder, id);
   if (length >= (int)sizeof path || access(path, F_OK) == 0) return false;
   path[length - (int)strlen("/upper")] = 0;
   return remove_tree(path) == 0;

@@ -8,23 +8,17 @@
 void set_state_folder(const char *folder);
 const char *state_folder(void);
 
-/*
- * Kills the remaining processes, and removes the groups and the folder. This may take long, so a worker process calls
- * it. Returns 0 or an errno.
- */
+/* Kills the remaining processes first. This may take long, so a worker process calls it. Returns 0 or an errno. */
 int clean_up(const char *id, char *const *cgroups, int count);
 
 /*
- * Does the same without a worker process if that is fast: when no process is left, and the folder does not contain the
- * container's changes. Returns false when clean_up must do the rest.
+ * Removes the groups and the folder without a worker process if this is fast: no process is left, and the folder does
+ * not contain the container's changes. Returns false when clean_up must do the rest.
  */
 bool clean_up_at_once(const char *id, char *const *cgroups, int count);
 
-/*
- * Kills the processes in all groups until none is left. This may take long, so a worker process calls it. Returns 0 or
- * an errno.
- */
-int end_members(char *const *cgroups, int count);
+/* Waits until no process is left, so a worker process calls it. Returns 0 or an errno. */
+int kill_all_processes(char *const *cgroups, int count);
 
 /* Returns the counter `oom_kill` in memory.oom_control or memory.events; 0 when it cannot be read. */
 long count_oom_kills(const char *path);

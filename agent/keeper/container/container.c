@@ -15,7 +15,6 @@
 #include "container/freezer.h"
 #include "container/joining.h"
 #include "container/keeper_steps.h"
-#include "container/lookup.h"
 #include "container/spawn.h"
 #include "container/start_request.h"
 #include "scope.h"
@@ -34,6 +33,12 @@ static int held_count;
 
 struct container *container_first(void) { return containers; }
 
+struct container *container_find(const char *id) {
+  struct container *container = containers;
+  while (container != NULL && strcmp(container->id, id) != 0) container = container->next;
+  return container;
+}
+
 void container_adopt(struct container *container) {
   struct container **end = &containers;
   while (*end != NULL) end = &(*end)->next;
@@ -50,14 +55,13 @@ static void free_request(struct container *container) {
 }
 
 static void free_container(struct container *container) {
-  lookup_forget(container);
   for (struct container **link = &containers; *link != NULL; link = &(*link)->next) {
     if (*link != container) continue;
     *link = container->next;
     container_count--;
     break;
   }
-  attached_let_go(&container->streams, "the container no longer exists");
+  detach_clients(&container->streams, "the container no longer exists");
   streams_close(&container->streams);
   close_terminal(&container->terminal);
   log_close(&container->log);
@@ -97,7 +101,7 @@ static int exit_code_of_failure(const struct container *container) {
 static void finish_undo(struct container *container) {
   answer_failed_step(container->reply, &container->failure,
                      container->failed_step == NULL ? "" : container->failed_step);
-  /* Once it had a process, clients other than the one that started it may have listed it as running. */
+  /* If the container already had a process, other clients may have seen it as running, so they need an exit event. */
   if (container->started_ms != 0) {
     container->exit_code = exit_code_of_failure(container);
     container->phase = CONTAINER_EXITED;
@@ -106,11 +110,14 @@ static void finish_undo(struct container *container) {
   free_container(container);
 }
 
-/* Kills the processes. The rest follows when they have been reaped. */
+/* Undoes a failed start. If there is a process, this only kills it, and the clean-up follows when it has ended. */
 static void undo(struct container *container) {
   uint32_t index = container->failure.step;
-  if (index >= container->list.count && container->list.count > 0 && container->about_to_exec)
-    index = container->failure.step = container->list.count - 1;
+  /* A failure after the child's last report is a failure of the exec, the last step. */
+  if (index >= container->list.count && container->list.count > 0 && container->about_to_exec) {
+    index = container->list.count - 1;
+    container->failure.step = index;
+  }
   container->failed_step = step_name(&container->list, index);
   leave_starting(container, CONTAINER_UNDOING);
   loop_close(&container->status);
@@ -129,8 +136,8 @@ static void fail_start(struct container *container, int error, const char *text)
 
 /* Connects the network now that the namespaces exist, and tells the child to continue. */
 static void link_and_go(struct container *container) {
-  bool linked = has_step(&container->list, DO_NETLINK_HOST);
-  if (linked && !link_to_node(container)) return undo(container);
+  bool needs_link = has_step(&container->list, DO_NETLINK_HOST);
+  if (needs_link && !link_to_node(container)) return undo(container);
   if (!has_step(&container->list, DO_AWAIT_KEEPER)) return;
   char go = STATUS_GO;
   /* A child that failed has already closed its end. Its report is read later. */
@@ -192,8 +199,9 @@ static void status_ready(struct watch *watch, uint32_t events) {
   read_status((struct container *)watch);
 }
 
-static bool read_cgroups(struct container *container, uint32_t made_before) {
-  for (uint32_t index = 0; index < container->list.count && index < made_before; index++) {
+/* Lists the groups for the clean-up. Groups of steps from `step_limit` on were not created. */
+static bool read_cgroups(struct container *container, uint32_t step_limit) {
+  for (uint32_t index = 0; index < container->list.count && index < step_limit; index++) {
     const struct step *step = &container->list.steps[index];
     if (step->kind != DO_CGROUP) continue;
     if (container->cgroup_count >= MAX_CGROUPS) return false;
@@ -245,7 +253,7 @@ static void launch(struct container *container, const struct start_request *star
     .joins = &start->joins,
     .input = container->open_input, .terminal = has_step(&container->list, DO_TERMINAL)};
   struct spawned spawned;
-  if (spawn(&request, &spawned) < 0) return fail_start(container, errno, "clone");
+  if (spawn(&request, &spawned) < 0) return fail_start(container, errno, "cannot create the first process");
   container->pid = spawned.pid;
   container->pidfd = spawned.pidfd;
   container->started_ms = realtime_ms();
@@ -262,14 +270,22 @@ void container_start(struct reader reader, uint8_t *request, struct reply_addres
   struct step_list list = {0};
   enum keeper_error code = 0;
   const char *text = NULL;
-  if (!read_start_request(reader, &start, &list)) code = ERROR_MALFORMED, text = "malformed start request";
-  else if (container_find(start.id) != NULL) code = ERROR_EXISTS, text = "a container with this ID already exists";
-  else if (container_count >= MAX_CONTAINERS) code = ERROR_LIMIT, text = "too many containers on this node";
-  else if (!open_joins(&start.wanted, &list, &start.joins, &text)) code = ERROR_NOT_FOUND;
+  if (!read_start_request(reader, &start, &list)) {
+    code = ERROR_MALFORMED;
+    text = "malformed start request";
+  } else if (container_find(start.id) != NULL) {
+    code = ERROR_EXISTS;
+    text = "a container with this ID already exists";
+  } else if (container_count >= MAX_CONTAINERS) {
+    code = ERROR_LIMIT;
+    text = "too many containers on this node";
+  } else if (!open_joins(&start.wanted, &list, &start.joins, &text)) {
+    code = ERROR_NOT_FOUND;
+  }
   struct container *container = code == 0 ? make_container(&start, list, request, reply) : NULL;
   if (container == NULL) {
-    if (code == 0) code = ERROR_SYSTEM, text = "out of memory";
-    answer_error(reply, code, 0, text);
+    if (code == 0) answer_error(reply, ERROR_SYSTEM, 0, "out of memory");
+    else answer_error(reply, code, 0, text);
     close_joins(&start.joins);
     free_steps(&list);
     free(request);
@@ -315,8 +331,8 @@ void container_signal(struct container *container, int number, struct reply_addr
 void container_attach(struct container *container, bool input, bool output, struct reply_address reply) {
   if (container->phase != CONTAINER_RUNNING)
     return answer_error(reply, ERROR_NOT_FOUND, ESRCH, "the container is not running");
-  struct attach_wish wish = {.client = reply.client, .input = input, .output = output};
-  if (!attach_client(&container->streams, &wish))
+  struct attach_request request = {.client = reply.client, .input = input, .output = output};
+  if (!attach_client(&container->streams, &request))
     return answer_error(reply, ERROR_LIMIT, 0, "too many streams are open");
   answer_ok(reply);
   if (output) release_output(container);
@@ -329,7 +345,7 @@ void container_pause(struct container *container, struct reply_address reply) {
   if (container->freezer > 0) return answer_error(reply, ERROR_PAUSED, EBUSY, "the container is being paused");
   pid_t worker = spawn_worker();
   if (worker == 0) _exit(freeze_groups(container->cgroups, container->cgroup_count));
-  if (worker < 0) return answer_error(reply, ERROR_SYSTEM, errno, "cannot start the freezer");
+  if (worker < 0) return answer_error(reply, ERROR_SYSTEM, errno, "cannot create a process that freezes the container");
   container->freezer = worker;
   container->freeze_reply = reply;
 }
@@ -367,7 +383,7 @@ void container_remove(struct container *container, struct reply_address reply) {
   container->phase = CONTAINER_REMOVING;
   if (begin_cleaning(container)) return;
   container->phase = CONTAINER_EXITED;
-  answer_error(reply, ERROR_SYSTEM, errno, "cannot start the clean-up");
+  answer_error(reply, ERROR_SYSTEM, errno, "cannot create a process that removes the container");
 }
 
 /* Handles the end of a container. All its processes are dead, so the pipes contain the rest of the log. */
@@ -385,6 +401,7 @@ static void finish_container(struct container *container) {
   push_exit_event(container);
 }
 
+/* The phase stays RUNNING until the held output is released. */
 static void program_ended(struct container *container) {
   container->phase = CONTAINER_RUNNING;
   container->ended_unseen = true;
@@ -397,13 +414,13 @@ static void program_ended(struct container *container) {
 static bool begin_ending(struct container *container) {
   container->phase = CONTAINER_ENDING;
   container->cleaner = spawn_worker();
-  if (container->cleaner == 0) _exit(end_members(container->cgroups, container->cgroup_count));
+  if (container->cleaner == 0) _exit(kill_all_processes(container->cgroups, container->cgroup_count));
   return container->cleaner > 0;
 }
 
 static void first_process_ended(struct container *container, int status) {
   if (container->phase == CONTAINER_STARTING) read_status(container);
-  /* A first stage that has not ended yet keeps the socket open, so the keeper was not told about the exec. */
+  /* While the first stage runs, it keeps the status socket open, so the keeper has not yet noticed the exec. */
   if (container->phase == CONTAINER_STARTING && container->about_to_exec && container->first_stage != 0) {
     program_runs(container, &container->terminal);
     close_terminal(&container->terminal);
@@ -443,10 +460,12 @@ bool container_process_ended(pid_t pid, int status) {
                   container->phase == CONTAINER_UNDOING) &&
                  !container->ended_unseen;
     if (container->pid == pid && container->phase == CONTAINER_STARTING) read_status(container);
-    if (container->first_stage == pid) return container->first_stage = 0, true;
-    if (container->pid == pid && alive) return first_process_ended(container, status), true;
-    if (container->freezer == pid) return freezer_ended(container, status), true;
-    if (container->cleaner == pid) return cleaner_ended(container, status), true;
+    if (container->first_stage == pid) container->first_stage = 0;
+    else if (container->pid == pid && alive) first_process_ended(container, status);
+    else if (container->freezer == pid) freezer_ended(container, status);
+    else if (container->cleaner == pid) cleaner_ended(container, status);
+    else continue;
+    return true;
   }
   return false;
 }

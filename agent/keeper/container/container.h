@@ -1,4 +1,3 @@
-/* The containers of this keeper. */
 #ifndef SKEP_CONTAINER_H
 #define SKEP_CONTAINER_H
 
@@ -24,8 +23,8 @@ enum container_phase {
   CONTAINER_STARTING,
   CONTAINER_RUNNING,
   /*
-   * The first process has ended, and the remaining ones are being killed. This happens only without a PID namespace of
-   * the container's own.
+   * The first process has ended, and the keeper kills the others. This only happens if the container has no PID
+   * namespace of its own.
    */
   CONTAINER_ENDING,
   CONTAINER_EXITED,
@@ -87,15 +86,12 @@ struct container {
 };
 
 struct container *container_first(void);
-/* Reports whether the program is running, as far as the keeper knows. */
+struct container *container_find(const char *id);
 bool container_is_running(const struct container *container);
 /* Appends a container that was taken over from another keeper. */
 void container_adopt(struct container *container);
 
-/*
- * Starts a container. Takes ownership of `request`, which contains the data of the list. The answer follows later,
- * except after an immediate failure.
- */
+/* Takes ownership of `request`, which contains the list. The answer follows later, or at once after a failure. */
 void container_start(struct reader reader, uint8_t *request, struct reply_address reply);
 void container_signal(struct container *container, int number, struct reply_address reply);
 /* Attaches the connection of a client to the standard streams. */
@@ -106,7 +102,7 @@ void container_remove(struct container *container, struct reply_address reply);
 
 /* Must be called with each process that has ended. Returns false when it does not belong to a container. */
 bool container_process_ended(pid_t pid, int status);
-/* Returns the next deadline; INT64_MAX = none. The second function must be called after it. */
+/* Returns the next deadline; INT64_MAX = none. After the deadline, container_check_deadlines must be called. */
 int64_t container_next_deadline(void);
 void container_check_deadlines(int64_t now);
 

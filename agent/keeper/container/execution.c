@@ -4,15 +4,14 @@
 #include <stdlib.h>
 
 #include "container/container.h"
-#include "container/lookup.h"
 #include "scope.h"
 
 static struct execution *executions;
 static int execution_count;
 /* The number of executions with a deadline. When it is 0, the event loop need not search the list. */
-static int awaited_count;
+static int deadline_count;
 
-struct execution *execution_make(const struct execution_kind *kind, size_t size, struct reply_address reply) {
+struct execution *execution_create(const struct execution_kind *kind, size_t size, struct reply_address reply) {
   struct execution *execution = calloc(1, size);
   if (execution == NULL) return NULL;
   execution->kind = kind;
@@ -32,7 +31,7 @@ void execution_free(struct execution *execution) {
     execution_count--;
     break;
   }
-  execution_await(execution, INT64_MAX);
+  execution_set_deadline(execution, INT64_MAX);
   execution->kind->close(execution);
   loop_close(&execution->watch);
   close_descriptor(&execution->pidfd);
@@ -47,12 +46,13 @@ struct execution *execution_next(const struct execution_kind *kind, const struct
   return next;
 }
 
-void execution_await(struct execution *execution, int64_t deadline_ms) {
-  awaited_count += (deadline_ms != INT64_MAX) - (execution->deadline_ms != INT64_MAX);
+void execution_set_deadline(struct execution *execution, int64_t deadline_ms) {
+  if (execution->deadline_ms != INT64_MAX) deadline_count--;
+  if (deadline_ms != INT64_MAX) deadline_count++;
   execution->deadline_ms = deadline_ms;
 }
 
-int execution_awaited(const struct execution_kind *kind) {
+int execution_count_pending(const struct execution_kind *kind) {
   int count = 0;
   for (const struct execution *execution = executions; execution != NULL; execution = execution->next)
     if (execution->kind == kind && execution->deadline_ms != INT64_MAX) count++;
@@ -92,15 +92,15 @@ static void launch(struct execution *execution, const struct container *containe
   }
   execution->pid = spawned.pid;
   execution->pidfd = spawned.pidfd;
-  execution->kind->take(execution, &spawned);
+  execution->kind->on_clone(execution, &spawned);
 }
 
 void execution_start(const struct execution_kind *kind, struct reader reader, uint8_t *request,
                      struct reply_address reply) {
-  struct execution_request wanted = {0};
+  struct execution_request target = {0};
   struct step_list list = {0};
-  bool good = read_request(kind, reader, &wanted, &list);
-  const struct container *container = good ? container_find(wanted.id) : NULL;
+  bool good = read_request(kind, reader, &target, &list);
+  const struct container *container = good ? container_find(target.id) : NULL;
   struct execution *execution = NULL;
   if (!good) answer_error(reply, ERROR_MALFORMED, 0, "malformed exec request");
   else if (container == NULL || !container_is_running(container))
@@ -109,7 +109,7 @@ void execution_start(const struct execution_kind *kind, struct reader reader, ui
     answer_error(reply, ERROR_PAUSED, 0, "the container is paused");
   else if (execution_count >= MAX_EXECUTIONS)
     answer_error(reply, ERROR_LIMIT, 0, "too many programs are running inside containers");
-  else execution = kind->make(wanted.option, reply);
+  else execution = kind->create(target.option, reply);
   if (execution == NULL) {
     free_steps(&list);
     free(request);
@@ -121,24 +121,25 @@ void execution_start(const struct execution_kind *kind, struct reader reader, ui
 }
 
 bool execution_process_ended(pid_t pid, int status) {
-  for (struct execution *execution = executions; execution != NULL; execution = execution->next)
-    if (execution->pid == pid) return execution->kind->ended(execution, status), true;
-  return false;
+  struct execution *execution = executions;
+  while (execution != NULL && execution->pid != pid) execution = execution->next;
+  if (execution != NULL) execution->kind->on_exit(execution, status);
+  return execution != NULL;
 }
 
 int64_t execution_next_deadline(void) {
   int64_t nearest = INT64_MAX;
-  if (awaited_count == 0) return nearest;
+  if (deadline_count == 0) return nearest;
   for (const struct execution *execution = executions; execution != NULL; execution = execution->next)
     if (execution->deadline_ms < nearest) nearest = execution->deadline_ms;
   return nearest;
 }
 
 void execution_check_deadlines(int64_t now) {
-  if (awaited_count == 0) return;
+  if (deadline_count == 0) return;
   struct execution *next;
   for (struct execution *execution = executions; execution != NULL; execution = next) {
     next = execution->next;
-    if (execution->deadline_ms <= now) execution->kind->late(execution);
+    if (execution->deadline_ms <= now) execution->kind->on_deadline(execution);
   }
 }

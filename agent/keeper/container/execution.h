@@ -1,4 +1,4 @@
-/* Programs that run inside running containers: the common part of captured programs and those with a stream. */
+/* Programs that clients start in running containers: the common part of captured_exec.h and stream_exec.h. */
 #ifndef SKEP_EXECUTION_H
 #define SKEP_EXECUTION_H
 
@@ -8,7 +8,7 @@
 #include "server/answers.h"
 #include "server/loop.h"
 
-/* The limit for both kinds together. */
+/* The maximum number of running programs of both kinds. */
 #define MAX_EXECUTIONS 512
 
 struct execution_kind;
@@ -21,7 +21,7 @@ struct execution {
   struct execution *next;
   pid_t pid;
   int pidfd;
-  /* See execution_await. */
+  /* The time at which `on_deadline` is called; INT64_MAX = never. */
   int64_t deadline_ms;
   uint8_t *request;
   struct step_list list;
@@ -31,37 +31,34 @@ struct execution {
 struct execution_kind {
   /* The field tag of the additional number in a request. */
   uint16_t option;
-  /* True when that number is required and must not be 0. */
+  /* True when the number is required and must not be 0. */
   bool needs_option;
-  /* Creates an execution with execution_make. Returns NULL after an error answer. */
-  struct execution *(*make)(uint64_t option, struct reply_address reply);
+  /* Creates an execution with execution_create. Returns NULL after an error answer. */
+  struct execution *(*create)(uint64_t option, struct reply_address reply);
   /* Sets the streams for the program. */
   void (*prepare)(const struct execution *execution, struct spawn_request *request);
   /* Takes ownership of the streams and the status socket of the child. */
-  void (*take)(struct execution *execution, const struct spawned *spawned);
-  void (*late)(struct execution *execution);
+  void (*on_clone)(struct execution *execution, const struct spawned *spawned);
+  void (*on_deadline)(struct execution *execution);
   /* Called when the process has ended. It must call execution_free. */
-  void (*ended)(struct execution *execution, int status);
-  /* Closes the resources of this kind. */
+  void (*on_exit)(struct execution *execution, int status);
   void (*close)(struct execution *execution);
 };
 
-/* Starts a program. Takes ownership of `request`, like container_start. */
+/* Takes ownership of `request`, like container_start. */
 void execution_start(const struct execution_kind *kind, struct reader reader, uint8_t *request,
                      struct reply_address reply);
-/* Allocates an execution with `size` bytes, and adds it to the list. Returns NULL without memory. */
-struct execution *execution_make(const struct execution_kind *kind, size_t size, struct reply_address reply);
+/* Allocates an execution with `size` bytes, and adds it to the list. Returns NULL when memory is exhausted. */
+struct execution *execution_create(const struct execution_kind *kind, size_t size, struct reply_address reply);
 void execution_free(struct execution *execution);
 /* Returns the next execution of this kind, or the first one after NULL; NULL at the end. */
 struct execution *execution_next(const struct execution_kind *kind, const struct execution *execution);
-/* Sets the time at which `late` is called; INT64_MAX = never. */
-void execution_await(struct execution *execution, int64_t deadline_ms);
+void execution_set_deadline(struct execution *execution, int64_t deadline_ms);
 /*
- * Returns the number of executions of this kind with a deadline: all captured ones, and those with a stream during the
- * start.
+ * Returns the number of executions of this kind with a deadline: all captured programs, or the programs with a stream
+ * that are starting.
  */
-int execution_awaited(const struct execution_kind *kind);
-/* Sends the answer for a failed step. */
+int execution_count_pending(const struct execution_kind *kind);
 void execution_answer_failure(const struct execution *execution, const struct step_failure *failure);
 
 bool execution_process_ended(pid_t pid, int status);

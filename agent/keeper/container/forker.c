@@ -16,22 +16,22 @@
 #include "protocol/steps.h"
 #include "scope.h"
 
-#define ENDS 3
+#define FORKED_ENDS 3
 #define FORKER_NAME "skep-forker"
 
 static int keeper_end = -1;
 static int forker = -1;
 
 /* Receives a packet with its descriptors. Returns false at the end or after an invalid packet. */
-static bool receive(int socket, uint8_t *bytes, struct reader *fields, struct forked_ends *ends) {
-  int passed[ENDS];
+static bool receive(int socket, uint8_t *bytes, struct reader *fields, struct forked_ends *descriptors) {
+  int passed[FORKED_ENDS];
   ssize_t received;
-  do received = receive_with_descriptors(socket, bytes, MAX_FORKED_BYTES, 0, passed, ENDS);
+  do received = receive_with_descriptors(socket, bytes, MAX_FORKED_BYTES, 0, passed, FORKED_ENDS);
   while (received < 0 && errno == EINTR);
   if (received <= 0) return false;
-  for (int index = 0; index < ENDS; index++)
+  for (int index = 0; index < FORKED_ENDS; index++)
     if (passed[index] < 0) return false;
-  *ends = (struct forked_ends){.output = passed[0], .status = passed[1], .join = passed[2]};
+  *descriptors = (struct forked_ends){.output = passed[0], .status = passed[1], .join = passed[2]};
   *fields = (struct reader){.at = bytes, .end = bytes + received};
   return true;
 }
@@ -48,15 +48,15 @@ static bool read_list(struct reader fields, struct step_list *list) {
 static noreturn void serve(int socket) {
   static uint8_t bytes[MAX_FORKED_BYTES];
   struct reader fields;
-  struct forked_ends ends;
-  while (receive(socket, bytes, &fields, &ends)) {
+  struct forked_ends descriptors;
+  while (receive(socket, bytes, &fields, &descriptors)) {
     struct step_list list = {0};
-    int32_t pid = read_list(fields, &list) ? (int32_t)spawn_sibling(&list, &ends) : -1;
+    int32_t pid = read_list(fields, &list) ? (int32_t)spawn_sibling(&list, &descriptors) : -1;
     free_steps(&list);
-    (void)close(ends.output);
-    (void)close(ends.status);
-    (void)close(ends.join);
-    if (send(socket, &pid, sizeof pid, MSG_NOSIGNAL) != (ssize_t)sizeof pid || spawn_is_astray()) break;
+    (void)close(descriptors.output);
+    (void)close(descriptors.status);
+    (void)close(descriptors.join);
+    if (send(socket, &pid, sizeof pid, MSG_NOSIGNAL) != (ssize_t)sizeof pid || has_wrong_pid_namespace()) break;
   }
   _exit(0);
 }
@@ -81,31 +81,31 @@ static void rename_self(char **argv) {
 }
 
 void forker_begin(char **argv) {
-  int ends[2];
-  /* Created last, so that its descriptors have higher numbers than those that a clone needs. */
-  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0) return perror("skep-keeper: forker");
-  struct timeval patience = {.tv_sec = FORKER_PATIENCE_MS / 1000, .tv_usec = FORKER_PATIENCE_MS % 1000 * 1000};
-  (void)setsockopt(ends[0], SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  (void)setsockopt(ends[0], SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
+  int descriptors[2];
+  /* The socket must have higher descriptors than those in spawn_needs, because close_others closes all above it. */
+  if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, descriptors) < 0) return perror("skep-keeper: forker");
+  struct timeval timeout = {.tv_sec = FORKER_TIMEOUT_MS / 1000, .tv_usec = FORKER_TIMEOUT_MS % 1000 * 1000};
+  (void)setsockopt(descriptors[0], SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  (void)setsockopt(descriptors[0], SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
   pid_t pid = fork();
   if (pid == 0) {
-    close_others(ends[1]);
+    close_others(descriptors[1]);
     rename_self(argv);
-    serve(ends[1]);
+    serve(descriptors[1]);
   }
-  (void)close(ends[1]);
-  keeper_end = ends[0];
+  (void)close(descriptors[1]);
+  keeper_end = descriptors[0];
   forker = pid < 0 ? -1 : pidfd_open(pid, 0);
   if (forker < 0) close_descriptor(&keeper_end);
 }
 
-static bool pass_on(struct reader fields, const struct forked_ends *ends) {
-  const int passed[ENDS] = {ends->output, ends->status, ends->join};
-  return send_with_descriptors(keeper_end, fields.at, (size_t)(fields.end - fields.at), passed, ENDS) == 0;
+static bool send_request(struct reader fields, const struct forked_ends *descriptors) {
+  const int passed[FORKED_ENDS] = {descriptors->output, descriptors->status, descriptors->join};
+  return send_with_descriptors(keeper_end, fields.at, (size_t)(fields.end - fields.at), passed, FORKED_ENDS) == 0;
 }
 
-/* Returns the answer of the forker; -1 after a timeout. */
-static pid_t take_answer(void) {
+/* Returns the PID, or -1: with errno 0 after a failed clone, otherwise because the forker does not answer. */
+static pid_t receive_answer(void) {
   int32_t pid = -1;
   ssize_t received;
   do received = recv(keeper_end, &pid, sizeof pid, 0);
@@ -116,21 +116,21 @@ static pid_t take_answer(void) {
   return errno == 0 ? pid : -1;
 }
 
-/* Stops using the forker. A request that it may have carried out must not be repeated. */
-static pid_t let_go(void) {
+/* Returns the last answer, because a request that was already carried out must not be repeated. */
+static pid_t stop_forker(void) {
   (void)fprintf(stderr, "skep-keeper: the forker is gone: %s\n", strerror(errno));
   (void)pidfd_send_signal(forker, SIGKILL, NULL, 0);
-  pid_t pid = take_answer();
+  pid_t pid = receive_answer();
   close_descriptor(&keeper_end);
   close_descriptor(&forker);
   return pid;
 }
 
-pid_t forker_clone(struct reader fields, const struct forked_ends *ends) {
+pid_t forker_clone(struct reader fields, const struct forked_ends *descriptors) {
   size_t length = (size_t)(fields.end - fields.at);
   if (keeper_end < 0 || length == 0 || length > MAX_FORKED_BYTES) return -1;
   errno = 0;
-  pid_t pid = pass_on(fields, ends) ? take_answer() : -1;
-  /* The forker reports a failed clone as -1 without errno. The keeper then tries it itself and gets the reason. */
-  return pid < 0 && errno != 0 ? let_go() : pid;
+  pid_t pid = send_request(fields, descriptors) ? receive_answer() : -1;
+  /* The forker reports a failed clone as -1 without errno. The keeper then tries the clone, and gets the reason. */
+  return pid < 0 && errno != 0 ? stop_forker() : pid;
 }

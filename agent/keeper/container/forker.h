@@ -9,12 +9,12 @@
 
 #include "protocol/wire.h"
 
-/* The size limit of a request to it. The keeper clones larger ones itself. */
+/* The size limit of a request to the forker. For larger requests, the keeper creates the child without it. */
 #define MAX_FORKED_BYTES 131072u
-/* After this time without an answer the keeper stops using the forker. */
-#define FORKER_PATIENCE_MS 2000
+/* The keeper stops using the forker when an answer takes longer than this. */
+#define FORKER_TIMEOUT_MS 2000
 
-/* The keeper's ends of the child's pipes and sockets. */
+/* The descriptors that the forker passes to the child. */
 struct forked_ends {
   int output;
   int status;
@@ -23,15 +23,11 @@ struct forked_ends {
 };
 
 /*
- * Creates the process. Must be called before the keeper opens other descriptors. `argv` is overwritten in the new
- * process, so that a search for the keeper's command line finds only one process. If this fails, the keeper works
- * without it.
+ * Starts the forker. Must be called before the keeper opens other descriptors. The forker overwrites `argv`, so that a
+ * search for the keeper's command line finds only one process. If the start fails, the keeper works without a forker.
  */
 void forker_begin(char **argv);
-/*
- * Starts the steps of a request in a child of the keeper. Returns its PID, or -1 when the keeper must clone itself.
- * `fields` are those of the request.
- */
+/* Returns the PID of the child, or -1 when the keeper must create it. `fields` are those of the request. */
 pid_t forker_clone(struct reader fields, const struct forked_ends *ends);
 
 #endif

@@ -2,13 +2,15 @@
 #ifndef SKEP_FREEZER_H
 #define SKEP_FREEZER_H
 
-/*
- * Waits up to 2 s until all processes are frozen. After a failure they are thawed, and an errno is returned. Called by
- * a worker process.
- */
+#include <stdbool.h>
+
+/* Waits up to 2 s. After a failure the processes are thawed, and an errno is returned. Called by a worker process. */
 int freeze_groups(char *const *cgroups, int count);
 /* Thaws the processes without waiting. */
 void thaw_groups(char *const *cgroups, int count);
 void thaw_group(const char *cgroup);
+
+int open_group_file(const char *cgroup, const char *name, int flags);
+bool write_group_file(const char *cgroup, const char *name, const char *value);
 
 #endif

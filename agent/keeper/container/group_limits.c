@@ -89,7 +89,7 @@ int inherit_cpuset(const struct step *step, char *text, size_t size) {
     folder[at - step->path] = 0;
     if (inherit_list(parent, folder, "cpuset.cpus") < 0 || inherit_list(parent, folder, "cpuset.mems") < 0) {
       int saved = errno;
-      (void)snprintf(text, size, "processors of the group %s: %s", folder, strerror(saved));
+      (void)snprintf(text, size, "cannot set the processors of the group %s: %s", folder, strerror(saved));
       errno = saved;
       return -1;
     }

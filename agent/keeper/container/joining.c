@@ -9,7 +9,6 @@
 #include "child/namespaces.h"
 #include "container/container.h"
 #include "container/keeper_steps.h"
-#include "container/lookup.h"
 #include "scope.h"
 
 bool makes_pid_namespace(uint64_t namespaces, const struct step_list *list) {
@@ -65,23 +64,23 @@ bool link_to_node(struct container *container) {
 }
 
 int enter_network(const struct container *container) {
-  SCOPED_FD home = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+  SCOPED_FD node_net = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   SCOPED_FD network = open_namespace(container->pid, "net");
   struct stat own = {0};
   struct stat other = {0};
-  if (home < 0 || network < 0 || fstat(home, &own) < 0 || fstat(network, &other) < 0) return -1;
+  if (node_net < 0 || network < 0 || fstat(node_net, &own) < 0 || fstat(network, &other) < 0) return -1;
   if (own.st_ino == other.st_ino && own.st_dev == other.st_dev) {
     errno = EINVAL;
     return -1;
   }
-  return setns(network, CLONE_NEWNET) < 0 ? -1 : take_descriptor(&home);
+  return setns(network, CLONE_NEWNET) < 0 ? -1 : take_descriptor(&node_net);
 }
 
-void leave_network(int home) {
+void leave_network(int node_net) {
   /*
    * A keeper that stayed in the network of a container would connect the next container to the wrong network, so it
    * ends instead.
    */
-  if (setns(home, CLONE_NEWNET) < 0) abort();
-  close_descriptor(&home);
+  if (setns(node_net, CLONE_NEWNET) < 0) abort();
+  close_descriptor(&node_net);
 }

@@ -17,19 +17,16 @@ struct join_request {
   const char *net;
 };
 
-/* Reads a FIELD_JOIN_… field. Returns false for other fields and malformed ones. */
+/* Reads a FIELD_JOIN_… field. Returns false for other fields and malformed fields. */
 bool read_join(struct join_request *request, const struct field *field);
 /*
- * Finds the containers. Returns false, with a text, when one is not running. Their pidfds must not be closed, but
- * `users` must be closed with close_joins.
+ * Finds the containers. Returns false, with a text, if a container is not running. Their pidfds must not be closed,
+ * but `users` must be closed with close_joins.
  */
 bool open_joins(const struct join_request *request, const struct step_list *list, struct namespace_joins *out,
                 const char **text);
 void close_joins(struct namespace_joins *joins);
-/*
- * Runs the keeper's steps that need the container's network namespace. Returns false and stores the failure in the
- * container.
- */
+/* Runs the steps that need the container's network. Returns false and stores the failure in the container. */
 bool link_to_node(struct container *container);
 /* Reports whether the container has its own PID namespace, so that all its processes end with the first one. */
 bool makes_pid_namespace(uint64_t namespaces, const struct step_list *list);
@@ -40,6 +37,6 @@ bool makes_pid_namespace(uint64_t namespaces, const struct step_list *list);
  * not wait for anything.
  */
 int enter_network(const struct container *container);
-void leave_network(int home);
+void leave_network(int node_net);
 
 #endif

@@ -6,10 +6,7 @@
 
 #include "protocol/steps.h"
 
-/*
- * Runs the steps before the clone, or those after it. Returns false and fills `failure`. `container_net` is -1 before
- * the clone.
- */
+/* Returns false and fills `failure`. `container_net` is -1 before the clone. */
 bool run_keeper_steps(const struct step_list *list, bool after_clone, int container_net,
                       struct step_failure *failure);
 

@@ -11,10 +11,10 @@
 
 #define SEALS (F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE)
 
-int open_sealed_program(int own) {
+int open_sealed_program(int program) {
   SCOPED_FD sealed = memfd_create("skep-keeper", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-  if (sealed < 0 || copy_program(own, sealed) < 0) return -1;
-  /* Any user may run it, as the reaper of a container. Without read permission, users cannot trace the reaper. */
+  if (sealed < 0 || copy_program(program, sealed) < 0) return -1;
+  /* Any user may run the copy as the reaper of a container, but not read it, because readers could trace the reaper. */
   if (fchmod(sealed, 0511) < 0 || fcntl(sealed, F_ADD_SEALS, SEALS) < 0) return -1;
   return take_descriptor(&sealed);
 }

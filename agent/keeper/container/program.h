@@ -5,10 +5,10 @@
 #include <stdbool.h>
 
 /*
- * CVE-2019-5736: a container can access the program that started it through /proc/self/exe. So the keeper does not run
- * from its file, but from a sealed copy in memory that nobody can change. Returns a descriptor of such a copy, or -1.
+ * Copies a program to sealed memory, which nobody can change. Returns a descriptor, or -1. The keeper runs from such a
+ * copy, because a container can access the program that started it through /proc/self/exe (CVE-2019-5736).
  */
-int open_sealed_program(int own);
+int open_sealed_program(int program);
 bool is_sealed(int program);
 /* Returns a hash of the program that identifies its build. */
 #define BUILD_BYTES 17

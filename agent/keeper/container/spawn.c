@@ -18,8 +18,8 @@
 static int null_device = -1;
 static int own_program = -1;
 static int own_pid_namespace = -1;
-/* True when the keeper could not leave the PID namespace of a container. It must not start anything then. */
-static bool astray;
+/* True when the keeper could not leave the PID namespace of a container. It then creates no more processes. */
+static bool wrong_pid_namespace;
 static struct rlimit open_files;
 
 bool spawn_prepare(int program) {
@@ -45,7 +45,7 @@ bool spawn_prepare(int program) {
   return true;
 }
 
-/* Creates a pipe. The keeper's end does not block, and the other end has the usual settings. */
+/* The keeper's end does not block, and the other end has the usual settings. */
 static int make_pipe(int ends[2], int ours) {
   if (pipe2(ends, O_CLOEXEC) < 0) return -1;
   return fcntl(ends[ours], F_SETFL, O_NONBLOCK);
@@ -66,19 +66,19 @@ static bool make_pipes(const struct spawn_request *request, struct pipes *pipes)
 
 static int or_null_device(int descriptor) { return descriptor < 0 ? null_device : descriptor; }
 
-bool spawn_is_astray(void) { return astray; }
+bool has_wrong_pid_namespace(void) { return wrong_pid_namespace; }
 
 bool spawn_needs(int descriptor) {
   return descriptor == null_device || descriptor == own_program || descriptor == own_pid_namespace;
 }
 
-/* Joining a PID namespace affects only new children. The process itself stays in its own. */
+/* Creates a child in a PID namespace. setns only affects new children, and is undone after the clone. */
 static pid_t clone_into(int pid_namespace, struct clone_args *arguments) {
   if (setns(pid_namespace, CLONE_NEWPID) < 0) return -1;
   pid_t pid = (pid_t)syscall(SYS_clone3, arguments, sizeof *arguments);
   if (pid == 0) return 0;
   int saved = errno;
-  if (setns(own_pid_namespace, CLONE_NEWPID) < 0) astray = true;
+  if (setns(own_pid_namespace, CLONE_NEWPID) < 0) wrong_pid_namespace = true;
   errno = saved;
   return pid;
 }
@@ -87,7 +87,7 @@ pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends
   struct clone_args arguments = {.flags = CLONE_PARENT | CLONE_CLEAR_SIGHAND};
   pid_t pid = clone_into(ends->join, &arguments);
   if (pid != 0) return pid;
-  /* Until the exec, other users can only see what they see of every start. */
+  /* Until the exec, process lists show this name, as for all other starts. */
   (void)prctl(PR_SET_NAME, "skep-keeper", 0, 0, 0);
   run_child(&(struct child_setup){
     .list = list,
@@ -101,11 +101,8 @@ pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends
   });
 }
 
-/*
- * Clones with the forker, which is fast even when the keeper has many containers. Returns -1 when the keeper must clone
- * itself.
- */
-static pid_t clone_elsewhere(const struct spawn_request *request, int output, int status, int *pidfd) {
+/* The forker is fast even when the keeper has many containers. Returns -1 when the keeper must create the child. */
+static pid_t clone_with_forker(const struct spawn_request *request, int output, int status, int *pidfd) {
   if (request->fields == NULL || !request->merged_output) return -1;
   pid_t pid =
     forker_clone(*request->fields, &(struct forked_ends){.output = output, .status = status, .join = request->join});
@@ -118,9 +115,7 @@ static pid_t clone_elsewhere(const struct spawn_request *request, int output, in
 
 static pid_t clone_child(const struct spawn_request *request, int group, int *pidfd) {
   struct clone_args arguments = {
-    /*
-     * Blocks signals, because the keeper's handlers must not run in a child. The child resets ignored signals itself.
-     */
+    /* The keeper's signal handlers must not run in a child. The child resets ignored signals itself. */
     .flags = CLONE_PIDFD | CLONE_CLEAR_SIGHAND | request->namespaces | (group >= 0 ? CLONE_INTO_CGROUP : 0),
     .pidfd = (uint64_t)(uintptr_t)pidfd,
     .exit_signal = SIGCHLD,
@@ -133,7 +128,7 @@ static pid_t clone_child(const struct spawn_request *request, int group, int *pi
 }
 
 int spawn(const struct spawn_request *request, struct spawned *out) {
-  if (astray) {
+  if (wrong_pid_namespace) {
     errno = EIO;
     return -1;
   }
@@ -147,7 +142,7 @@ int spawn(const struct spawn_request *request, struct spawned *out) {
     ready = group >= 0;
   }
   int pidfd = -1;
-  pid_t pid = ready ? clone_elsewhere(request, pipes.output[1], status[1], &pidfd) : -1;
+  pid_t pid = ready ? clone_with_forker(request, pipes.output[1], status[1], &pidfd) : -1;
   if (ready && pid < 0) pid = clone_child(request, group, &pidfd);
   if (pid == 0) {
     run_child(&(struct child_setup){
@@ -188,14 +183,14 @@ int spawn(const struct spawn_request *request, struct spawned *out) {
 }
 
 pid_t spawn_worker(void) {
-  pid_t pid = astray ? -1 : fork();
+  pid_t pid = wrong_pid_namespace ? -1 : fork();
   if (pid == 0) (void)close_range(3, ~0u, 0);
   return pid;
 }
 
 void spawn_write_state(struct state_writer *state) {
   write_number(&state->fields, STATE_OPEN_FILES, open_files.rlim_cur);
-  write_number(&state->fields, STATE_ASTRAY, astray ? 1 : 0);
+  write_number(&state->fields, STATE_WRONG_PID_NAMESPACE, wrong_pid_namespace ? 1 : 0);
 }
 
 bool spawn_read_state(const struct field *field) {
@@ -206,6 +201,7 @@ bool spawn_read_state(const struct field *field) {
    * This setting survives an exec. The new program tries again to leave the namespace; if that fails, the flag stays
    * set.
    */
-  if (field->tag == STATE_ASTRAY && value != 0) astray = setns(own_pid_namespace, CLONE_NEWPID) < 0;
+  if (field->tag == STATE_WRONG_PID_NAMESPACE && value != 0)
+    wrong_pid_namespace = setns(own_pid_namespace, CLONE_NEWPID) < 0;
   return true;
 }

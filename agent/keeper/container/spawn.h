@@ -1,4 +1,3 @@
-/* Clones child processes. */
 #ifndef SKEP_SPAWN_H
 #define SKEP_SPAWN_H
 
@@ -35,8 +34,8 @@ struct spawn_request {
   /* A pidfd of the container to join, or -1. */
   int join;
   /*
-   * The fields of the request, so that the forker can clone; NULL when it cannot, because it supports only children
-   * that join a container and have merged output.
+   * The fields of the request, for the forker. NULL = the forker cannot create this child, because it only supports
+   * children that join a container and have merged output.
    */
   const struct reader *fields;
   /* Namespaces of other containers to join, or NULL. */
@@ -55,12 +54,12 @@ struct spawn_request {
 bool spawn_prepare(int program);
 /* Creates a child. Returns 0, or -1 with errno, and then nothing is left behind. */
 int spawn(const struct spawn_request *request, struct spawned *out);
-/* Saves and loads the settings for children that the keeper has changed for itself, for a takeover. */
+/* For a takeover: saves and loads the settings for children. The keeper has different settings for itself. */
 void spawn_write_state(struct state_writer *state);
 bool spawn_read_state(const struct field *field);
 /* Called in the forker: creates a child of the keeper. Returns its PID, or -1 with errno. */
 pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends);
-bool spawn_is_astray(void);
+bool has_wrong_pid_namespace(void);
 /* Reports whether a clone needs this descriptor of the keeper. */
 bool spawn_needs(int descriptor);
 /* Creates a copy of the keeper for slow work. Returns 0 in the child, which must call _exit. */

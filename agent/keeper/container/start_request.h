@@ -1,4 +1,3 @@
-/* The request to start a container. */
 #ifndef SKEP_START_REQUEST_H
 #define SKEP_START_REQUEST_H
 
@@ -26,11 +25,11 @@ struct start_request {
   struct field note;
   struct log_settings log;
   struct join_request wanted;
-  /* The containers to join, after the search for them. */
+  /* The namespaces of the containers in `wanted`; see open_joins. */
   struct namespace_joins joins;
 };
 
-/* Reads all fields except `joins`. Returns false for a malformed request. The texts point into it. */
+/* Reads all fields except `joins`. Returns false for a malformed request. The texts point into the request. */
 bool read_start_request(struct reader reader, struct start_request *start, struct step_list *list);
 
 #endif

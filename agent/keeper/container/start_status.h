@@ -7,7 +7,6 @@
 
 #include "protocol/steps.h"
 
-/* A terminal that a child created. */
 struct terminal {
   int master;
   /* Kept open, so that a program can close its terminal and open it again. */
@@ -16,10 +15,7 @@ struct terminal {
 
 enum start_status { START_PENDING, START_DONE, START_FAILED, START_DIED, START_NEXT_STAGE };
 
-/*
- * Reads the messages of a child on its status socket. Fills `failure`, `terminal` and `next`, which is the process that
- * replaces the first stage.
- */
+/* Fills `failure`, `terminal` and `next`, which is the process that replaces the first stage. */
 enum start_status read_start_status(int socket, struct step_failure *failure, bool *about_to_exec,
                                     struct terminal *terminal, pid_t *next);
 void close_terminal(struct terminal *terminal);

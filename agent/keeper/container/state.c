@@ -13,12 +13,13 @@ static uint64_t load(const struct state_place *place, const void *object) {
   return (uint64_t)(int64_t)*(const int *)at;
 }
 
+/* Returns false when the value does not fit into the member. */
 static bool store(const struct state_place *place, uint64_t value, void *object) {
   char *at = (char *)object + place->offset;
-  if (place->kind == STATE_BOOL) return *(bool *)at = value != 0, value <= 1;
-  if (place->kind == STATE_LONG) return *(uint64_t *)at = value, true;
-  *(int *)at = (int)(int64_t)value;
-  return (uint64_t)(int64_t)*(int *)at == value;
+  if (place->kind == STATE_BOOL) *(bool *)at = value != 0;
+  else if (place->kind == STATE_LONG) *(uint64_t *)at = value;
+  else *(int *)at = (int)(int64_t)value;
+  return load(place, object) == value;
 }
 
 void state_write_places(struct state_writer *state, const struct state_place *places, size_t count,

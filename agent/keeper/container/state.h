@@ -19,7 +19,7 @@ enum state_tag {
   STATE_INSTANCE = 2,
   STATE_LISTENER = 3,
   STATE_OPEN_FILES = 4,
-  STATE_ASTRAY = 5,
+  STATE_WRONG_PID_NAMESPACE = 5,
   STATE_CONTAINER = 6,
   STATE_PROGRAM = 7,
   /* The last field, which detects a truncated file. */
@@ -85,6 +85,7 @@ struct state_writer {
 /* The type of a struct member. All types are written as numbers. */
 enum state_kind { STATE_BOOL, STATE_INT, STATE_LONG, STATE_DESCRIPTOR };
 
+/* A struct member, and the tag under which it is saved. */
 struct state_place {
   uint16_t tag;
   enum state_kind kind;
@@ -93,14 +94,14 @@ struct state_place {
 
 #define STATE_PLACES(places) (places), sizeof(places) / sizeof(places)[0]
 
-/* Writes the members at these places. Descriptors that are -1 are omitted. */
+/* Writes all members in the list. Descriptors that are -1 are omitted. */
 void state_write_places(struct state_writer *state, const struct state_place *places, size_t count,
                         const void *object);
 /* Sets the member that belongs to a field, if it is in the list. Returns false for an invalid field. */
 bool state_read_place(const struct field *field, const struct state_place *places, size_t count, void *object);
 void state_write_descriptor(struct state_writer *state, uint16_t tag, int descriptor);
 bool state_read_descriptor(const struct field *field, int *out);
-/* Copies the bytes of a field; NULL for an empty one. Returns false without memory. */
+/* Copies the bytes of a field; an empty field leaves `bytes` unchanged. Returns false when memory is exhausted. */
 bool state_copy_bytes(const struct field *field, uint8_t **bytes, size_t *length);
 bool state_copy_string(const struct field *field, char **out);
 void free_state(struct state_writer *state);

@@ -19,22 +19,22 @@ struct streamed {
   struct standard_streams streams;
   bool running;
   /* True when the client was told that the program does not run. */
-  bool given_up;
+  bool has_failed;
   bool about_to_exec;
   bool open_input;
   struct step_failure failure;
   struct terminal terminal;
 };
 
-/* Disconnects the client. The program continues. */
-static void leave_client(struct streamed *program) {
+/* The program continues. */
+static void disconnect_client(struct streamed *program) {
   program->streams.client_lost = NULL;
   attached_finish(&program->streams);
 }
 
 static void close_program(struct execution *execution) {
   struct streamed *program = (struct streamed *)execution;
-  leave_client(program);
+  disconnect_client(program);
   streams_close(&program->streams);
   close_terminal(&program->terminal);
 }
@@ -44,14 +44,14 @@ static void kill_program(struct streamed *program) {
 }
 
 /* Tells the client once that the program does not run, and disconnects it. The process is reaped later. */
-static void give_up(struct streamed *program, int error, const char *text) {
+static void fail(struct streamed *program, int error, const char *text) {
   struct execution *execution = &program->execution;
-  if (program->given_up) return;
-  program->given_up = true;
-  execution_await(execution, INT64_MAX);
+  if (program->has_failed) return;
+  program->has_failed = true;
+  execution_set_deadline(execution, INT64_MAX);
   if (text != NULL) answer_error(execution->reply, ERROR_SYSTEM, error, text);
   else execution_answer_failure(execution, &program->failure);
-  leave_client(program);
+  disconnect_client(program);
   loop_close(&execution->watch);
   kill_program(program);
 }
@@ -60,10 +60,10 @@ static void program_runs(struct streamed *program) {
   struct execution *execution = &program->execution;
   bool is_terminal = has_step(&execution->list, DO_TERMINAL);
   if (is_terminal && !streams_take_terminal(&program->streams, &program->terminal, program->open_input))
-    return give_up(program, errno, "cannot use the terminal");
-  if (!streams_begin(&program->streams, false)) return give_up(program, errno, "cannot read the output");
+    return fail(program, errno, "cannot use the terminal");
+  if (!streams_begin(&program->streams, false)) return fail(program, errno, "cannot read the output");
   program->running = true;
-  execution_await(execution, INT64_MAX);
+  execution_set_deadline(execution, INT64_MAX);
   loop_close(&execution->watch);
   free_steps(&execution->list);
   free(execution->request);
@@ -77,15 +77,15 @@ static void program_runs(struct streamed *program) {
 }
 
 static void read_status(struct streamed *program) {
-  if (program->running || program->given_up) return;
+  if (program->running || program->has_failed) return;
   pid_t next;
   switch (read_start_status(program->execution.watch.descriptor, &program->failure, &program->about_to_exec,
                             &program->terminal, &next)) {
     case START_PENDING: return;
     case START_DONE: return program_runs(program);
-    case START_FAILED: return give_up(program, 0, NULL);
+    case START_FAILED: return fail(program, 0, NULL);
     case START_NEXT_STAGE:
-    case START_DIED: return give_up(program, ECHILD, "the process ended before the program was started");
+    case START_DIED: return fail(program, ECHILD, "the process ended before the program was started");
   }
 }
 
@@ -106,24 +106,25 @@ static void client_lost(struct standard_streams *streams) {
 }
 
 static struct streamed *make_program(struct reply_address reply) {
-  struct streamed *program = (struct streamed *)execution_make(&stream_exec, sizeof *program, reply);
+  struct streamed *program = (struct streamed *)execution_create(&stream_exec, sizeof *program, reply);
   if (program == NULL) return NULL;
   streams_init(&program->streams, NULL);
   program->terminal = (struct terminal){.master = -1, .slave = -1};
   return program;
 }
 
-static struct execution *make(uint64_t input, struct reply_address reply) {
+static struct execution *create(uint64_t input, struct reply_address reply) {
   struct streamed *program = make_program(reply);
-  struct attach_wish wish = {.client = reply.client, .input = input != 0, .output = true};
+  struct attach_request request = {.client = reply.client, .input = input != 0, .output = true};
   if (program != NULL) program->streams.input_once = true;
-  if (program == NULL || !attach_client(&program->streams, &wish)) {
+  if (program == NULL || !attach_client(&program->streams, &request)) {
     if (program != NULL) execution_free(&program->execution);
-    return answer_error(reply, ERROR_LIMIT, 0, "too many streams are open"), NULL;
+    answer_error(reply, ERROR_LIMIT, 0, "too many streams are open");
+    return NULL;
   }
   program->streams.client_lost = client_lost;
-  program->open_input = wish.input;
-  execution_await(&program->execution, monotonic_ms() + START_TIMEOUT_MS);
+  program->open_input = request.input;
+  execution_set_deadline(&program->execution, monotonic_ms() + START_TIMEOUT_MS);
   return &program->execution;
 }
 
@@ -132,33 +133,33 @@ static void prepare(const struct execution *execution, struct spawn_request *req
   request->terminal = has_step(&execution->list, DO_TERMINAL);
 }
 
-static void take(struct execution *execution, const struct spawned *spawned) {
+static void on_clone(struct execution *execution, const struct spawned *spawned) {
   struct streamed *program = (struct streamed *)execution;
   streams_take_pipes(&program->streams, spawned);
   if (loop_add(&execution->watch, spawned->status, EPOLLIN, status_ready)) return;
   (void)close(spawned->status);
-  give_up(program, errno, "cannot watch the start");
+  fail(program, errno, "cannot watch the start");
 }
 
-static void late(struct execution *execution) {
-  give_up((struct streamed *)execution, ETIMEDOUT, "the start took too long");
+static void on_deadline(struct execution *execution) {
+  fail((struct streamed *)execution, ETIMEDOUT, "the start took too long");
 }
 
-static void ended(struct execution *execution, int status) {
+static void on_exit_status(struct execution *execution, int status) {
   struct streamed *program = (struct streamed *)execution;
   read_status(program);
   if (program->running) streams_end(&program->streams, exit_code_of(status));
-  else give_up(program, ECHILD, "the process ended before the program was started");
+  else fail(program, ECHILD, "the process ended before the program was started");
   execution_free(execution);
 }
 
 const struct execution_kind stream_exec = {
   .option = FIELD_INPUT,
-  .make = make,
+  .create = create,
   .prepare = prepare,
-  .take = take,
-  .late = late,
-  .ended = ended,
+  .on_clone = on_clone,
+  .on_deadline = on_deadline,
+  .on_exit = on_exit_status,
   .close = close_program,
 };
 

@@ -1,31 +1,123 @@
 /*
- * skep-keeper --one-shot: starts one container, or one program in a container, and exits. For callers that manage their
- * containers themselves, such as an OCI runtime. The started process belongs to the nearest subreaper.
+ * skep-keeper --one-shot: starts one container, or one program in a container, and exits. It serves callers that manage
+ * their containers themselves, such as an OCI runtime. The started process belongs to the nearest subreaper.
  */
 #include "one_shot/one_shot.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/sched.h>
+#include <poll.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/pidfd.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/types.h>
+#include <sys/un.h>
 #include <sys/wait.h>
+#include <termios.h>
 
 #include "child/child.h"
 #include "container/keeper_steps.h"
 #include "container/start_status.h"
-#include "one_shot/console.h"
 #include "protocol/passing.h"
 #include "protocol/steps.h"
 #include "protocol/wire.h"
 #include "scope.h"
+#include "server/answers.h"
+
+/* The message that accompanies the terminal, as in runc. */
+#define TERMINAL_NAME "/dev/ptmx"
+/* The last output may still be in the terminal after the end of the program. */
+#define LAST_OUTPUT_MS 200
+
+/* Sends the master of a terminal to the unix socket at `path`. Returns -1 with errno. */
+static int send_terminal(const char *path, int master) {
+  struct sockaddr_un address = {.sun_family = AF_UNIX};
+  if (strlen(path) >= sizeof address.sun_path) {
+    errno = ENAMETOOLONG;
+    return -1;
+  }
+  (void)strcpy(address.sun_path, path);
+  SCOPED_FD socket_end = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (socket_end < 0 || connect(socket_end, (struct sockaddr *)&address, sizeof address) < 0) return -1;
+  return send_with_descriptors(socket_end, TERMINAL_NAME, strlen(TERMINAL_NAME), &master, 1);
+}
+
+static volatile sig_atomic_t resized;
+
+static void note_resize(int number) {
+  (void)number;
+  resized = 1;
+}
+
+static void copy_size(int master) {
+  struct winsize size;
+  resized = 0;
+  if (ioctl(STDIN_FILENO, TIOCGWINSZ, &size) == 0) (void)ioctl(master, TIOCSWINSZ, &size);
+}
+
+/* Returns false when there is no more output. */
+static bool move_bytes(int from, int to) {
+  char bytes[8192];
+  ssize_t received = read(from, bytes, sizeof bytes);
+  if (received < 0) return errno == EINTR || errno == EAGAIN;
+  for (ssize_t done = 0; done < received;) {
+    ssize_t written = write(to, bytes + done, (size_t)(received - done));
+    if (written < 0 && errno == EINTR) continue;
+    if (written <= 0) return false;
+    done += written;
+  }
+  return received > 0;
+}
+
+static void relay(int master, int process) {
+  struct pollfd watched[3] = {{.fd = master, .events = POLLIN},
+                              {.fd = STDIN_FILENO, .events = POLLIN},
+                              {.fd = process, .events = POLLIN}};
+  for (bool ended = false;;) {
+    if (resized) copy_size(master);
+    int ready = poll(watched, 3, ended ? LAST_OUTPUT_MS : -1);
+    if (ready < 0 && errno == EINTR) continue;
+    if (ready <= 0) return;
+    /* Reading from the terminal fails with an error when no program has it open. */
+    if (watched[0].revents != 0 && !move_bytes(master, STDOUT_FILENO)) return;
+    if (watched[1].revents != 0 && !move_bytes(STDIN_FILENO, master)) {
+      char end_of_input = 4;
+      (void)!write(master, &end_of_input, 1);
+      watched[1].fd = -1;
+    }
+    if (watched[2].revents != 0) {
+      ended = true;
+      watched[2].fd = -1;
+    }
+  }
+}
+
+/* Copies data between the standard streams of this process and the terminal until the program has ended. */
+static void relay_terminal(int master, pid_t process) {
+  struct termios before;
+  bool is_terminal = tcgetattr(STDIN_FILENO, &before) == 0;
+  struct sigaction action = {.sa_handler = note_resize};
+  SCOPED_FD watched = (int)syscall(SYS_pidfd_open, process, 0);
+  if (is_terminal) {
+    struct termios raw = before;
+    cfmakeraw(&raw);
+    (void)sigaction(SIGWINCH, &action, NULL);
+    copy_size(master);
+    (void)tcsetattr(STDIN_FILENO, TCSANOW, &raw);
+  }
+  relay(master, watched);
+  if (is_terminal) (void)tcsetattr(STDIN_FILENO, TCSANOW, &before);
+}
 
 struct one_shot {
   /* The socket of the caller. */
@@ -82,12 +174,7 @@ static void answer_started(struct one_shot *shot, bool waiting) {
 
 static int answer_failure(struct one_shot *shot, enum keeper_error code, const struct step_failure *failure) {
   struct writer writer = {0};
-  begin_message(&writer, MESSAGE_ERROR, shot->request);
-  write_number(&writer, FIELD_ERROR_CODE, code);
-  write_number(&writer, FIELD_ERRNO, (uint64_t)failure->error);
-  write_string(&writer, FIELD_ERROR_TEXT, failure->text[0] != 0 ? failure->text : strerror(failure->error));
-  write_number(&writer, FIELD_STEP_INDEX, failure->step);
-  write_string(&writer, FIELD_STEP_NAME, step_name(&shot->list, failure->step));
+  write_failure(&writer, shot->request, code, failure, step_name(&shot->list, failure->step));
   answer(shot, &writer);
   return 1;
 }
@@ -122,7 +209,7 @@ static bool read_request_fields(struct one_shot *shot, struct reader reader) {
   return (shot->namespaces & ~(uint64_t)ALLOWED_NAMESPACES) == 0 && has_mounts;
 }
 
-/* Reads the request. Its memory is never freed, because the steps point into it. */
+/* The memory of the request is never freed, because the steps point into it. */
 static bool read_request(struct one_shot *shot) {
   uint8_t header[FRAME_HEADER_BYTES];
   if (!read_whole(shot->channel, header, sizeof header)) return false;
@@ -137,14 +224,14 @@ static bool read_request(struct one_shot *shot) {
     shot, (struct reader){.at = message + MESSAGE_HEADER_BYTES, .end = message + length});
 }
 
-/* Moves `*from` to a descriptor above those that the child uses. */
+/* Moves `*from` to a descriptor above the places of the child's descriptors. */
 static int lift(int *from) {
   int lifted = fcntl(*from, F_DUPFD_CLOEXEC, FIRST_KEEPER_DESCRIPTOR);
   close_descriptor(from);
   return lifted;
 }
 
-/* Opened for reading and writing, so that it neither blocks nor reports an end while the container waits. */
+/* Opens the gate for reading and writing, so that it neither blocks nor reports an end while the container waits. */
 static int open_gate(const char *path) {
   if (mkfifo(path, 0600) < 0) return -1;
   SCOPED_FD gate = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
@@ -161,8 +248,8 @@ static int join_process_namespaces(const struct one_shot *shot, int member) {
   for (uint32_t index = 0; index < shot->list.count; index++) {
     const struct step *step = &shot->list.steps[index];
     if (step->kind != DO_JOIN_PATH || (step->flags & CLONE_NEWPID) == 0) continue;
-    SCOPED_FD space = open(step->path, O_RDONLY | O_CLOEXEC);
-    if (space < 0 || setns(space, CLONE_NEWPID) < 0) return -1;
+    SCOPED_FD namespace = open(step->path, O_RDONLY | O_CLOEXEC);
+    if (namespace < 0 || setns(namespace, CLONE_NEWPID) < 0) return -1;
   }
   return 0;
 }
@@ -203,7 +290,7 @@ static bool wait_for_caller(struct one_shot *shot) {
   return send(shot->status, &go, 1, MSG_NOSIGNAL) == 1;
 }
 
-enum progress { PROGRESS_ON, PROGRESS_STARTED, PROGRESS_FAILED };
+enum progress { PROGRESS_PENDING, PROGRESS_STARTED, PROGRESS_FAILED };
 
 /* The first stage of a container with mapped users has created the process that becomes the program. */
 static enum progress take_next_stage(struct one_shot *shot, pid_t next) {
@@ -212,13 +299,13 @@ static enum progress take_next_stage(struct one_shot *shot, pid_t next) {
   char go = STATUS_GO;
   /* If the process has already ended, the end of the connection shows it. */
   (void)send(shot->status, &go, 1, MSG_NOSIGNAL);
-  return PROGRESS_ON;
+  return PROGRESS_PENDING;
 }
 
 static enum progress take_packet(struct one_shot *shot, struct step_failure *failure) {
   int descriptor = -1;
   ssize_t received = receive_with_descriptors(shot->status, failure, sizeof *failure, 0, &descriptor, 1);
-  if (received < 0 && (errno == EINTR || errno == ECONNRESET)) return PROGRESS_ON;
+  if (received < 0 && (errno == EINTR || errno == ECONNRESET)) return PROGRESS_PENDING;
   if (received == (ssize_t)sizeof *failure) {
     failure->text[sizeof failure->text - 1] = 0;
     /* There is no reaper here, so a failure without a step does not come from the program. */
@@ -229,25 +316,25 @@ static enum progress take_packet(struct one_shot *shot, struct step_failure *fai
     memcpy(&stage, failure, sizeof stage);
     return take_next_stage(shot, stage.pid);
   }
-  char word = received == 1 ? *(const char *)failure : 0;
+  char letter = received == 1 ? *(const char *)failure : 0;
   *failure = (struct step_failure){.step = UINT32_MAX, .error = ECHILD};
   (void)strcpy(failure->text, "the first process of the container ended before the program was started");
   if (received <= 0) return shot->about_to_exec ? PROGRESS_STARTED : PROGRESS_FAILED;
-  if (word == STATUS_AT_GATE) return PROGRESS_STARTED;
-  if (word == STATUS_ABOUT_TO_EXEC) shot->about_to_exec = true;
-  if (word == STATUS_TERMINAL && descriptor >= 0) {
+  if (letter == STATUS_AT_GATE) return PROGRESS_STARTED;
+  if (letter == STATUS_ABOUT_TO_EXEC) shot->about_to_exec = true;
+  if (letter == STATUS_TERMINAL && descriptor >= 0) {
     shot->terminal = descriptor;
-    if (shot->console_socket == NULL || send_terminal(shot->console_socket, descriptor) == 0) return PROGRESS_ON;
+    if (shot->console_socket == NULL || send_terminal(shot->console_socket, descriptor) == 0) return PROGRESS_PENDING;
     failure->error = errno;
     (void)snprintf(failure->text, sizeof failure->text, "console socket %.300s", shot->console_socket);
     return PROGRESS_FAILED;
   }
-  if (word == STATUS_WAITING && !wait_for_caller(shot)) {
+  if (letter == STATUS_WAITING && !wait_for_caller(shot)) {
     failure->error = ECANCELED;
     (void)strcpy(failure->text, "the caller cancelled the start");
     return PROGRESS_FAILED;
   }
-  return PROGRESS_ON;
+  return PROGRESS_PENDING;
 }
 
 /* Sends the exit status of the program to a caller that waits. */
@@ -267,7 +354,7 @@ static int follow(struct one_shot *shot) {
   struct step_failure failure;
   enum progress progress;
   do progress = take_packet(shot, &failure);
-  while (progress == PROGRESS_ON);
+  while (progress == PROGRESS_PENDING);
   if (progress == PROGRESS_FAILED) {
     (void)kill(shot->pid, SIGKILL);
     while (waitpid(shot->pid, NULL, 0) < 0 && errno == EINTR) continue;
@@ -286,7 +373,7 @@ int run_one_shot(void) {
     (void)fprintf(stderr, "skep-keeper: no request on descriptor %d\n", ONE_SHOT_CHANNEL);
     return 2;
   }
-  /* Ignores the signals of the terminal. The caller forwards those that are meant for the program. */
+  /* Ignores the signals of the terminal. The caller forwards signals that are meant for the program. */
   const int ignored[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGPIPE};
   for (size_t index = 0; index < sizeof ignored / sizeof ignored[0]; index++) (void)signal(ignored[index], SIG_IGN);
   (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
@@ -301,6 +388,6 @@ int run_one_shot(void) {
   SCOPED_FD gate = shot.gate == NULL ? -1 : open_gate(shot.gate);
   if (shot.gate != NULL && gate < 0) return fail(&shot, "cannot create the start gate");
   if (join_process_namespaces(&shot, member) < 0) return fail(&shot, "cannot join the PID namespace");
-  if (clone_one(&shot, member, gate) < 0) return fail(&shot, "clone");
+  if (clone_one(&shot, member, gate) < 0) return fail(&shot, "cannot create the process");
   return follow(&shot);
 }

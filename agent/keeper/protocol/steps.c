@@ -6,7 +6,7 @@
 
 #include "protocol/step_flags.h"
 
-/* Points to the bytes of the field, which live as long as the request. */
+/* Returns pointers to the strings in a field, with `spare` free slots at the end. The request owns the strings. */
 static char **read_strings(const struct field *field, int spare) {
   int count = field_count_strings(field);
   if (count < 0 || count > MAX_STRINGS) return NULL;
@@ -51,19 +51,18 @@ static bool read_step_field(struct step *step, const struct field *field) {
 }
 
 /* The number of records must match the number of paths. */
-static bool fits_devices(const struct step *step) {
+static bool has_device_records(const struct step *step) {
   uint32_t count = 0;
   while (step->argv != NULL && step->argv[count] != NULL) count++;
   return count > 0 && step->bytes != NULL && step->byte_count / DEVICE_RECORD_BYTES == count &&
          step->byte_count % DEVICE_RECORD_BYTES == 0;
 }
 
-static bool has_namespaces_of_a_container(uint64_t flags) {
+static bool are_container_namespaces(uint64_t flags) {
   return (flags & CLONE_NEWNS) != 0 && (flags & ~(uint64_t)ALLOWED_NAMESPACES) == 0;
 }
 
-/* The required fields of each kind of step: path, other, text, bytes and argv. */
-static bool has_what_it_needs(const struct step *step) {
+static bool has_required_fields(const struct step *step) {
   switch (step->kind) {
     case DO_HOST_FOLDER:
     case DO_CGROUP:
@@ -84,7 +83,7 @@ static bool has_what_it_needs(const struct step *step) {
     case DO_LIMIT:
       return step->path != NULL && step->bytes != NULL && (step->other == NULL) == (step->text == NULL);
     case DO_CPUSET: return step->path != NULL && step->other != NULL;
-    case DO_DEVICES: return fits_devices(step);
+    case DO_DEVICES: return has_device_records(step);
     case DO_NETLINK_HOST:
     case DO_NETLINK: return step->bytes != NULL && step->byte_count > 0;
     case DO_OVERLAY: return step->path != NULL && step->text != NULL && step->other != NULL;
@@ -105,7 +104,7 @@ static bool has_what_it_needs(const struct step *step) {
     case DO_USER_NAMESPACE: return step->text != NULL && step->other != NULL;
     case DO_MAPPED_LAYERS: return step->path != NULL && step->other != NULL;
     case DO_DEVICE_TREE: return step->path != NULL && step->flags < MAX_TREE_SLOTS;
-    case DO_ENTER_USERS: return has_namespaces_of_a_container(step->flags);
+    case DO_ENTER_USERS: return are_container_namespaces(step->flags);
     case DO_UNSHARE:
     case DO_ROOT_READ_ONLY:
     case DO_PIVOT:
@@ -138,7 +137,7 @@ bool read_step(struct step_list *list, const struct field *field) {
   enum read_result result;
   while ((result = read_field(&reader, &part)) == READ_FIELD)
     if (!read_step_field(step, &part)) return false;
-  return result == READ_END && has_what_it_needs(step);
+  return result == READ_END && has_required_fields(step);
 }
 
 void free_steps(struct step_list *list) {

@@ -31,18 +31,17 @@ enum message_kind {
   MESSAGE_OK = 100,
   MESSAGE_ERROR = 101,
   MESSAGE_EXIT_EVENT = 102,
-  /* Messages on a connection that has become a stream: from the keeper, from the client, and 108 in both directions. */
+  /* Frames of a stream: the keeper sends 103 to 106, the client 107 and 109, and both send 108. */
   MESSAGE_STREAM_OUTPUT = 103,
   MESSAGE_STREAM_ERRORS = 104,
   MESSAGE_STREAM_ENDED = 105,
-  MESSAGE_STREAM_LET_GO = 106,
+  MESSAGE_STREAM_DETACHED = 106,
   MESSAGE_STREAM_INPUT = 107,
   MESSAGE_STREAM_END_OF_INPUT = 108,
   MESSAGE_STREAM_RESIZE = 109,
 };
 
 enum field_tag {
-  /* Fields of requests. */
   FIELD_ID = 1,
   FIELD_NAMESPACES = 2,
   FIELD_STEP = 3,
@@ -66,7 +65,7 @@ enum field_tag {
   FIELD_JOIN_PID = 25,
   FIELD_JOIN_IPC = 26,
   FIELD_JOIN_NET = 27,
-  /* For takeovers: a field of the request, and the counts in the answer of a busy keeper. */
+  /* For takeover requests. */
   FIELD_PROGRAM = 28,
   FIELD_FORCE = 29,
   /* Only for the one-shot keeper. */
@@ -77,11 +76,11 @@ enum field_tag {
   FIELD_WAITING = 34,
   /* The build of the keeper's program, in the answer to hello. */
   FIELD_BUILD = 35,
+  /* The numbers of activities that delay a takeover, in the answer of a busy keeper. */
   FIELD_BUSY_STARTS = 36,
   FIELD_BUSY_CHANGES = 37,
   FIELD_BUSY_STREAMS = 38,
   FIELD_BUSY_EXECS = 39,
-  /* Fields of answers. */
   FIELD_VERSION = 40,
   FIELD_PID = 41,
   FIELD_INSTANCE = 42,
@@ -103,8 +102,8 @@ enum field_tag {
   FIELD_NETLINK_ANSWER = 58,
   FIELD_NETLINK_MESSAGE = 59,
   FIELD_PAUSED = 60,
-  /* For netlink: a request in which the keeper inserts the node's network. */
-  FIELD_NETLINK_HOME = 64,
+  /* A netlink request in which the keeper inserts a descriptor of the node's network. */
+  FIELD_NETLINK_TO_NODE = 64,
 };
 
 enum step_tag {
@@ -121,7 +120,7 @@ enum step_tag {
   STEP_TOLERATED = 11,
 };
 
-/* Error codes, which the agent converts to its own. */
+/* Error codes. The agent converts them to the codes of lib/errors.ts. */
 enum keeper_error {
   ERROR_MALFORMED = 1,
   ERROR_NOT_FOUND = 2,
@@ -131,7 +130,7 @@ enum keeper_error {
   ERROR_LIMIT = 6,
   ERROR_SYSTEM = 7,
   ERROR_PAUSED = 11,
-  /* The takeover must wait. */
+  /* A takeover must wait for other activities. */
   ERROR_BUSY = 12,
 };
 
@@ -173,7 +172,7 @@ void write_number(struct writer *writer, uint16_t tag, uint64_t value);
 /* Writes a nested field: begin returns its start, and end fills in its length. */
 size_t begin_nested(struct writer *writer, uint16_t tag);
 void end_nested(struct writer *writer, size_t start);
-/* Writes a message: begin reserves space for its length, and end fills that in. */
+/* Writes a message: begin reserves space for its length, and end fills in the length. */
 void begin_message(struct writer *writer, uint16_t kind, uint32_t request);
 void end_message(struct writer *writer);
 /* Writes the header of a frame whose body consists of `length` raw bytes instead of fields. */

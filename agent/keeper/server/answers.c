@@ -34,13 +34,18 @@ void answer_error(struct reply_address reply, enum keeper_error code, int error,
   send_error(reply, &writer);
 }
 
+void write_failure(struct writer *writer, uint32_t request, enum keeper_error code, const struct step_failure *failure,
+                   const char *step_name) {
+  begin_message(writer, MESSAGE_ERROR, request);
+  write_number(writer, FIELD_ERROR_CODE, code);
+  write_number(writer, FIELD_ERRNO, (uint64_t)failure->error);
+  write_string(writer, FIELD_ERROR_TEXT, failure->text[0] != 0 ? failure->text : strerror(failure->error));
+  write_number(writer, FIELD_STEP_INDEX, failure->step);
+  write_string(writer, FIELD_STEP_NAME, step_name);
+}
+
 void answer_failed_step(struct reply_address reply, const struct step_failure *failure, const char *name) {
   struct writer writer = {0};
-  begin_message(&writer, MESSAGE_ERROR, reply.request);
-  write_number(&writer, FIELD_ERROR_CODE, ERROR_STEP_FAILED);
-  write_number(&writer, FIELD_ERRNO, (uint64_t)failure->error);
-  write_string(&writer, FIELD_ERROR_TEXT, failure->text[0] != 0 ? failure->text : strerror(failure->error));
-  write_number(&writer, FIELD_STEP_INDEX, failure->step);
-  write_string(&writer, FIELD_STEP_NAME, name);
+  write_failure(&writer, reply.request, ERROR_STEP_FAILED, failure, name);
   send_error(reply, &writer);
 }

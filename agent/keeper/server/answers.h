@@ -1,4 +1,3 @@
-/* Answers to requests. */
 #ifndef SKEP_ANSWERS_H
 #define SKEP_ANSWERS_H
 
@@ -16,6 +15,8 @@ struct reply_address {
 void answer_ok(struct reply_address reply);
 void answer_error(struct reply_address reply, enum keeper_error code, int error, const char *text);
 void answer_failed_step(struct reply_address reply, const struct step_failure *failure, const char *name);
+void write_failure(struct writer *writer, uint32_t request, enum keeper_error code, const struct step_failure *failure,
+                   const char *step_name);
 /* Sends a complete message, and frees the writer. */
 void send_answer(struct reply_address reply, struct writer *writer);
 

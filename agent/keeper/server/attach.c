@@ -11,10 +11,10 @@ struct attachment {
   uint64_t client;
   bool input;
   bool output;
-  /* True when the end of its input is the end of the program's input. */
+  /* True when the end of the client's input is the end of the program's input. */
   bool ends_input;
-  /* True when it was told that the program accepts no more input. */
-  bool told_lost;
+  /* True when the client got the message that the program accepts no more input. */
+  bool knows_input_closed;
 };
 
 static struct attachment *attachments;
@@ -34,40 +34,40 @@ static void forget(struct attachment *attachment) {
   free(attachment);
 }
 
-static void send_plain(uint64_t client, uint16_t kind) {
+static void send_empty(uint64_t client, uint16_t kind) {
   uint8_t frame[FRAME_HEADER_BYTES + MESSAGE_HEADER_BYTES];
   write_header(frame, kind, 0, 0);
   server_send(client, frame, sizeof frame);
 }
 
-bool attach_client(struct standard_streams *streams, const struct attach_wish *wish) {
+bool attach_client(struct standard_streams *streams, const struct attach_request *request) {
   struct attachment *attachment = calloc(1, sizeof *attachment);
   if (attachment == NULL) return false;
-  if (!server_make_stream(wish->client)) {
+  if (!server_make_stream(request->client)) {
     free(attachment);
     return false;
   }
   *attachment = (struct attachment){
     .next = attachments,
     .streams = streams,
-    .client = wish->client,
-    .input = wish->input,
-    .output = wish->output,
-    .ends_input = wish->input && streams->input_once && !streams->input_claimed,
+    .client = request->client,
+    .input = request->input,
+    .output = request->output,
+    .ends_input = request->input && streams->input_once && !streams->input_claimed,
   };
-  if (wish->input) streams->input_claimed = true;
+  if (request->input) streams->input_claimed = true;
   attachments = attachment;
   return true;
 }
 
 size_t attached_backlog(const struct standard_streams *streams) {
-  size_t most = 0;
+  size_t largest = 0;
   for (const struct attachment *attachment = attachments; attachment != NULL; attachment = attachment->next) {
     if (attachment->streams != streams || !attachment->output) continue;
     size_t backlog = server_backlog(attachment->client);
-    if (backlog > most) most = backlog;
+    if (backlog > largest) largest = backlog;
   }
-  return most;
+  return largest;
 }
 
 void attached_deliver(const struct standard_streams *streams, const uint8_t *frame, size_t length) {
@@ -80,18 +80,18 @@ void attached_resume_input(const struct standard_streams *streams) {
     if (attachment->streams == streams && attachment->input) server_resume(attachment->client);
 }
 
-static void tell_lost(struct attachment *attachment) {
-  if (!attachment->told_lost) send_plain(attachment->client, MESSAGE_STREAM_END_OF_INPUT);
-  attachment->told_lost = true;
+static void report_closed_input(struct attachment *attachment) {
+  if (!attachment->knows_input_closed) send_empty(attachment->client, MESSAGE_STREAM_END_OF_INPUT);
+  attachment->knows_input_closed = true;
 }
 
-void attached_input_lost(const struct standard_streams *streams) {
+void attached_input_closed(const struct standard_streams *streams) {
   for (struct attachment *attachment = attachments; attachment != NULL; attachment = attachment->next)
-    if (attachment->streams == streams && attachment->input) tell_lost(attachment);
+    if (attachment->streams == streams && attachment->input) report_closed_input(attachment);
   attached_resume_input(streams);
 }
 
-/* Removes the first client of these streams from the list and returns it. */
+/* Removes the first client of these streams from the list. Returns false when there is none. */
 static bool take_client(const struct standard_streams *streams, uint64_t *client) {
   for (struct attachment *attachment = attachments; attachment != NULL; attachment = attachment->next) {
     if (attachment->streams != streams) continue;
@@ -115,10 +115,10 @@ void attached_end(struct standard_streams *streams, int exit_code) {
   }
 }
 
-/* `code` is 0 when there is only a reason. */
-static void send_let_go(uint64_t client, const char *reason, enum keeper_error code) {
+/* Disconnects a client with a reason. `code` 0 = no error code. */
+static void send_detached(uint64_t client, const char *reason, enum keeper_error code) {
   struct writer writer = {0};
-  begin_message(&writer, MESSAGE_STREAM_LET_GO, 0);
+  begin_message(&writer, MESSAGE_STREAM_DETACHED, 0);
   write_string(&writer, FIELD_ERROR_TEXT, reason);
   if (code != 0) write_number(&writer, FIELD_ERROR_CODE, code);
   end_message(&writer);
@@ -127,9 +127,9 @@ static void send_let_go(uint64_t client, const char *reason, enum keeper_error c
   server_finish(client);
 }
 
-void attached_let_go(struct standard_streams *streams, const char *reason) {
+void detach_clients(struct standard_streams *streams, const char *reason) {
   uint64_t client;
-  while (take_client(streams, &client)) send_let_go(client, reason, 0);
+  while (take_client(streams, &client)) send_detached(client, reason, 0);
 }
 
 void attached_finish(struct standard_streams *streams) {
@@ -137,43 +137,43 @@ void attached_finish(struct standard_streams *streams) {
   while (take_client(streams, &client)) server_finish(client);
 }
 
-static void lose(struct attachment *attachment) {
+static void detach(struct attachment *attachment) {
   struct standard_streams *streams = attachment->streams;
   bool ends_input = attachment->ends_input;
   forget(attachment);
   if (ends_input) streams_end_input(streams);
-  streams_reconsider(streams);
+  streams_update_flow(streams);
   if (streams->client_lost != NULL) streams->client_lost(streams);
 }
 
 void stream_client_gone(uint64_t client) {
   struct attachment *attachment = find_attachment(client);
-  if (attachment != NULL) lose(attachment);
+  if (attachment != NULL) detach(attachment);
 }
 
 void stream_client_stalled(uint64_t client) {
   struct attachment *attachment = find_attachment(client);
   if (attachment == NULL) return;
-  send_let_go(client, "the client took no output for a minute", 0);
-  lose(attachment);
+  send_detached(client, "the client took no output for a minute", 0);
+  detach(attachment);
 }
 
-void attached_let_go_everyone(const char *reason) {
+void detach_all_clients(const char *reason) {
   while (attachments != NULL) {
     struct attachment *attachment = attachments;
-    send_let_go(attachment->client, reason, ERROR_BUSY);
-    lose(attachment);
+    send_detached(attachment->client, reason, ERROR_BUSY);
+    detach(attachment);
   }
 }
 
 void stream_client_drained(uint64_t client) {
   struct attachment *attachment = find_attachment(client);
-  if (attachment != NULL) streams_reconsider(attachment->streams);
+  if (attachment != NULL) streams_update_flow(attachment->streams);
 }
 
 bool stream_takes_frames(uint64_t client) {
   const struct attachment *attachment = find_attachment(client);
-  return attachment == NULL || streams_take_input(attachment->streams);
+  return attachment == NULL || streams_accept_input(attachment->streams);
 }
 
 static bool resize(const struct attachment *attachment, struct reader reader) {
@@ -200,7 +200,7 @@ bool stream_message(uint64_t client, const uint8_t *bytes, size_t length) {
   switch (kind) {
     case MESSAGE_STREAM_INPUT:
       if (!attachment->input) return false;
-      if (attachment->streams->input.watch.descriptor < 0) tell_lost(attachment);
+      if (attachment->streams->input.watch.descriptor < 0) report_closed_input(attachment);
       else streams_write_input(attachment->streams, bytes, length);
       return true;
     case MESSAGE_STREAM_END_OF_INPUT:

@@ -1,6 +1,4 @@
-/*
- * Identifies the run of a keeper. It stays the same after a takeover, and is different for each newly started keeper.
- */
+/* The ID of a keeper's run. It stays the same after a takeover, and is different for each newly started keeper. */
 #ifndef SKEP_INSTANCE_H
 #define SKEP_INSTANCE_H
 

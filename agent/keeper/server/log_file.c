@@ -32,7 +32,7 @@ bool log_read_setting(struct log_settings *settings, const struct field *field) 
   }
 }
 
-/* Returns the path of a file in the log: 0 is the current file, 1 the newest old one. */
+/* Returns the path of a file in the log: 0 is the current file, 1 the newest old file. */
 static void name_file(const struct log_file *log, unsigned index, char path[PATH_MAX]) {
   if (index == 0) (void)snprintf(path, PATH_MAX, "%s", log->path);
   else (void)snprintf(path, PATH_MAX, "%s.%u", log->path, index);
@@ -57,7 +57,7 @@ static int64_t end_of_records(int descriptor, int64_t size) {
   return size;
 }
 
-/* Removes files of an earlier run with more files, and an unfinished one after a crash. */
+/* Removes files beyond a limit that was reduced, and the new file of a rotation that a crash interrupted. */
 static void remove_surplus(const struct log_file *log) {
   char path[PATH_MAX];
   name_next(log, path);
@@ -94,8 +94,8 @@ bool log_open(struct log_file *log, const char *path, const struct log_settings 
 }
 
 /*
- * Frees the name `<path>.1`. The old files move up to the first gap, which a crash may have left, or replace the oldest
- * one.
+ * Renames the current file to `<path>.1`, and gives each older file the next number. This ends at a missing number,
+ * which a crash may have left, or replaces the oldest file.
  */
 static bool shift_files(const struct log_file *log) {
   char from[PATH_MAX], to[PATH_MAX];
@@ -116,7 +116,7 @@ static bool shift_files(const struct log_file *log) {
 static int open_next(const struct log_file *log, const char *next) {
   int file = open(next, OPEN_FLAGS | O_TRUNC, 0640);
   if (file >= 0 || (errno != ENOSPC && errno != EDQUOT) || log->max_files < 2) return file;
-  /* This file would be removed soon anyway. */
+  /* Frees space on the full disk. The rotation would replace the oldest file anyway. */
   char oldest[PATH_MAX];
   name_file(log, log->max_files - 1, oldest);
   (void)unlink(oldest);
@@ -140,10 +140,7 @@ static bool rotate(struct log_file *log) {
   return true;
 }
 
-/*
- * Returns how many bytes of the records fit into the current file; 0 when it is full. A record that is larger than a
- * file gets its own.
- */
+/* Returns how many bytes fit into the current file. A record that exceeds the size limit gets a separate file. */
 static size_t fitting(const struct log_file *log, const char *records, size_t length) {
   if (log->max_bytes == 0) return length;
   int64_t room = log->max_bytes - log->end;
@@ -153,8 +150,8 @@ static size_t fitting(const struct log_file *log, const char *records, size_t le
   return end == NULL ? 0 : (size_t)(end - records) + 1;
 }
 
-/* Writes to the current file. Returns the number of written bytes, which are always complete records. */
-static size_t write_here(struct log_file *log, const char *records, size_t length) {
+/* Returns the number of written bytes, which are always complete records. */
+static size_t write_to_current_file(struct log_file *log, const char *records, size_t length) {
   size_t done = 0;
   int error = ENOSPC;
   while (done < length) {
@@ -182,7 +179,7 @@ static size_t write_records(struct log_file *log, const char *records, size_t le
     size_t part = fitting(log, records + done, length - done);
     if (part == 0 && rotate(log)) continue;
     if (part == 0) part = length - done;
-    size_t written = write_here(log, records + done, part);
+    size_t written = write_to_current_file(log, records + done, part);
     done += written;
     if (written < part) break;
   }

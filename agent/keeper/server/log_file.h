@@ -10,14 +10,11 @@
 
 /* Longer lines are split after this many bytes, as in Docker. Only the last piece ends with a line feed. */
 #define MAX_LOG_PIECE 16384u
-/*
- * The number of bytes that are read from one stream at once, so that a container with much output does not block
- * others.
- */
+/* The maximum length of one read from a stream, so that a container with much output does not block others. */
 #define MAX_READ_PER_TURN 65536u
 /* The maximum number of files of one log, including the current one. */
 #define MAX_LOG_FILES 1000u
-/* After a full disk, the log continues when this many bytes are free, so that it does not resume for single lines. */
+/* A log that stopped on a full disk continues when this many bytes are free, and not for each single line. */
 #define LOG_RESUME_BYTES 65536u
 
 enum log_kind { LOG_JSON_FILE = 0, LOG_NONE = 1 };
@@ -27,7 +24,7 @@ struct log_settings {
   uint64_t kind;
   /* 0 = no limit. */
   uint64_t max_bytes;
-  /* 0 = 1. */
+  /* 0 has the same meaning as 1. */
   uint64_t max_files;
 };
 
@@ -48,7 +45,7 @@ struct log_file {
 
 struct state_writer;
 
-/* Reads a FIELD_LOG_ field of a start request. Returns false for an invalid one. */
+/* Reads a FIELD_LOG_ field of a start request. Returns false for an invalid field. */
 bool log_read_setting(struct log_settings *settings, const struct field *field);
 bool log_open(struct log_file *log, const char *path, const struct log_settings *settings);
 void log_close(struct log_file *log);

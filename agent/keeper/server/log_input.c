@@ -10,16 +10,16 @@
 
 #include "server/log_file.h"
 
-/* Holds the lines that arrive during a pause, also of a busy program. */
+/* The size of the buffer and the pipe, enough for the lines of a busy program during a pause. */
 #define INPUT_BYTES (1024u * 1024u)
-/* Waking up for each line would cost more than writing it. */
+/* The pause between reads, because waking up for each line would cost more than writing it. */
 #define PAUSE_MS 50
 
-static bool read_number(const char *text, uint64_t most, uint64_t *number) {
+static bool read_number(const char *text, uint64_t maximum, uint64_t *number) {
   char *end = NULL;
   errno = 0;
   *number = strtoull(text, &end, 10);
-  return errno == 0 && end != text && *end == 0 && *number > 0 && *number <= most;
+  return errno == 0 && end != text && *end == 0 && *number > 0 && *number <= maximum;
 }
 
 /* Writes the complete records together, and returns the length of the rest, which moves to the start. */
@@ -27,12 +27,12 @@ static size_t write_records(struct log_file *log, char *input, size_t length) {
   size_t kept = 0, start = 0;
   const char *newline;
   while ((newline = memchr(input + start, '\n', length - start)) != NULL) {
-    size_t line = (size_t)(newline - input) + 1 - start;
+    size_t line_length = (size_t)(newline - input) + 1 - start;
     if (input[start] == '{') {
-      memmove(input + kept, input + start, line);
-      kept += line;
+      memmove(input + kept, input + start, line_length);
+      kept += line_length;
     }
-    start += line;
+    start += line_length;
   }
   if (kept > 0) log_write(log, input, kept);
   if (start == 0) return length < INPUT_BYTES ? length : 0;
@@ -51,7 +51,7 @@ int run_log_input(const char *path, const char *max_bytes, const char *max_files
     perror(path);
     return 1;
   }
-  /* A smaller pipe only loses lines earlier. */
+  /* Errors are ignored, because a smaller pipe works too, but loses lines earlier. */
   (void)fcntl(STDIN_FILENO, F_SETPIPE_SZ, INPUT_BYTES);
   size_t length = 0;
   for (;;) {

@@ -49,11 +49,18 @@ static void format_time(char text[TIME_BYTES + 1]) {
   text[30] = 0;
 }
 
+/* Returns the length of a UTF-8 sequence with this first byte. */
+static size_t sequence_length(unsigned char first) {
+  if (first >= 0xf0) return 4;
+  if (first >= 0xe0) return 3;
+  return first >= 0xc0 ? 2 : 1;
+}
+
 /* Returns the length of the valid UTF-8 sequence at `at`, or 0 (RFC 3629: no overlong forms, no surrogates). */
 static size_t utf8_length(const unsigned char *at, size_t left) {
   unsigned char first = at[0];
   if (first < 0x80) return 1;
-  size_t length = first >= 0xf0 ? 4 : first >= 0xe0 ? 3 : 2;
+  size_t length = sequence_length(first);
   if (first < 0xc2 || first > 0xf4 || left < length) return 0;
   for (size_t index = 1; index < length; index++)
     if ((at[index] & 0xc0) != 0x80) return 0;
@@ -128,8 +135,7 @@ static size_t cut_length(const char *bytes, size_t length) {
   for (size_t back = 1; back <= 3; back++) {
     unsigned char lead = (unsigned char)bytes[MAX_LOG_PIECE - back];
     if ((lead & 0xc0) == 0x80) continue;
-    size_t needed = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : lead >= 0xc0 ? 2 : 1;
-    return needed > back ? MAX_LOG_PIECE - back : MAX_LOG_PIECE;
+    return sequence_length(lead) > back ? MAX_LOG_PIECE - back : MAX_LOG_PIECE;
   }
   return MAX_LOG_PIECE;
 }

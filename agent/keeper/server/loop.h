@@ -15,8 +15,8 @@ bool loop_open(void);
 bool loop_add(struct watch *watch, int descriptor, uint32_t events, void (*ready)(struct watch *, uint32_t));
 bool loop_change(struct watch *watch, uint32_t events);
 /* Pauses and resumes a watch. An empty event mask would not be enough, because hang-ups are always reported. */
-void loop_forget(struct watch *watch);
-bool loop_watch(struct watch *watch, uint32_t events);
+void loop_pause(struct watch *watch);
+bool loop_resume(struct watch *watch, uint32_t events);
 /* Removes the watch, and closes the descriptor. */
 void loop_close(struct watch *watch);
 /* Waits for one event and handles it. Returns false when the loop itself failed. */

@@ -12,7 +12,6 @@
 #include "container/describe.h"
 #include "container/execution.h"
 #include "container/joining.h"
-#include "container/lookup.h"
 #include "container/stream_exec.h"
 #include "protocol/wire.h"
 #include "server/answers.h"
@@ -22,7 +21,7 @@
 
 /* The maximum number of netlink requests in one message. */
 #define MAX_NETLINK_REQUESTS 8192
-/* Differs from every result of the kernel, which is -1 or an errno. */
+/* Differs from all results of netlink_exchange, which are -1, 0 or an errno. */
 #define NETLINK_MALFORMED (-2)
 
 bool shutdown_requested;
@@ -51,12 +50,12 @@ static void list(struct reply_address reply) {
 /* Handles requests with a container ID: signal, kill, remove, pause, unpause. */
 static void act_on_container(uint16_t kind, struct reader reader, struct reply_address reply) {
   const char *id = NULL;
-  uint64_t number = kind == MESSAGE_KILL ? SIGKILL : 0;
+  uint64_t signal_number = kind == MESSAGE_KILL ? SIGKILL : 0;
   struct field field;
   enum read_result result;
   while ((result = read_field(&reader, &field)) == READ_FIELD) {
     bool good = field.tag == FIELD_ID ? field_string(&field, &id)
-                                      : field.tag == FIELD_SIGNAL && field_number(&field, &number);
+                                      : field.tag == FIELD_SIGNAL && field_number(&field, &signal_number);
     if (!good) break;
   }
   if (result != READ_END || id == NULL) return answer_error(reply, ERROR_MALFORMED, 0, "malformed request");
@@ -66,9 +65,9 @@ static void act_on_container(uint16_t kind, struct reader reader, struct reply_a
   if (kind == MESSAGE_REMOVE) return container_remove(container, reply);
   if (kind == MESSAGE_PAUSE) return container_pause(container, reply);
   if (kind == MESSAGE_UNPAUSE) return container_unpause(container, reply);
-  if (number == 0 || number >= (uint64_t)NSIG)
+  if (signal_number == 0 || signal_number >= (uint64_t)NSIG)
     return answer_error(reply, ERROR_MALFORMED, EINVAL, "no such signal");
-  container_signal(container, (int)number, reply);
+  container_signal(container, (int)signal_number, reply);
 }
 
 static void attach(struct reader reader, struct reply_address reply) {
@@ -90,24 +89,24 @@ static void attach(struct reader reader, struct reply_address reply) {
 }
 
 /*
- * Sends the netlink request in a field. `home` is the descriptor of the node's network when the keeper is in that of a
- * container, or -1. Returns the result of netlink_exchange, or NETLINK_MALFORMED.
+ * Sends the netlink request in a field. `node_net` is a descriptor of the node's network while the keeper is in the
+ * network of a container, otherwise -1. Returns the result of netlink_exchange, or NETLINK_MALFORMED.
  */
-static int exchange_field(const struct field *field, int home, struct writer *writer, char *text, size_t text_size) {
+static int exchange_field(const struct field *field, int node_net, struct writer *writer, char *text, size_t size) {
   static uint8_t request[MAX_NETLINK_BYTES];
   if (field->tag == FIELD_NETLINK && field->length > 4)
-    return netlink_exchange((int)read_u32(field->bytes), field->bytes + 4, field->length - 4, writer, text, text_size);
-  if (field->tag != FIELD_NETLINK_HOME || home < 0 || field->length <= 8) return NETLINK_MALFORMED;
+    return netlink_exchange((int)read_u32(field->bytes), field->bytes + 4, field->length - 4, writer, text, size);
+  if (field->tag != FIELD_NETLINK_TO_NODE || node_net < 0 || field->length <= 8) return NETLINK_MALFORMED;
   uint32_t length = field->length - 8;
   uint32_t offset = read_u32(field->bytes + 4);
-  if (length < sizeof home || length > sizeof request || offset > length - sizeof home) return NETLINK_MALFORMED;
+  if (length < sizeof(int) || length > sizeof request || offset > length - sizeof(int)) return NETLINK_MALFORMED;
   memcpy(request, field->bytes + 8, length);
-  memcpy(request + offset, &home, sizeof home);
-  return netlink_exchange((int)read_u32(field->bytes), request, length, writer, text, text_size);
+  memcpy(request + offset, &node_net, sizeof node_net);
+  return netlink_exchange((int)read_u32(field->bytes), request, length, writer, text, size);
 }
 
-/* Sends one answer for each request, in order, also after a failed one. Returns false when the message is malformed. */
-static bool exchange_all(struct reader reader, int home, struct writer *writer) {
+/* Sends all netlink requests, even if some fail, and writes their answers. Returns false for a malformed message. */
+static bool exchange_all(struct reader reader, int node_net, struct writer *writer) {
   struct field field;
   enum read_result result;
   int count = 0;
@@ -115,7 +114,7 @@ static bool exchange_all(struct reader reader, int home, struct writer *writer) 
     if (count++ >= MAX_NETLINK_REQUESTS) return false;
     size_t start = begin_nested(writer, FIELD_NETLINK_ANSWER);
     char text[200] = "";
-    int error = exchange_field(&field, home, writer, text, sizeof text);
+    int error = exchange_field(&field, node_net, writer, text, sizeof text);
     if (error == NETLINK_MALFORMED) return false;
     if (error < 0) error = errno;
     write_number(writer, FIELD_ERRNO, (uint64_t)error);
@@ -125,24 +124,24 @@ static bool exchange_all(struct reader reader, int home, struct writer *writer) 
   return result == READ_END;
 }
 
-/* With an ID as its first field, the message is for the network of that container, otherwise for that of the node. */
+/* Uses the network of a container if the first field of the message is its ID, otherwise the network of the node. */
 static void netlink(struct reader reader, struct reply_address reply) {
   struct reader rest = reader;
   struct field field;
   const char *id = NULL;
-  int home = -1;
+  int node_net = -1;
   if (read_field(&rest, &field) == READ_FIELD && field.tag == FIELD_ID && field_string(&field, &id)) {
     struct container *container = container_find(id);
     if (container == NULL || !container_is_running(container))
       return answer_error(reply, ERROR_NOT_FOUND, 0, "no running container has this ID");
-    home = enter_network(container);
-    if (home < 0) return answer_error(reply, ERROR_SYSTEM, errno, "the container has no network of its own");
+    node_net = enter_network(container);
+    if (node_net < 0) return answer_error(reply, ERROR_SYSTEM, errno, "the container has no network of its own");
     reader = rest;
   }
   struct writer writer = {0};
   begin_message(&writer, MESSAGE_OK, reply.request);
-  bool good = exchange_all(reader, home, &writer);
-  if (home >= 0) leave_network(home);
+  bool good = exchange_all(reader, node_net, &writer);
+  if (node_net >= 0) leave_network(node_net);
   if (!good) {
     free_writer(&writer);
     return answer_error(reply, ERROR_MALFORMED, 0, "malformed netlink request");
@@ -151,8 +150,8 @@ static void netlink(struct reader reader, struct reply_address reply) {
   send_answer(reply, &writer);
 }
 
-/* Copies the message, because its steps are used after the client's buffer is gone. */
-static void hand_over(uint16_t kind, const uint8_t *bytes, size_t length, struct reply_address reply) {
+/* Starts a container or program. Copies the message, because the steps point into it until the program runs. */
+static void start(uint16_t kind, const uint8_t *bytes, size_t length, struct reply_address reply) {
   uint8_t *copy = malloc(length + 1);
   if (copy == NULL) return answer_error(reply, ERROR_SYSTEM, ENOMEM, "out of memory");
   memcpy(copy, bytes, length);
@@ -173,7 +172,7 @@ bool handle_message(uint64_t client, const uint8_t *bytes, size_t length) {
     case MESSAGE_LIST: list(reply); return true;
     case MESSAGE_START:
     case MESSAGE_EXEC:
-    case MESSAGE_EXEC_STREAM: hand_over(kind, bytes, length, reply); return true;
+    case MESSAGE_EXEC_STREAM: start(kind, bytes, length, reply); return true;
     case MESSAGE_SIGNAL:
     case MESSAGE_KILL:
     case MESSAGE_PAUSE:

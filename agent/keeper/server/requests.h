@@ -1,4 +1,3 @@
-/* Handles the requests of clients. */
 #ifndef SKEP_REQUESTS_H
 #define SKEP_REQUESTS_H
 
@@ -9,7 +8,7 @@
 /* Set by a shutdown request. */
 extern bool shutdown_requested;
 
-/* Handles a complete message. Returns false for an invalid one, after which the client is disconnected. */
+/* Handles a complete message. Returns false for an invalid message, after which the client is disconnected. */
 bool handle_message(uint64_t client, const uint8_t *bytes, size_t length);
 
 #endif

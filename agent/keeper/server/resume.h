@@ -8,10 +8,7 @@ struct state_writer;
 
 /* Returns a descriptor of a sealed file with the state, or -1 with errno. Adds the descriptors to `state`. */
 int write_whole_state(struct state_writer *state);
-/*
- * Loads the state of the previous keeper. Returns false after a message on standard error, and then nothing was closed
- * or changed.
- */
+/* Returns false after a message on standard error, and then nothing was closed or changed. */
 bool read_whole_state(int descriptor, const char *socket);
 
 #endif

@@ -25,17 +25,14 @@ struct client {
   struct client *next;
   uint64_t number;
   bool subscribed;
-  /*
-   * True when the client must be closed. Its own handler does that at the next event, because a caller may still use
-   * it.
-   */
-  bool doomed;
+  /* True when the event handler must free the client. Callers cannot free it, because they may still use it. */
+  bool disconnected;
   bool stream;
-  /* True after a request other than for a stream. */
+  /* True once the client has sent a request that does not open a stream. */
   bool ordinary;
-  /* True when its frames must wait until the program accepts input again. */
-  bool held;
-  /* True when the client only gets its remaining output. Further input is discarded until it disconnects. */
+  /* True when the client's frames must wait until the program accepts input again. */
+  bool blocked;
+  /* True when the client only gets its remaining output. More input is discarded until it disconnects. */
   bool finishing;
   /* True when all output and its end were sent. */
   bool finished;
@@ -59,7 +56,7 @@ static struct client *clients;
 static int client_count;
 static int stream_count;
 static int ordinary_count;
-/* The time at which new clients are accepted again; 0 = they are accepted. */
+/* The time at which the keeper accepts new clients again; 0 = it accepts them now. */
 static int64_t accept_again_ms;
 static uint64_t last_client;
 
@@ -86,23 +83,20 @@ static void free_client(struct client *client) {
   if (number != 0) stream_client_gone(number);
 }
 
-static void doom(struct client *client) {
-  client->doomed = true;
+static void disconnect(struct client *client) {
+  client->disconnected = true;
   (void)shutdown(client->watch.descriptor, SHUT_RDWR);
 }
 
 static void update_events(struct client *client) {
-  uint32_t events = client->held ? 0 : EPOLLIN;
+  uint32_t events = client->blocked ? 0 : EPOLLIN;
   if (client->output_length > 0) events |= EPOLLOUT;
-  if (events == client->events || client->doomed) return;
+  if (events == client->events || client->disconnected) return;
   client->events = events;
-  if (!loop_change(&client->watch, events)) doom(client);
+  if (!loop_change(&client->watch, events)) disconnect(client);
 }
 
-/*
- * The kernel accepts more data only when most of the socket's buffer was read. So a slow reader is detected by the
- * unread bytes.
- */
+/* Counts unread bytes to detect progress, because the kernel accepts more data only when most of them were read. */
 static void note_progress(struct client *client) {
   int unread = 0;
   (void)ioctl(client->watch.descriptor, SIOCOUTQ, &unread);
@@ -112,14 +106,15 @@ static void note_progress(struct client *client) {
 
 /* Sends as much of the queue as the socket accepts. */
 static void flush_output(struct client *client) {
-  while (client->output_length > 0 && !client->doomed) {
+  while (client->output_length > 0 && !client->disconnected) {
     ssize_t sent = send(client->watch.descriptor, client->output + client->output_start, client->output_length,
                         MSG_DONTWAIT | MSG_NOSIGNAL);
     if (sent < 0 && errno == EINTR) continue;
     if (sent < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) break;
-    if (sent < 0) return doom(client);
+    if (sent < 0) return disconnect(client);
     client->output_start += (size_t)sent;
     client->output_length -= (size_t)sent;
+    /* The next measurement counts as progress. */
     client->unread = INT_MAX;
   }
   if (client->output_length == 0) {
@@ -138,6 +133,7 @@ static void flush_output(struct client *client) {
 
 static bool append_output(struct client *client, const uint8_t *bytes, size_t length) {
   if (length > MAX_BACKLOG_BYTES - client->output_length) return false;
+  /* The next measurement counts as progress. */
   if (client->output_length == 0) client->unread = INT_MAX;
   size_t needed = client->output_length + length;
   if (client->output_start + needed > client->output_capacity) {
@@ -155,8 +151,8 @@ static bool append_output(struct client *client, const uint8_t *bytes, size_t le
 }
 
 static void send_to(struct client *client, const uint8_t *bytes, size_t length) {
-  if (client->doomed) return;
-  if (!append_output(client, bytes, length)) return doom(client);
+  if (client->disconnected) return;
+  if (!append_output(client, bytes, length)) return disconnect(client);
   flush_output(client);
 }
 
@@ -172,7 +168,7 @@ void server_subscribe(uint64_t number) {
 
 bool server_make_stream(uint64_t number) {
   struct client *client = find_client(number);
-  if (client == NULL || client->doomed || client->stream || stream_count >= MAX_STREAMS) return false;
+  if (client == NULL || client->disconnected || client->stream || stream_count >= MAX_STREAMS) return false;
   client->stream = true;
   stream_count++;
   return true;
@@ -180,14 +176,14 @@ bool server_make_stream(uint64_t number) {
 
 size_t server_backlog(uint64_t number) {
   const struct client *client = find_client(number);
-  return client == NULL || client->doomed ? 0 : client->output_length;
+  return client == NULL || client->disconnected ? 0 : client->output_length;
 }
 
 void server_finish(uint64_t number) {
   struct client *client = find_client(number);
-  if (client == NULL || client->doomed) return;
+  if (client == NULL || client->disconnected) return;
   client->finishing = true;
-  client->held = false;
+  client->blocked = false;
   client->progress_ms = monotonic_ms();
   flush_output(client);
 }
@@ -195,12 +191,12 @@ void server_finish(uint64_t number) {
 /* Reports whether the next frame may be handled now. A frame that is being handled is not interrupted. */
 static bool may_handle(struct client *client) {
   if (client->finishing) return false;
-  client->held = client->stream && !stream_takes_frames(client->number);
-  return !client->held;
+  client->blocked = client->stream && !stream_takes_frames(client->number);
+  return !client->blocked;
 }
 
-/* Streams are opened in groups, so the limits are checked with the first request and not when the client connects. */
-static bool may_be_ordinary(struct client *client, uint16_t kind) {
+/* Only the first request shows whether a connection is a stream, so the limit of other clients is checked then. */
+static bool admit_client(struct client *client, uint16_t kind) {
   if (client->ordinary || kind == MESSAGE_ATTACH || kind == MESSAGE_EXEC_STREAM) return true;
   if (ordinary_count >= MAX_CLIENTS) return false;
   client->ordinary = true;
@@ -210,7 +206,7 @@ static bool may_be_ordinary(struct client *client, uint16_t kind) {
 
 static bool handle_frame(struct client *client, const uint8_t *bytes, size_t length) {
   if (client->stream) return stream_message(client->number, bytes, length);
-  if (!may_be_ordinary(client, read_u16(bytes))) return false;
+  if (!admit_client(client, read_u16(bytes))) return false;
   return handle_message(client->number, bytes, length);
 }
 
@@ -221,7 +217,7 @@ static bool handle_frames(struct client *client) {
   while (good && client->input_length - at >= FRAME_HEADER_BYTES && may_handle(client)) {
     uint32_t length = read_u32(client->input + at);
     good = length >= MESSAGE_HEADER_BYTES && length <= (client->stream ? MAX_STREAM_FRAME_BYTES : MAX_REQUEST_BYTES);
-    if (!good) answer_error((struct reply_address){client->number, 0}, ERROR_MALFORMED, 0, "impossible frame length");
+    if (!good) answer_error((struct reply_address){client->number, 0}, ERROR_MALFORMED, 0, "invalid frame length");
     if (!good || client->input_length - at - FRAME_HEADER_BYTES < length) break;
     good = handle_frame(client, client->input + at + FRAME_HEADER_BYTES, length);
     at += FRAME_HEADER_BYTES + length;
@@ -238,9 +234,9 @@ static bool handle_frames(struct client *client) {
 
 void server_resume(uint64_t number) {
   struct client *client = find_client(number);
-  if (client == NULL || client->doomed || !client->held) return;
-  client->held = false;
-  if (!handle_frames(client)) doom(client);
+  if (client == NULL || client->disconnected || !client->blocked) return;
+  client->blocked = false;
+  if (!handle_frames(client)) disconnect(client);
   update_events(client);
 }
 
@@ -269,17 +265,17 @@ static bool drop_input(struct client *client) {
 
 static void client_ready(struct watch *watch, uint32_t events) {
   struct client *client = (struct client *)watch;
-  bool keep = !client->doomed;
+  bool keep = !client->disconnected;
   if (keep && (events & EPOLLOUT) != 0) {
     flush_output(client);
     if (client->stream && !client->finishing) stream_client_drained(client->number);
   }
-  bool ignored = client->held || client->finishing;
+  bool ignored = client->blocked || client->finishing;
   if (keep && client->finishing && (events & EPOLLIN) != 0) keep = drop_input(client);
   /* Discards a client that has disconnected, with its remaining input. */
   if (keep && ignored && (events & (EPOLLHUP | EPOLLERR)) != 0) keep = false;
   if (keep && !ignored && (events & (EPOLLIN | EPOLLHUP | EPOLLERR)) != 0) keep = read_input(client);
-  if (!keep || client->doomed) return free_client(client);
+  if (!keep || client->disconnected) return free_client(client);
   update_events(client);
 }
 
@@ -291,9 +287,9 @@ static bool may_connect(int connection) {
   return peer.uid == geteuid();
 }
 
-/* While new clients wait, the socket stays readable. Without a pause the loop would try to accept them all the time. */
+/* Pauses, because the socket stays readable while clients wait, and the loop would try to accept them all the time. */
 static void pause_accepting(void) {
-  loop_forget(&listener);
+  loop_pause(&listener);
   accept_again_ms = monotonic_ms() + ACCEPT_PAUSE_MS;
 }
 
@@ -355,29 +351,29 @@ bool server_open(const char *path) {
 }
 
 /* Returns the time at which a client must have accepted data; INT64_MAX = none. */
-static int64_t patience_end(const struct client *client) {
-  if (client->doomed || (client->output_length == 0 && !client->finished)) return INT64_MAX;
+static int64_t stall_deadline(const struct client *client) {
+  if (client->disconnected || (client->output_length == 0 && !client->finished)) return INT64_MAX;
   bool awaited = client->finishing || (client->stream && client->output_length > MAX_STREAM_BACKLOG_BYTES);
-  return awaited ? client->progress_ms + STREAM_PATIENCE_MS : INT64_MAX;
+  return awaited ? client->progress_ms + STREAM_TIMEOUT_MS : INT64_MAX;
 }
 
 int64_t server_next_deadline(void) {
   int64_t nearest = accept_again_ms == 0 ? INT64_MAX : accept_again_ms;
   for (const struct client *client = clients; client != NULL; client = client->next)
-    if (patience_end(client) < nearest) nearest = patience_end(client);
+    if (stall_deadline(client) < nearest) nearest = stall_deadline(client);
   return nearest;
 }
 
 void server_check_deadlines(int64_t now) {
   if (accept_again_ms != 0 && accept_again_ms <= now) {
     accept_again_ms = 0;
-    if (!loop_watch(&listener, EPOLLIN)) pause_accepting();
+    if (!loop_resume(&listener, EPOLLIN)) pause_accepting();
   }
   for (struct client *client = clients; client != NULL; client = client->next) {
-    if (patience_end(client) > now) continue;
+    if (stall_deadline(client) > now) continue;
     note_progress(client);
-    if (patience_end(client) > now) continue;
-    if (client->finishing) doom(client);
+    if (stall_deadline(client) > now) continue;
+    if (client->finishing) disconnect(client);
     else stream_client_stalled(client->number);
   }
 }

@@ -10,14 +10,11 @@
 #define MAX_CLIENTS 64
 /* The maximum number of streams, in addition to other connections. */
 #define MAX_STREAMS 512
-/* With more unread output, the program is slowed down. */
+/* The keeper stops reading a program's output while a client has more unread output than this. */
 #define MAX_STREAM_BACKLOG_BYTES (1024u * 1024u)
-/*
- * The client of a stream is disconnected when it accepts nothing for this long, and others wait or the program has
- * ended.
- */
-#ifndef STREAM_PATIENCE_MS
-#define STREAM_PATIENCE_MS 60000
+/* A client that reads no output for this long is disconnected if other clients wait or the program has ended. */
+#ifndef STREAM_TIMEOUT_MS
+#define STREAM_TIMEOUT_MS 60000
 #endif
 #define MAX_STREAM_FRAME_BYTES (65536u + MESSAGE_HEADER_BYTES)
 /* The pause before new clients are accepted after descriptors or memory were exhausted. */
@@ -32,7 +29,6 @@ void server_close(void);
 int server_listener(void);
 const char *server_path(void);
 bool server_adopt(const char *path, int listener);
-/* Returns the number of streams. */
 int server_streams(void);
 /* Reports whether all answers were read, and no request is waiting. */
 bool server_is_quiet(void);

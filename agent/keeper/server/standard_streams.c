@@ -16,7 +16,7 @@
 /* The number of reads after the end of the program. A pipe holds at most 1 MiB, so everything is read. */
 #define MAX_DRAIN_TURNS 64
 #define HEADER_BYTES (FRAME_HEADER_BYTES + MESSAGE_HEADER_BYTES)
-/* The maximum of waiting input, plus one frame. */
+/* The limit for waiting input, and one frame that may exceed it. */
 #define INPUT_CAPACITY (MAX_WAITING_INPUT_BYTES + MAX_STREAM_FRAME_BYTES)
 
 static void input_ready(struct watch *watch, uint32_t events);
@@ -58,7 +58,7 @@ bool streams_take_terminal(struct standard_streams *streams, struct terminal *te
 static bool watch_outputs(struct standard_streams *streams) {
   for (int index = 0; index < 2; index++) {
     struct watch *watch = &streams->outputs[index].watch;
-    if (watch->descriptor >= 0 && !loop_watch(watch, EPOLLIN)) return false;
+    if (watch->descriptor >= 0 && !loop_resume(watch, EPOLLIN)) return false;
   }
   return true;
 }
@@ -72,15 +72,15 @@ bool streams_begin(struct standard_streams *streams, bool hold) {
 void streams_release(struct standard_streams *streams) {
   if (streams->flow != FLOW_HELD) return;
   streams->flow = FLOW_OPEN;
-  streams_reconsider(streams);
+  streams_update_flow(streams);
   if (streams->flow == FLOW_OPEN) (void)watch_outputs(streams);
 }
 
-void streams_reconsider(struct standard_streams *streams) {
+void streams_update_flow(struct standard_streams *streams) {
   bool behind = attached_backlog(streams) > MAX_STREAM_BACKLOG_BYTES;
   if (behind && streams->flow == FLOW_OPEN) {
     streams->flow = FLOW_SLOWED;
-    for (int index = 0; index < 2; index++) loop_forget(&streams->outputs[index].watch);
+    for (int index = 0; index < 2; index++) loop_pause(&streams->outputs[index].watch);
   } else if (!behind && streams->flow == FLOW_SLOWED) {
     streams->flow = FLOW_OPEN;
     (void)watch_outputs(streams);
@@ -112,10 +112,10 @@ static bool read_output(struct output_source *source) {
 static void output_ready(struct watch *watch, uint32_t events) {
   (void)events;
   struct output_source *source = (struct output_source *)watch;
-  if (read_output(source)) streams_reconsider(source->streams);
+  if (read_output(source)) streams_update_flow(source->streams);
 }
 
-bool streams_take_input(const struct standard_streams *streams) {
+bool streams_accept_input(const struct standard_streams *streams) {
   const struct input_sink *sink = &streams->input;
   if (streams->flow == FLOW_NOT_BEGUN) return false;
   return sink->watch.descriptor < 0 || sink->ending || sink->length < MAX_WAITING_INPUT_BYTES;
@@ -129,9 +129,9 @@ static void close_input(struct input_sink *sink) {
 }
 
 /* The program accepts no more input. */
-static void lose_input(struct input_sink *sink) {
+static void abort_input(struct input_sink *sink) {
   close_input(sink);
-  attached_input_lost(sink->streams);
+  attached_input_closed(sink->streams);
 }
 
 /* Writes as much input as the program accepts now. Returns -1 when it will never accept more. */
@@ -147,14 +147,14 @@ void streams_write_input(struct standard_streams *streams, const uint8_t *bytes,
   if (sink->watch.descriptor < 0 || sink->ending || length == 0) return;
   if (sink->length == 0) {
     ssize_t written = write_some(sink, bytes, length);
-    if (written < 0) return lose_input(sink);
+    if (written < 0) return abort_input(sink);
     bytes += written;
     length -= (size_t)written;
     if (length == 0) return;
-    if (!loop_watch(&sink->watch, EPOLLOUT)) return lose_input(sink);
+    if (!loop_resume(&sink->watch, EPOLLOUT)) return abort_input(sink);
   }
   if (sink->bytes == NULL) sink->bytes = malloc(INPUT_CAPACITY);
-  if (sink->bytes == NULL || length > INPUT_CAPACITY - sink->length) return lose_input(sink);
+  if (sink->bytes == NULL || length > INPUT_CAPACITY - sink->length) return abort_input(sink);
   if (sink->start > 0) memmove(sink->bytes, sink->bytes + sink->start, sink->length);
   sink->start = 0;
   memcpy(sink->bytes + sink->length, bytes, length);
@@ -165,11 +165,11 @@ static void input_ready(struct watch *watch, uint32_t events) {
   (void)events;
   struct input_sink *sink = (struct input_sink *)watch;
   ssize_t written = write_some(sink, sink->bytes + sink->start, sink->length);
-  if (written < 0) return lose_input(sink);
+  if (written < 0) return abort_input(sink);
   sink->start += (size_t)written;
   sink->length -= (size_t)written;
   if (sink->length == 0) {
-    loop_forget(&sink->watch);
+    loop_pause(&sink->watch);
     free(sink->bytes);
     sink->bytes = NULL;
     sink->start = 0;
@@ -275,8 +275,8 @@ bool streams_read_state(struct standard_streams *streams, const struct field *fi
 
 bool streams_resume(struct standard_streams *streams) {
   struct input_sink *sink = &streams->input;
-  /* The slow client is gone. */
+  /* The takeover has disconnected the slow client. */
   if (streams->flow == FLOW_SLOWED) streams->flow = FLOW_OPEN;
   if (streams->flow == FLOW_OPEN && !watch_outputs(streams)) return false;
-  return sink->length == 0 || loop_watch(&sink->watch, EPOLLOUT);
+  return sink->length == 0 || loop_resume(&sink->watch, EPOLLOUT);
 }

@@ -12,7 +12,7 @@
 #include "server/log_record.h"
 #include "server/loop.h"
 
-/* The limit for waiting input. Above it no more frames are read, so it can be exceeded by one frame. */
+/* The keeper reads no more input from clients above this limit. One frame can exceed it. */
 #define MAX_WAITING_INPUT_BYTES 65536u
 /* The longest time for which output is held back until a client attaches. */
 #ifndef MAX_HOLD_MS
@@ -34,7 +34,7 @@ struct input_sink {
   uint8_t *bytes;
   size_t start;
   size_t length;
-  /* True when it is closed after the waiting input was written. */
+  /* True when the input must be closed after the waiting bytes were written. */
   bool ending;
 };
 
@@ -50,26 +50,26 @@ struct standard_streams {
   enum flow flow;
   int64_t held_until_ms;
   bool is_terminal;
-  /* True when input ends with the first stream that sends some. */
+  /* True when the program's input ends with the input of the first client that can send input. */
   bool input_once;
+  /* True after this client has attached. */
   bool input_claimed;
   /* Called when a client has disconnected; NULL = never. */
   void (*client_lost)(struct standard_streams *streams);
 };
 
-/* Initializes the struct without open streams. */
 void streams_init(struct standard_streams *streams, struct log_file *log);
 /* Takes ownership of the pipes of a child. */
 void streams_take_pipes(struct standard_streams *streams, const struct spawned *spawned);
-/* Takes ownership of a terminal, which accepts input if `input`. Returns false with errno. */
+/* Takes ownership of a terminal. If `input` is true, clients can send input. Returns false with errno. */
 bool streams_take_terminal(struct standard_streams *streams, struct terminal *terminal, bool input);
 /* Called when the program runs. Starts reading its output, or holds it back. */
 bool streams_begin(struct standard_streams *streams, bool hold);
 void streams_release(struct standard_streams *streams);
 /* Called when a client has read data or disconnected. Continues reading when no client is behind. */
-void streams_reconsider(struct standard_streams *streams);
+void streams_update_flow(struct standard_streams *streams);
 
-bool streams_take_input(const struct standard_streams *streams);
+bool streams_accept_input(const struct standard_streams *streams);
 void streams_write_input(struct standard_streams *streams, const uint8_t *bytes, size_t length);
 /* Does nothing for a terminal, whose input has no end. */
 void streams_end_input(struct standard_streams *streams);

@@ -22,7 +22,7 @@
 #include "server/server.h"
 
 #define EXEC_FAILED_EXIT 126
-#define REPLACED "the keeper was replaced by a new version"
+#define REPLACED_REASON "the keeper was replaced by a new version"
 
 static struct {
   /* The PID of the new program while it checks whether it supports this state; 0 = none. */
@@ -55,7 +55,7 @@ static void refuse(int error, const char *text) {
   answer_error(reply, ERROR_SYSTEM, error, text);
 }
 
-struct under_way {
+struct activity {
   int starts;
   /* Pauses, removals, and containers that are ending. */
   int changes;
@@ -63,10 +63,10 @@ struct under_way {
   int execs;
 };
 
-static struct under_way count_under_way(void) {
-  struct under_way count = {.starts = execution_awaited(&stream_exec),
+static struct activity count_activity(void) {
+  struct activity count = {.starts = execution_count_pending(&stream_exec),
                              .streams = server_streams(),
-                             .execs = execution_awaited(&captured_exec)};
+                             .execs = execution_count_pending(&captured_exec)};
   for (const struct container *container = container_first(); container != NULL; container = container->next) {
     if (container->phase == CONTAINER_STARTING || container->phase == CONTAINER_UNDOING) count.starts++;
     else if (container->phase != CONTAINER_RUNNING && container->phase != CONTAINER_EXITED) count.changes++;
@@ -75,9 +75,9 @@ static struct under_way count_under_way(void) {
   return count;
 }
 
-/* Returns true when the takeover must wait, after an answer with the reasons. */
+/* Reports whether the takeover must wait. If so, the client gets an answer with the reasons. */
 static bool is_busy(struct reply_address reply) {
-  struct under_way count = count_under_way();
+  struct activity count = count_activity();
   if (count.starts + count.changes + count.streams + count.execs == 0) return false;
   char text[200];
   (void)snprintf(text, sizeof text, "in progress: %d starts, %d pauses and removals, %d streams, %d health checks",
@@ -146,8 +146,8 @@ void takeover_request(struct reader reader, struct reply_address reply) {
   if (takeover.checker == 0) run_checker(program);
   if (takeover.checker < 0) return refuse(errno, "cannot start the check by the new program");
   if (force == 0) return;
-  attached_let_go_everyone(REPLACED);
-  captured_exec_give_up_all(REPLACED);
+  detach_all_clients(REPLACED_REASON);
+  captured_exec_cancel_all(REPLACED_REASON);
 }
 
 bool takeover_process_ended(pid_t pid, int status) {
@@ -156,7 +156,8 @@ bool takeover_process_ended(pid_t pid, int status) {
   takeover.ready = WIFEXITED(status) && WEXITSTATUS(status) == CAN_RESUME_EXIT;
   takeover.quiet_deadline_ms = monotonic_ms() + TAKEOVER_QUIET_MS;
   if (WIFEXITED(status) && WEXITSTATUS(status) == EXEC_FAILED_EXIT) refuse(ENOEXEC, "cannot run the new program");
-  else if (!takeover.ready) refuse(EINVAL, "the new program is not a keeper that supports the state of this one");
+  else if (!takeover.ready)
+    refuse(EINVAL, "the new program is not a keeper that supports the state of the running keeper");
   return true;
 }
 
@@ -166,33 +167,33 @@ static bool keep_open(int descriptor, bool keep) {
   return fcntl(descriptor, F_SETFD, keep ? 0 : FD_CLOEXEC) == 0;
 }
 
-static void run_program(int program, const char *socket, const char *state, int resume, int previous) {
-  char resume_text[16], previous_text[16];
-  (void)snprintf(resume_text, sizeof resume_text, "%d", resume);
+static void run_program(int program, const char *socket, const char *folder, int saved_state, int previous) {
+  char state_text[16], previous_text[16];
+  (void)snprintf(state_text, sizeof state_text, "%d", saved_state);
   (void)snprintf(previous_text, sizeof previous_text, "%d", previous);
-  char *arguments[] = {"skep-keeper", "--socket", (char *)socket, "--state", (char *)state, "--resume", resume_text,
+  char *arguments[] = {"skep-keeper", "--socket", (char *)socket, "--state", (char *)folder, "--resume", state_text,
                        previous < 0 ? NULL : "--previous", previous_text, NULL};
   (void)fexecve(program, arguments, environ);
 }
 
 /* Returns only after a failure, with an unchanged state. */
-static void become(void) {
+static void run_new_program(void) {
   struct state_writer state = {0};
   SCOPED_FD previous = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
-  SCOPED_FD resume = previous < 0 ? -1 : write_whole_state(&state);
-  bool ready = resume >= 0 && keep_open(resume, true) && keep_open(previous, true);
+  SCOPED_FD saved_state = previous < 0 ? -1 : write_whole_state(&state);
+  bool ready = saved_state >= 0 && keep_open(saved_state, true) && keep_open(previous, true);
   for (size_t index = 0; index < state.count; index++) ready = ready && keep_open(state.descriptors[index], true);
-  if (ready) run_program(takeover.program, server_path(), state_folder(), resume, previous);
+  if (ready) run_program(takeover.program, server_path(), state_folder(), saved_state, previous);
   int error = errno;
   for (size_t index = 0; index < state.count; index++) (void)keep_open(state.descriptors[index], false);
   free_state(&state);
-  refuse(error, "running the new program failed");
+  refuse(error, "cannot save the state for the new program, or run it");
 }
 
-void takeover_go_on(int64_t now) {
+void takeover_continue(int64_t now) {
   if (!takeover.ready) return;
   if (is_busy(takeover.reply)) return forget();
-  if (server_is_quiet() || now >= takeover.quiet_deadline_ms) become();
+  if (server_is_quiet() || now >= takeover.quiet_deadline_ms) run_new_program();
 }
 
 int can_resume(const char *format) {
@@ -201,6 +202,6 @@ int can_resume(const char *format) {
   return strcmp(format, own) == 0 ? CAN_RESUME_EXIT : 1;
 }
 
-void takeover_go_back(int previous, const char *socket, const char *state, int resume) {
-  if (previous >= 0) run_program(previous, socket, state, resume, -1);
+void takeover_revert(int previous, const char *socket, const char *folder, int saved_state) {
+  if (previous >= 0) run_program(previous, socket, folder, saved_state, -1);
 }

@@ -14,24 +14,21 @@
 #define TAKEOVER_CHECK_SECONDS 10
 /* The time for pending requests to finish before the takeover. */
 #define TAKEOVER_QUIET_MS 1000
-/* The size limit of the program. */
 #define MAX_PROGRAM_BYTES (64 * 1024 * 1024)
 
 /* Returns a hash of the running program; empty when it cannot be read. */
 const char *keeper_build(void);
 
-/*
- * Handles a takeover request. There is an answer only after a failure, because the new program starts without clients.
- */
+/* There is an answer only after a failure, because the new program starts without clients. */
 void takeover_request(struct reader reader, struct reply_address reply);
 bool takeover_process_ended(pid_t pid, int status);
 int64_t takeover_next_deadline(void);
 /* Must be called when nothing else is being handled. Does not return after a successful takeover. */
-void takeover_go_on(int64_t now);
+void takeover_continue(int64_t now);
 
 /* Implements `--can-resume FORMAT`. Returns its exit code. */
 int can_resume(const char *format);
-/* Returns to the previous program after a failed takeover. Returns only if that fails too. */
-void takeover_go_back(int previous, const char *socket, const char *state, int resume);
+/* Runs the previous program again after a failed takeover. Returns only if this fails too. */
+void takeover_revert(int previous, const char *socket, const char *folder, int saved_state);
 
 #endif

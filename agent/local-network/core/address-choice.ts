@@ -31,6 +31,7 @@ export interface ChosenAddress {
   readonly address6?: string;
 }
 
+/** Returns the gateway, by default the address after the `first` one, and the addresses that the user excluded. */
 function reserved(network: Network, first: number): ReadonlySet<number> {
   const { gateway, auxAddresses = {} } = network.spec;
   const named = [...Object.values(auxAddresses), ...(gateway === undefined ? [] : [gateway])];
@@ -60,9 +61,7 @@ function fixedAddress(network: Network, wanted: string, used: ReadonlyMap<string
     throw new SkepError(
       'FAILED_PRECONDITION',
       `the address ${wanted} of network ${name} is in use by container ${holder}`,
-      {
-        help: 'choose another address, or omit it to get a free one',
-      },
+      { help: 'choose another address, or omit it to get a free one' },
     );
   }
   return address;
@@ -79,7 +78,7 @@ function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastGi
   const size = blockLast(range) - range.first + 1;
   const last = parseAddress(lastGiven);
   const start = last !== undefined && blockContains(range, last) ? last + 1 - range.first : 0;
-  // Each address is used, reserved, or one of the two ends, so this many steps find a free one if there is one.
+  // Only used and reserved addresses and both ends of the subnet are skipped, so more steps would find nothing.
   const steps = Math.min(size, used.size + kept.size + 3);
   for (let step = 0; step < steps; step++) {
     const address = range.first + ((start + step) % size);
@@ -89,10 +88,8 @@ function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastGi
   const { name } = network.spec;
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
-    `all addresses of network ${name} are in use: ${used.size} by containers`,
-    {
-      help: 'remove containers, or create a network with a larger subnet',
-    },
+    `network ${name} has no free address in ${network.spec.ipRange ?? network.subnet} (${used.size} used by containers)`,
+    { help: 'remove containers, or create a network with a larger --subnet or --ip-range' },
   );
 }
 
@@ -120,8 +117,8 @@ function fixedAddress6(network: Network, wanted: string, held: readonly HeldAddr
 }
 
 /**
- * Returns the wanted or a free address. Throws INVALID_ARGUMENT for one outside of the network, FAILED_PRECONDITION for
- * one in use, RESOURCE_EXHAUSTED when none is left.
+ * Returns the wanted address, or a free one. Throws INVALID_ARGUMENT for an address outside of the network,
+ * FAILED_PRECONDITION for an address in use, RESOURCE_EXHAUSTED when no address is free.
  */
 export function chooseAddress(
   network: Network,

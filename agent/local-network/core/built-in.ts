@@ -5,7 +5,7 @@ import type { Network, NetworkDriver } from '../../../lib/domain/objects.ts';
 export const BUILT_IN_NAMES = ['bridge', 'host', 'none'] as const;
 export type BuiltInName = (typeof BUILT_IN_NAMES)[number];
 
-/** Fixed IDs, the same on every node: 64 digits like those of other local networks. */
+/** Fixed IDs, the same on every node, with 64 digits like all IDs of local networks. */
 const IDS: Readonly<Record<BuiltInName, string>> = {
   bridge: '0b'.padEnd(64, '0'),
   host: '0c'.padEnd(64, '0'),

@@ -4,8 +4,8 @@ import { SkepError } from '../../../lib/errors.ts';
 import { parseAddress, parseBlock } from '../../../lib/network/ip-address.ts';
 import type { ContainerNetwork } from '../../executor/executor.ts';
 import { macBytes, overlayMac } from '../../network/core/address.ts';
-import type { KernelLink } from '../../network/core/kernel-state.ts';
-import { CONTAINER_LINK, CONTAINER_LINK_INDEX, fingerprint, MAIN_TABLE } from '../../network/core/names.ts';
+import { type KernelLink, PLAIN_ROUTE } from '../../network/core/kernel-state.ts';
+import { CONTAINER_LINK, CONTAINER_LINK_INDEX, fingerprint } from '../../network/core/names.ts';
 import {
   bytesAttribute,
   namespaceAttribute,
@@ -22,11 +22,11 @@ import {
 } from '../../network/netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
 
-/** Of linux/rtnetlink.h. */
+/** Numbers from linux/rtnetlink.h and if_link.h. */
 const RTPROT_BOOT = 3;
 const MODES: Readonly<Record<string, number>> = { private: 1, vepa: 2, bridge: 4, passthru: 8 };
 const MAX_VLAN = 4_094;
-/** Interface indexes of Skep's VLAN devices: above the kernel's and below those of task links. */
+/** Interface indexes of Skep's VLAN devices, between the indexes of the kernel and of task links. */
 const FIRST_VLAN_INDEX = 0x0800_0000;
 const VLAN_INDEX_SPAN = 0x0800_0000;
 
@@ -37,7 +37,7 @@ function vlanIndex(name: string): number {
 
 function createVlan(name: string, parentIndex: number, vlan: number): NetlinkMessage {
   const link = { name, index: vlanIndex(name), kind: 'vlan' };
-  const data = [bytesAttribute(1, u16Bytes(vlan))];
+  const data = [bytesAttribute(1, u16Bytes(vlan))]; // IFLA_VLAN_ID.
   return createDevice(link, [u32Attribute(IFLA.link, parentIndex)], data, [EEXIST]);
 }
 
@@ -49,21 +49,16 @@ function createMacvlan(parentIndex: number, mac: string, mode: number): NetlinkM
     namespaceAttribute(IFLA.namespace),
   ];
   const link = { name: CONTAINER_LINK, index: CONTAINER_LINK_INDEX, kind: 'macvlan' };
-  return createDevice(link, attributes, [u32Attribute(1, mode)]);
+  return createDevice(link, attributes, [u32Attribute(1, mode)]); // IFLA_MACVLAN_MODE.
 }
 
 function defaultRoute(gateway: string): NetlinkMessage {
+  const linkIndex = CONTAINER_LINK_INDEX;
   return replaceRoute({
-    table: MAIN_TABLE,
+    ...PLAIN_ROUTE,
     destination: '0.0.0.0/0',
-    metric: 0,
-    type: 'unicast',
     gateway,
-    linkIndex: CONTAINER_LINK_INDEX,
-    onlink: false,
-    scopeLink: false,
-    source: null,
-    mtu: null,
+    linkIndex,
     protocol: RTPROT_BOOT,
   });
 }
@@ -88,9 +83,7 @@ function parentOf(network: Network, links: readonly KernelLink[]): Parent {
   throw new SkepError(
     'FAILED_PRECONDITION',
     `network ${network.spec.name}: this node has no device ${name}`,
-    {
-      help: 'list the devices with ip link; remove the network and create it with another -o parent=',
-    },
+    { help: 'list the devices with ip link; remove the network and create it with another -o parent=' },
   );
 }
 
@@ -101,7 +94,7 @@ function gatewayOf({ spec, subnet }: Network): string {
   return [...octets.slice(0, 3), String(Number(octets[3] ?? 0) + 1)].join('.');
 }
 
-/** Returns the link of a container in a macvlan network. Throws FAILED_PRECONDITION without the parent device. */
+/** Throws FAILED_PRECONDITION without the parent device. */
 export function macvlanLink(
   network: Network,
   address: string,

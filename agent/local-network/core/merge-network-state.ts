@@ -42,7 +42,7 @@ function overlaps(network: Network, others: readonly NetworkItem[]): boolean {
   );
 }
 
-/** Returns the local networks that overlap a newer swarm network, which stays because all nodes have it. */
+/** Returns the local networks that overlap a swarm network, which has priority because all nodes use it. */
 export function overlappedNetworks(
   networks: readonly Network[],
   networkState: NetworkState,

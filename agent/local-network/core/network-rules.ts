@@ -19,14 +19,12 @@ import {
 } from '../../../lib/network/ip-address.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { requireLabels } from '../../../lib/validation/name.ts';
-import { requireSubnet } from '../../../lib/validation/network-spec.ts';
+import { requireSubnet, requireSubnet6 } from '../../../lib/validation/network-spec.ts';
 import { invalid, quote, requireShortList } from '../../../lib/validation/rule.ts';
 import { subnetsOf } from '../../network/core/usable-networks.ts';
 import { BUILT_IN_NAMES } from './built-in.ts';
 
 export const MAX_LOCAL_NETWORKS = 1_024;
-/** The longest IPv6 prefix: the IPv6 address of a container ends with its IPv4 address. */
-const LONGEST_PREFIX6 = 96;
 const ULA_PREFIX = 64;
 /** Modes of macvlan(8); the first is the default. */
 export const MACVLAN_MODES = ['bridge', 'private', 'vepa', 'passthru'] as const;
@@ -34,7 +32,7 @@ const MACVLAN_OPTIONS = ['parent', 'macvlan_mode'];
 /** At most IFNAMSIZ minus the final zero, without characters that the kernel refuses. */
 const DEVICE_PATTERN = /^[^/\s:]{1,15}$/;
 
-/** Docker's local pools without its default bridge: /16 subnets, then /20. */
+/** Docker's address pools for local networks, without its default bridge: /16 subnets, then /20. */
 const POOLS: readonly { readonly from: string; readonly count: number; readonly prefixLength: number }[] = [
   { from: '172.18.0.0', count: 14, prefixLength: 16 },
   { from: '192.168.0.0', count: 16, prefixLength: 20 },
@@ -56,25 +54,26 @@ export interface NetworkInputs {
 
 interface Taken {
   readonly block: AddressBlock;
-  readonly what: string;
+  /** The network or route, for messages. */
+  readonly owner: string;
 }
 
 function takenBlocks({ own, cluster, hostRoutes }: NetworkInputs): readonly Taken[] {
   const all = [
     ...own.flatMap((network) =>
-      subnetsOf(network).map((text) => ({ text, what: `network ${network.spec.name}` })),
+      subnetsOf(network).map((text) => ({ text, owner: `network ${network.spec.name}` })),
     ),
     ...cluster.flatMap((network) =>
-      subnetsOf(network).map((text) => ({ text, what: `network ${network.name} of the swarm` })),
+      subnetsOf(network).map((text) => ({ text, owner: `network ${network.name} of the swarm` })),
     ),
     ...hostRoutes.map(({ destination, link }) => ({
       text: destination,
-      what: `a route of the node on ${link}`,
+      owner: `a route of the node on ${link}`,
     })),
   ];
-  return all.flatMap(({ text, what }) => {
+  return all.flatMap(({ text, owner }) => {
     const block = parseBlock(text);
-    return block === undefined ? [] : [{ block, what: `${what} (${text})` }];
+    return block === undefined ? [] : [{ block, owner: `${owner} (${text})` }];
   });
 }
 
@@ -109,26 +108,24 @@ function freeSubnet(subject: string, taken: readonly Taken[]): string {
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
     `${subject}: all ${pools} subnets of the node's pools are in use`,
-    {
-      help: 'set a subnet with --subnet, or remove networks with skep network prune',
-    },
+    { help: 'set a subnet with --subnet, or remove networks with skep network prune' },
   );
 }
 
 /** Throws unless all addresses of the specification are in the subnet. */
 function requireInside(subject: string, block: AddressBlock, spec: NetworkSpec): void {
   const { gateway, ipRange, auxAddresses = {} } = spec;
-  const named: (readonly [string, string])[] = Object.entries(auxAddresses).map(
-    ([name, address]) => [`the auxiliary address ${name}`, address] as const,
-  );
-  if (gateway !== undefined) named.push(['the gateway', gateway]);
-  for (const [what, text] of named) {
+  const requireAddressInside = (label: string, text: string): void => {
     const address = parseAddress(text);
-    if (address === undefined) throw invalid(subject, `${what} ${quote(text)} is not an IPv4 address`);
+    if (address === undefined) throw invalid(subject, `${label} ${quote(text)} is not an IPv4 address`);
     if (!blockContains(block, address)) {
-      throw invalid(subject, `${what} ${text} is outside of the subnet ${formatBlock(block)}`);
+      throw invalid(subject, `${label} ${text} is outside of the subnet ${formatBlock(block)}`);
     }
+  };
+  for (const [name, address] of Object.entries(auxAddresses)) {
+    requireAddressInside(`the auxiliary address ${name}`, address);
   }
+  if (gateway !== undefined) requireAddressInside('the gateway', gateway);
   if (ipRange === undefined) return;
   const range = parseBlock(ipRange);
   if (range === undefined)
@@ -139,34 +136,27 @@ function requireInside(subject: string, block: AddressBlock, spec: NetworkSpec):
 }
 
 function subnet4(subject: string, spec: NetworkSpec, inputs: NetworkInputs): string {
-  const taken = takenBlocks(inputs);
   if (spec.subnet === undefined) {
-    for (const [flag, value] of [
-      ['gateway', spec.gateway],
-      ['ip-range', spec.ipRange],
-    ] as const) {
-      if (value !== undefined) throw invalid(subject, `--${flag} needs a --subnet`);
-    }
-    return freeSubnet(subject, taken);
+    if (spec.gateway !== undefined) throw invalid(subject, '--gateway needs a --subnet');
+    if (spec.ipRange !== undefined) throw invalid(subject, '--ip-range needs a --subnet');
+    return freeSubnet(subject, takenBlocks(inputs));
   }
   const block = requireSubnet(subject, spec.subnet);
   requireInside(subject, block, spec);
   // A macvlan network is part of the parent's network, so the node's route to it is no conflict.
-  const rivals = spec.driver === 'macvlan' ? takenBlocks({ ...inputs, hostRoutes: [] }) : taken;
-  const rival = rivals.find((other) => blocksOverlap(other.block, block));
-  if (rival !== undefined) {
+  const taken = takenBlocks(spec.driver === 'macvlan' ? { ...inputs, hostRoutes: [] } : inputs);
+  const overlapped = taken.find((other) => blocksOverlap(other.block, block));
+  if (overlapped !== undefined) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `${subject}: the subnet ${spec.subnet} overlaps ${rival.what}`,
-      {
-        help: 'choose another subnet, or omit it to get a free one',
-      },
+      `${subject}: the subnet ${spec.subnet} overlaps ${overlapped.owner}`,
+      { help: 'choose another subnet, or omit it to get a free one' },
     );
   }
   return spec.subnet;
 }
 
-/** Returns a unique local IPv6 block (RFC 4193); the ID is random enough for it. */
+/** Returns a unique local IPv6 block (RFC 4193), with the random digits of the network's ID. */
 function uniqueLocalBlock(id: string): string {
   const digits = id.slice(0, 14).padEnd(14, '0');
   const groups = [`fd${digits.slice(0, 2)}`, digits.slice(2, 6), digits.slice(6, 10), digits.slice(10, 14)];
@@ -175,23 +165,7 @@ function uniqueLocalBlock(id: string): string {
 
 function subnet6(subject: string, spec: NetworkSpec, id: string, inputs: NetworkInputs): string | undefined {
   if (spec.subnet6 === undefined) return spec.ipv6 === true ? uniqueLocalBlock(id) : undefined;
-  const block = parseBlock6(spec.subnet6);
-  if (block === undefined)
-    throw invalid(subject, `${quote(spec.subnet6)} is not an IPv6 subnet`, 'for example: fd00:1::/64');
-  const [first = ''] = spec.subnet6.split('/');
-  if (parseAddress6(first) !== block.first) {
-    throw invalid(
-      subject,
-      `${quote(spec.subnet6)} has bits after its prefix`,
-      `did you mean ${formatBlock6(block)}?`,
-    );
-  }
-  if (block.prefixLength > LONGEST_PREFIX6 || block.prefixLength < 8) {
-    throw invalid(
-      subject,
-      `an IPv6 subnet must be between /8 and /${LONGEST_PREFIX6}, not ${quote(spec.subnet6)}`,
-    );
-  }
+  const block = requireSubnet6(subject, spec.subnet6);
   const others = [
     ...inputs.own.map((network) => ({ text: network.subnet6, name: network.spec.name })),
     ...inputs.cluster.map((network) => ({ text: network.subnet6, name: network.name })),
@@ -260,7 +234,7 @@ function checkSpec(subject: string, spec: NetworkSpec): void {
 const NOT_IN_NAMES = /[/:\p{Cc}]/u;
 const MAX_NAME_LENGTH = 128;
 
-/** Throws for an invalid name. Like Docker, allows names that DNS does not; these do not resolve. */
+/** Throws for an invalid name. As in Docker, names that are invalid in DNS are allowed, but do not resolve. */
 function requireLocalName(name: string): void {
   if (name.trim() === '') throw invalid('network', 'the name is missing');
   if (name.length > MAX_NAME_LENGTH || name !== name.trim() || NOT_IN_NAMES.test(name)) {
@@ -271,7 +245,7 @@ function requireLocalName(name: string): void {
 
 /**
  * Returns a new local network with its subnets. Throws INVALID_ARGUMENT for invalid options, ALREADY_EXISTS for a used
- * name, FAILED_PRECONDITION for an overlap, RESOURCE_EXHAUSTED without a free subnet.
+ * name, FAILED_PRECONDITION for an overlap, RESOURCE_EXHAUSTED when no subnet is free.
  */
 export function planLocalNetwork(
   spec: NetworkSpec,
@@ -286,9 +260,7 @@ export function planLocalNetwork(
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
       `${subject}: this node has ${MAX_LOCAL_NETWORKS} local networks, the maximum`,
-      {
-        help: 'remove unused networks with skep network prune',
-      },
+      { help: 'remove unused networks with skep network prune' },
     );
   }
   const { id, nowMs } = made;

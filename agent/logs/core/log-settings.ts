@@ -13,16 +13,12 @@ export const DEFAULT_LOG_DRIVER: LogDriver = { name: 'json-file', options: {} };
 export interface LogSettings {
   /** How the keeper stores the output. */
   readonly log: ContainerLog;
-  /** The receiver of forwarded records; null for none. */
   readonly receiver: LogReceiver | null;
   /** The tag with its placeholders. */
   readonly tag: string;
 }
 
-/**
- * Returns a container's log driver: its own, with options of the node if both are the same driver; otherwise the
- * node's.
- */
+/** `own` has priority, with options of the node if both are the same driver. */
 export function effectiveLogDriver(own: LogDriver | undefined, nodeDriver: LogDriver): LogDriver {
   if (own === undefined) return nodeDriver;
   if (own.name !== nodeDriver.name) return own;

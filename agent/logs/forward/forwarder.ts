@@ -6,9 +6,9 @@ import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs } from '../../../lib/time/timing.ts';
 import type { LogReceiver } from '../../../lib/validation/log-driver.ts';
 import { replaceFile } from '../../../platform/files.ts';
-import { closeFiles, type LogRecord, openRow, type RowFile } from '../log-row.ts';
-import { type RowPlace, readBytes } from '../log-search.ts';
-import { createLineReader, type LineReader, type RowBatch, type RowReader } from '../row-reader.ts';
+import { createLineReader, type LineReader, type LogBatch, type LogReader } from '../line-reader.ts';
+import { closeFiles, type LogFile, type LogRecord, openLogFiles } from '../log-files.ts';
+import { type LogPosition, readBytes } from '../log-search.ts';
 import {
   advanced,
   type Cursor,
@@ -21,15 +21,14 @@ import {
   RETRIES,
   SEND_TIMEOUT_MS,
   type SentBatch,
-  surveyed,
+  withExistingFiles,
 } from './core/forward-plan.ts';
 
 /** How often a fully sent log is checked, and progress is saved. */
 const PERIOD_MS = 1_000;
-/** Enough for the time of a record. */
+/** A position in a log is identified by this many bytes before it, which include the time of a record. */
 const MARK_BYTES = 48;
 
-/** A log to forward. */
 export interface LogSource {
   readonly containerId: string;
   readonly path: string;
@@ -80,31 +79,32 @@ async function save(run: Run): Promise<void> {
   const text = JSON.stringify(run.state);
   if (text === run.savedText) return;
   run.savedText = text;
-  await saveState(run.source.path, run.state).catch((thrown: unknown) => {
-    run.log('debug', 'How far a log was sent could not be noted.', { error: describeError(thrown) });
+  // The file is not synced, so after a power failure lines may be sent twice.
+  await replaceFile(statePath(run.source.path), text, { durably: false }).catch((thrown: unknown) => {
+    run.log('debug', 'Cannot save the progress of log forwarding.', { error: describeError(thrown) });
   });
 }
 
-async function sizesOf(files: readonly RowFile[]): Promise<readonly FileSize[]> {
+async function sizesOf(files: readonly LogFile[]): Promise<readonly FileSize[]> {
   return Promise.all(files.map(async ({ key, handle }) => ({ key, size: (await handle.stat()).size })));
 }
 
-async function isAtMark(file: RowFile | undefined, { offset, mark }: Cursor): Promise<boolean> {
+async function isAtMark(file: LogFile | undefined, { offset, mark }: Cursor): Promise<boolean> {
   if (file === undefined) return false;
   const bytes = await readBytes(file.handle, Math.max(0, offset - mark.length), offset);
   return bytes.toString('latin1') === mark;
 }
 
 /** Returns the position to continue from, and counts missing data. */
-async function survey(run: Run, row: readonly RowFile[]): Promise<RowPlace> {
+async function findStart(run: Run, files: readonly LogFile[]): Promise<LogPosition> {
   const { cursor } = run.state;
-  const index = row.findIndex(({ key }) => key === cursor?.file);
-  const holds = cursor !== null && (await isAtMark(row[index], cursor));
-  run.state = surveyed(run.state, await sizesOf(row), holds);
-  return holds ? { index, offset: cursor.offset } : { index: 0, offset: 0 };
+  const index = files.findIndex(({ key }) => key === cursor?.file);
+  const isValid = cursor !== null && (await isAtMark(files[index], cursor));
+  run.state = withExistingFiles(run.state, await sizesOf(files), isValid);
+  return isValid ? { index, offset: cursor.offset } : { index: 0, offset: 0 };
 }
 
-function note(run: Run, text: string): LogRecord {
+function noticeRecord(run: Run, text: string): LogRecord {
   const timestampMs = run.clock.nowMs();
   return { stream: 'stderr', timestampMs, time: new Date(timestampMs).toISOString(), text };
 }
@@ -121,7 +121,7 @@ async function sendRecords(
 }
 
 /** Tells the receiver and the node's own log that lines are missing. */
-async function sayLost(run: Run, connection: ReceiverConnection): Promise<void> {
+async function reportLoss(run: Run, connection: ReceiverConnection): Promise<void> {
   const { lostBytes } = run.state;
   const { containerId, receiver } = run.source;
   run.log('warn', 'Rotation removed lines of a log before they could be forwarded.', {
@@ -131,19 +131,19 @@ async function sayLost(run: Run, connection: ReceiverConnection): Promise<void> 
   });
   const amount = lostBytes > 0 ? ` (at least ${lostBytes} bytes)` : '';
   const text = `skep: lines of this log were removed by rotation before they could be sent${amount}\n`;
-  await sendRecords(run, connection, [note(run, text)]);
+  await sendRecords(run, connection, [noticeRecord(run, text)]);
   run.state = { ...run.state, lostBytes: 0 };
 }
 
-function cursorBehind(batch: RowBatch, reader: RowReader): Cursor {
+function cursorAfter(batch: LogBatch, reader: LogReader): Cursor {
   const mark = Buffer.from(batch.lastLine.subarray(-MARK_BYTES)).toString('latin1');
   return { ...reader.position(), mark };
 }
 
 /** Marks batches as received, and saves the progress from time to time. */
-async function settle(
+async function confirmReceived(
   run: Run,
-  reader: RowReader,
+  reader: LogReader,
   sent: readonly SentBatch[],
 ): Promise<readonly SentBatch[]> {
   const nowMs = run.clock.nowMs();
@@ -151,24 +151,24 @@ async function settle(
   if (cursor !== null) {
     run.state = advanced(run.state, cursor);
     run.retryMs = 0;
-    // Only now, because a receiver may accept a connection and nothing else.
+    // An open connection is not enough: a receiver may accept it and then read nothing.
     run.isDown = false;
   }
   if (nowMs - run.savedAtMs >= PERIOD_MS) {
-    const known = await sizesOf(reader.files());
-    const older = run.state.files.filter(({ key }) => !known.some((file) => file.key === key));
-    run.state = { ...run.state, files: [...older, ...known] };
+    const current = await sizesOf(reader.files());
+    const older = run.state.files.filter(({ key }) => !current.some((file) => file.key === key));
+    run.state = { ...run.state, files: [...older, ...current] };
     await save(run);
   }
   return open;
 }
 
-function mustEnd(run: Run): boolean {
+function isOverdue(run: Run): boolean {
   return run.stopAtMs !== null && run.clock.nowMs() >= run.stopAtMs;
 }
 
-/** Sends lines that have no end. */
-async function sendRest(
+/** Sends lines that do not end with a line feed. */
+async function sendUnfinished(
   run: Run,
   reader: LineReader,
   connection: ReceiverConnection,
@@ -183,35 +183,35 @@ async function sendRest(
 /** Sends over one connection. Resolves when everything was sent, and rejects when the connection is lost. */
 async function sendAll(run: Run, reader: LineReader, connection: ReceiverConnection): Promise<void> {
   let sent: readonly SentBatch[] = [];
-  if (run.state.lostBytes > 0) await sayLost(run, connection);
-  while (!mustEnd(run)) {
+  if (run.state.lostBytes > 0) await reportLoss(run, connection);
+  while (!isOverdue(run)) {
     const failure = connection.failure();
     if (failure !== null) throw failure;
-    sent = await settle(run, reader, sent);
+    sent = await confirmReceived(run, reader, sent);
     const live = run.source.isLive();
     const batch = await reader.read();
     if (batch !== null) {
       await sendRecords(run, connection, batch.records);
-      sent = [...sent, { end: cursorBehind(batch, reader), sentAtMs: run.clock.nowMs() }];
+      sent = [...sent, { end: cursorAfter(batch, reader), sentAtMs: run.clock.nowMs() }];
       continue;
     }
-    const { grew, lost } = await reader.look();
+    const { grew, lost } = await reader.check();
     if (lost) {
       await sendRecords(run, connection, reader.end());
-      await sayLost(run, connection);
+      await reportLoss(run, connection);
     }
     if (grew) continue;
-    // The next agent sends the whole line.
-    if (!live) sent = await sendRest(run, reader, connection, sent);
+    // While the container runs, the rest of an unfinished line may still come.
+    if (!live) sent = await sendUnfinished(run, reader, connection, sent);
     if (run.stopAtMs !== null || (!live && sent.length === 0)) return;
     await pause(run, PERIOD_MS);
   }
 }
 
-function sayDown(run: Run, thrown: unknown): void {
+function reportOutage(run: Run, thrown: unknown): void {
   if (run.isDown) return;
   run.isDown = true;
-  run.log('warn', 'Logs cannot be forwarded; they wait in their files until they can.', {
+  run.log('warn', 'Cannot forward a log; its lines are sent when the receiver is available again.', {
     containerId: run.source.containerId,
     receiver: receiverName(run.source.receiver),
     error: describeError(thrown),
@@ -219,36 +219,36 @@ function sayDown(run: Run, thrown: unknown): void {
 }
 
 /** Runs one connection. Returns true when everything is done. */
-async function session(run: Run, row: readonly RowFile[]): Promise<boolean> {
+async function session(run: Run, files: readonly LogFile[]): Promise<boolean> {
   let reader: LineReader | null = null;
   try {
-    const place = await survey(run, row);
+    const place = await findStart(run, files);
     run.connection = await connectReceiver(run.source.receiver, run.clock);
-    reader = await createLineReader(run.source.path, row, place);
+    reader = await createLineReader(run.source.path, files, place);
     await sendAll(run, reader, run.connection);
     return true;
   } catch (thrown) {
-    if (run.stopAtMs === null) sayDown(run, thrown);
+    if (run.stopAtMs === null) reportOutage(run, thrown);
     return false;
   } finally {
     run.connection?.close();
     run.connection = null;
-    await (reader === null ? closeFiles(row) : reader.close());
+    await (reader === null ? closeFiles(files) : reader.close());
     await save(run);
   }
 }
 
 async function forward(run: Run): Promise<void> {
-  run.state = await loadState(run.source.path);
+  run.state = parseState(await readFile(statePath(run.source.path), 'utf8').catch(() => ''));
   while (run.stopAtMs === null) {
     const live = run.source.isLive();
-    const row = await openRow(run.source.path);
-    if (row.length === 0) {
+    const files = await openLogFiles(run.source.path);
+    if (files.length === 0) {
       if (!live) return;
       await pause(run, PERIOD_MS);
       continue;
     }
-    if (await session(run, row)) return;
+    if (await session(run, files)) return;
     run.retryMs = nextPauseMs(RETRIES, run.retryMs);
     if (run.stopAtMs === null) await pause(run, run.retryMs);
   }
@@ -272,7 +272,7 @@ export function startForwarder(source: LogSource, dependencies: ForwarderDepende
     wake: () => undefined,
   };
   const done = forward(run).catch((thrown: unknown) => {
-    run.log('warn', 'A log can be forwarded no longer.', {
+    run.log('warn', 'Forwarding of a log has failed.', {
       containerId: source.containerId,
       error: describeError(thrown),
     });
@@ -293,17 +293,6 @@ function statePath(logPath: string): string {
   return `${logPath}.sent`;
 }
 
-/** Reads the progress of an earlier agent; the initial state when there is none. */
-async function loadState(logPath: string): Promise<ForwardState> {
-  const text = await readFile(statePath(logPath), 'utf8').catch(() => null);
-  return text === null ? NOTHING_SENT : parseState(text);
-}
-
-/** Replaces the file atomically, but does not sync it. After a power failure lines may be sent twice. */
-async function saveState(logPath: string, state: ForwardState): Promise<void> {
-  await replaceFile(statePath(logPath), JSON.stringify(state), { durably: false });
-}
-
 const CONNECT_TIMEOUT_MS = 10_000;
 
 interface ReceiverConnection {
@@ -314,8 +303,8 @@ interface ReceiverConnection {
   close(): void;
 }
 
-function unavailable(what: string, cause?: unknown): SkepError {
-  return new SkepError('UNAVAILABLE', what, cause === undefined ? {} : { cause });
+function unavailable(message: string, cause?: unknown): SkepError {
+  return new SkepError('UNAVAILABLE', message, { cause });
 }
 
 /** Returns the receiver in the user's notation. */
@@ -326,8 +315,7 @@ function receiverName(receiver: LogReceiver): string {
   return `${transport.kind}://${transport.host}:${transport.port}`;
 }
 
-/** Returns the result of the action, or rejects after a timeout. */
-async function within<T>(clock: Clock, limitMs: number, what: string, action: Promise<T>): Promise<T> {
+async function withTimeout<T>(clock: Clock, limitMs: number, what: string, action: Promise<T>): Promise<T> {
   let cancel = (): void => undefined;
   const limit = new Promise<never>((_resolve, reject) => {
     cancel = clock.schedule(limitMs, () => reject(unavailable(`${what} within ${limitMs} ms`)));
@@ -342,8 +330,8 @@ async function within<T>(clock: Clock, limitMs: number, what: string, action: Pr
 function streamTo(name: string, socket: Socket, clock: Clock): ReceiverConnection {
   let failure: SkepError | null = null;
   const lost = `the connection to ${name} was lost`;
-  const fail = (what: string, cause?: unknown): void => {
-    failure ??= unavailable(what, cause);
+  const fail = (message: string, cause?: unknown): void => {
+    failure ??= unavailable(message, cause);
     socket.destroy();
   };
   socket.on('error', (error) => fail(lost, error));
@@ -360,7 +348,7 @@ function streamTo(name: string, socket: Socket, clock: Clock): ReceiverConnectio
           else reject(unavailable(lost, error));
         });
       });
-      await within(clock, SEND_TIMEOUT_MS, `${name} accepts no data`, written);
+      await withTimeout(clock, SEND_TIMEOUT_MS, `${name} accepts no data`, written);
     },
     failure: () => failure,
     close: () => {
@@ -376,7 +364,7 @@ async function openStream(name: string, socket: Socket, clock: Clock): Promise<R
     socket.once('error', (error) => reject(unavailable(`cannot reach ${name}`, error)));
   });
   try {
-    await within(clock, CONNECT_TIMEOUT_MS, `${name} does not answer`, connected);
+    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} does not answer`, connected);
   } catch (thrown) {
     socket.on('error', () => undefined);
     socket.destroy();
@@ -395,7 +383,7 @@ async function openDatagrams(
   const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
   let failure: SkepError | null = null;
   let isClosed = false;
-  // A missing receiver refuses the previous message.
+  // When no program listens at the port, the error arrives after the message was sent.
   socket.on('error', (error) => {
     failure ??= unavailable(`${name} refused a message`, error);
   });
@@ -404,7 +392,7 @@ async function openDatagrams(
       socket.once('error', reject);
       socket.connect(port, host, () => resolve());
     });
-    await within(clock, CONNECT_TIMEOUT_MS, `${name} cannot be found`, connected);
+    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} cannot be found`, connected);
   } catch (thrown) {
     socket.close();
     throw unavailable(`cannot reach ${name}`, ensureError(thrown));
@@ -434,7 +422,7 @@ async function openDatagrams(
   };
 }
 
-/** Connects to a receiver. Rejects with UNAVAILABLE and its name after a failure or timeout. */
+/** Rejects with UNAVAILABLE and the receiver's name after a failure or timeout. */
 function connectReceiver(receiver: LogReceiver, clock: Clock): Promise<ReceiverConnection> {
   const name = receiverName(receiver);
   const transport = receiver.kind === 'tcp' ? receiver : receiver.transport;

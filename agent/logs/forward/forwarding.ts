@@ -2,10 +2,9 @@ import { type Forwarder, type ForwarderDependencies, type LogSource, startForwar
 
 /** How often the wanted logs are compared with the forwarded ones. */
 const COMPARE_PERIOD_MS = 1_000;
-/** The time that a removed log has to send its last lines. */
-const LAST_WORDS_MS = 5_000;
+/** How long the last lines of a removed log may take to be sent. */
+const STOP_GRACE_MS = 5_000;
 
-/** Forwards the logs of a node's containers. */
 export interface LogForwarding {
   /** Adds a function that lists logs, which is called regularly. Returns a function that removes it. */
   addSources(sources: () => readonly LogSource[]): () => void;
@@ -46,7 +45,7 @@ export function createLogForwarding(dependencies: ForwarderDependencies): LogFor
     const wanted = new Map<string, LogSource>();
     for (const provider of providers) for (const source of provider()) wanted.set(source.containerId, source);
     for (const entry of [...entries.values()])
-      if (!wanted.has(entry.source.containerId)) end(entry, LAST_WORDS_MS);
+      if (!wanted.has(entry.source.containerId)) end(entry, STOP_GRACE_MS);
     for (const source of wanted.values()) {
       const entry = entries.get(source.containerId);
       // A restarted container continues its log.

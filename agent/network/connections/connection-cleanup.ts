@@ -27,9 +27,9 @@ const NEARLY_FULL = 0.9;
 export interface ConnectionCleanup {
   /** Adds connections that the next `run` has to end. */
   add(endings: Endings): void;
-  /** Makes the next `run` also look for flows without a task, and check how full the table is. */
-  addAll(): void;
-  /** Ends the connections that were added. A failure is logged, and left to the next `addAll`. */
+  /** Makes the next `run` also end connections without a task, and check how full the table is. */
+  addOrphans(): void;
+  /** Ends the connections that were added. After a failure, the next `addOrphans` finds the rest. */
   run(networkState: NetworkState): Promise<void>;
 }
 
@@ -40,27 +40,27 @@ export function createConnectionCleanup(options: {
 }): ConnectionCleanup {
   const { log } = options;
   let pending: Endings = NO_ENDINGS;
-  let allWanted = false;
+  let orphansWanted = false;
   return {
     add: (endings) => {
       pending = mergeEndings(pending, endings);
     },
-    addAll: () => {
-      allWanted = true;
+    addOrphans: () => {
+      orphansWanted = true;
     },
     run: async (networkState) => {
       const endings = pending;
-      const all = allWanted;
+      const withOrphans = orphansWanted;
       pending = NO_ENDINGS;
-      allWanted = false;
+      orphansWanted = false;
       try {
         await endConnections(options.send, endings, networkState);
-        if (all) {
+        if (withOrphans) {
           await endOrphans(options.send, networkState);
           await warnWhenFull(options);
         }
       } catch (error) {
-        log('warn', 'Connections to tasks that are gone could not be ended; the next compare tries again.', {
+        log('warn', 'Cannot end connections to removed tasks; the next comparison tries again.', {
           error: describeError(error),
         });
       }
@@ -77,8 +77,8 @@ async function endConnections(send: SendNetlink, added: Endings, networkState: N
 }
 
 /**
- * Only UDP flows. A TCP connection to the address of no task ends by itself, because it has no route, and a busy node
- * tracks too many of them for one answer.
+ * Ends only UDP flows. A TCP connection to an address without a task has no route and ends by itself, and a busy node
+ * tracks too many TCP connections for one answer.
  */
 async function endOrphans(send: SendNetlink, networkState: NetworkState): Promise<void> {
   await deleteConnections(send, orphanConnections(await readConnections(send, UDP_FLOWS), networkState));
@@ -90,9 +90,13 @@ async function warnWhenFull(options: {
 }): Promise<void> {
   const [count, max] = await Promise.all([COUNT_SETTING, MAX_SETTING].map(options.settings.read));
   if (count == null || max == null || Number(count) <= Number(max) * NEARLY_FULL) return;
-  options.log('warn', 'The table of tracked connections is nearly full; new ones fail when it is.', {
-    connections: Number(count),
-    max: Number(max),
-    help: `raise ${MAX_SETTING.replaceAll('/', '.')}`,
-  });
+  options.log(
+    'warn',
+    'The table of tracked connections is nearly full. New connections fail when it is full.',
+    {
+      connections: Number(count),
+      max: Number(max),
+      help: `raise ${MAX_SETTING.replaceAll('/', '.')}`,
+    },
+  );
 }

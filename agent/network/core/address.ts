@@ -11,16 +11,13 @@ import {
 } from '../../../lib/network/ip-address.ts';
 import { ROUTER_POOL6 } from './names.ts';
 
-/** Returns the four bytes of an IPv4 address in network order. */
 export function ipv4Bytes(text: string): Uint8Array {
   return bytesOfAddress(requireAddress(text));
 }
 
 /** Returns the MAC address of a router or task on the overlay: `02:53:` and the IPv4 address in hexadecimal. */
 export function overlayMac(address: string): string {
-  return ['02', '53', ...Array.from(ipv4Bytes(address), (byte) => byte.toString(16).padStart(2, '0'))].join(
-    ':',
-  );
+  return `02:53:${formatMac(ipv4Bytes(address))}`;
 }
 
 export function macBytes(mac: string): Uint8Array {
@@ -40,7 +37,7 @@ export const AF_INET6 = 10;
 const ADDRESS_BYTES6 = 16;
 const LINK_LOCAL_FIRST = 0xfe80n << 112n;
 
-/** Returns the address family. The text must be a valid address. */
+/** The text must be a valid address. */
 export function familyOf(text: string): Family {
   return text.includes(':') ? 6 : 4;
 }
@@ -79,12 +76,10 @@ export function formatAddressBytes(bytes: Uint8Array): string | null {
   return formatAddress6(bytes.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n));
 }
 
-/** Returns the block that contains one address. */
 export function hostBlock(address: string): string {
   return `${address}/${familyOf(address) === 4 ? 32 : 128}`;
 }
 
-/** Returns `::/0` or `0.0.0.0/0`. */
 export function defaultBlock(family: Family): string {
   return family === 4 ? '0.0.0.0/0' : '::/0';
 }

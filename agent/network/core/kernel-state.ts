@@ -1,6 +1,7 @@
 import type { Family } from './address.ts';
+import { MAIN_TABLE, ROUTE_PROTOCOL } from './names.ts';
 
-// The kernel's network objects. Addresses are text; those of IPv6 in canonical form (RFC 5952).
+// The kernel's network objects. Addresses are text, and IPv6 addresses have the canonical form (RFC 5952).
 
 export interface KernelVxlan {
   readonly id: number;
@@ -42,11 +43,25 @@ export interface KernelRoute {
   /** Always false in IPv6, where routes have no scope. */
   readonly scopeLink: boolean;
   readonly source: string | null;
-  /** The MTU of the route; null for that of the device. */
+  /** Null when the route has the MTU of its device. */
   readonly mtu: number | null;
   /** The RTPROT number, which tells who created the route. */
   readonly protocol: number;
 }
+
+/** The values that most routes of Skep have. */
+export const PLAIN_ROUTE = {
+  table: MAIN_TABLE,
+  metric: 0,
+  type: 'unicast',
+  gateway: null,
+  linkIndex: null,
+  onlink: false,
+  scopeLink: false,
+  source: null,
+  mtu: null,
+  protocol: ROUTE_PROTOCOL,
+} as const satisfies Partial<KernelRoute>;
 
 export interface KernelNeighbour {
   readonly linkIndex: number;

@@ -31,9 +31,8 @@ export const LOCAL_POOL = '169.254.16.0/20';
  */
 export const CONTAINER_LINK = 'eth0';
 export const CONTAINER_LINK_INDEX = 10_001;
-/** The VXLAN network identifier of the overlay. */
 export const OVERLAY_ID = 0x53_4b;
-/** 1500 minus the 50 bytes of VXLAN over IPv4 (RFC 7348). See path-mtu.ts for other underlying networks. */
+/** 1500 minus the 50 bytes of VXLAN over IPv4 (RFC 7348). See running-network.ts for other underlying networks. */
 export const OVERLAY_MTU = 1450;
 /** The RTPROT number of all routes and rules that Skep creates, by which it recognizes them. */
 export const ROUTE_PROTOCOL = 83;
@@ -56,7 +55,7 @@ const FNV_PRIME = 0x100000001b3n;
 const SIXTY_FOUR_BITS = 0xffffffffffffffffn;
 const NAME_DIGITS = 12;
 const ALPHABET = 36n;
-/** The first interface index of task links: above those that the kernel assigns, and below the sign bit. */
+/** The first interface index of task links. The indexes are above the kernel's own, and below the sign bit. */
 const FIRST_TASK_INDEX = 0x1000_0000;
 const TASK_INDEX_SPAN = 0x3000_0000;
 
@@ -69,10 +68,7 @@ export function fingerprint(text: string): bigint {
   return hash;
 }
 
-/**
- * Returns the name of the node's end of a task's link. It is the same after a restart of the agent, and has at most 15
- * characters (IFNAMSIZ).
- */
+/** The name of the node's end is the same after a restart of the agent, and has at most 15 characters (IFNAMSIZ). */
 export function taskLinkName(taskId: string): string {
   let rest = fingerprint(taskId);
   let digits = '';
@@ -83,10 +79,7 @@ export function taskLinkName(taskId: string): string {
   return TASK_LINK_PREFIX + digits;
 }
 
-/**
- * Returns the MAC address of a task's end of its link. It is derived from the link's name, because the task's addresses
- * may change.
- */
+/** The address is derived from the link's name, because the task's addresses may change. */
 export function taskMac(linkName: string): string {
   const digits = (fingerprint(`mac ${linkName}`) & 0xff_ffff_ffffn).toString(16).padStart(10, '0');
   return `02:${digits.match(/../g)?.join(':')}`;
@@ -97,7 +90,6 @@ export function taskLinkIndex(taskId: string): number {
   return FIRST_TASK_INDEX + Number(fingerprint(`index ${taskId}`) % BigInt(TASK_INDEX_SPAN));
 }
 
-/** Returns the first free index from the preferred one on. */
 export function freeTaskLinkIndex(taskId: string, used: ReadonlySet<number>): number {
   let index = taskLinkIndex(taskId);
   while (used.has(index)) index = FIRST_TASK_INDEX + ((index + 1 - FIRST_TASK_INDEX) % TASK_INDEX_SPAN);

@@ -14,13 +14,13 @@ import {
   routerAddress6,
   routerLinkLocal,
 } from './address.ts';
-import type {
-  KernelAddress,
-  KernelForwarding,
-  KernelLink,
-  KernelNeighbour,
-  KernelRoute,
-  KernelRule,
+import {
+  type KernelAddress,
+  type KernelLink,
+  type KernelRoute,
+  type KernelRule,
+  type KernelState,
+  PLAIN_ROUTE,
 } from './kernel-state.ts';
 import {
   GATEWAY_ADDRESS,
@@ -41,7 +41,6 @@ import { subnetsOf, usableNetworks } from './usable-networks.ts';
 
 const LOOPBACK_INDEX = 1;
 
-/** Facts about this node. */
 export interface NodeFacts {
   readonly nodeId: string;
   /** The address to which peers send this node's overlay traffic. */
@@ -51,7 +50,6 @@ export interface NodeFacts {
   readonly tcpPorts?: readonly number[];
 }
 
-/** An address of a task, and the name of the task's link. */
 export interface TaskAddress {
   readonly linkName: string;
   readonly address: string;
@@ -60,14 +58,9 @@ export interface TaskAddress {
 }
 
 /** The network objects that the kernel of one node should have for a network state. */
-export interface NodePlan {
+export interface NodePlan extends Omit<KernelState, 'links'> {
   /** Null while the node has no router address, and is not part of the overlay yet. */
   readonly overlay: KernelLink | null;
-  readonly addresses: readonly KernelAddress[];
-  readonly routes: readonly KernelRoute[];
-  readonly neighbours: readonly KernelNeighbour[];
-  readonly forwarding: readonly KernelForwarding[];
-  readonly rules: readonly KernelRule[];
   /** The IPv4 and IPv6 addresses of this node's tasks. Each gets a route when its link exists. */
   readonly taskAddresses: readonly TaskAddress[];
 }
@@ -83,21 +76,16 @@ export const EMPTY_PLAN: NodePlan = {
   taskAddresses: [],
 };
 
-/** Returns the router address of a node; null when it has none yet. */
 export function routerAddress(networkState: NetworkState, nodeId: string): string | null {
   const own = networkState.peers.find((peer) => peer.id === nodeId);
   return own === undefined || parseAddress(own.routerAddress) === undefined ? null : own.routerAddress;
 }
 
-/**
- * Returns the mark of connections that came in through a peer. It is also the number of the routing table that sends
- * the answers back to that peer.
- */
+/** The mark is also the number of the routing table that sends the answers back to the peer. */
 export function peerMark(peerRouterAddress: string): number {
   return requireAddress(peerRouterAddress);
 }
 
-/** Reports whether any network has IPv6 addresses. */
 export function usesIpv6(networkState: NetworkState): boolean {
   return networkState.networks.some(({ subnet6 }) => subnet6 !== undefined);
 }
@@ -123,7 +111,7 @@ export function planRules(
   return families.flatMap((family) => peerRules(usablePeers(networkState, facts), family));
 }
 
-/** Returns the plan for a network state. `ipv6` is false when the kernel does not support IPv6. */
+/** `ipv6` is false when the kernel does not support IPv6. */
 export function planNode(
   networkState: NetworkState,
   facts: NodeFacts,
@@ -156,14 +144,14 @@ export function planNode(
       ...(has6 && network.subnet6 !== undefined ? [network.subnet6] : []),
     ])
     .map(prohibitingRoute);
-  const own = routerAddress(networkState, facts.nodeId);
-  if (own === null) return { ...EMPTY_PLAN, addresses: gateways, routes: prohibiting, taskAddresses };
+  const ownRouter = routerAddress(networkState, facts.nodeId);
+  if (ownRouter === null) return { ...EMPTY_PLAN, addresses: gateways, routes: prohibiting, taskAddresses };
 
   const peers = usablePeers(networkState, facts);
   const families: readonly Family[] = has6 ? [4, 6] : [4];
   return {
-    overlay: overlayLink(own, facts, mtu),
-    addresses: [...gateways, ...families.map((family) => overlayAddress(own, family))],
+    overlay: overlayLink(ownRouter, facts, mtu),
+    addresses: [...gateways, ...families.map((family) => overlayAddress(ownRouter, family))],
     routes: [
       ...prohibiting,
       ...(has6 ? [loopbackRoute6(OVERLAY_LINK_INDEX)] : []),
@@ -196,7 +184,6 @@ function addressesOf(has6: boolean): (attachment: TaskAttachment) => readonly st
   };
 }
 
-/** Returns the address of a peer's router as the next hop of a route. */
 function nextHop(router: string, family: Family): string {
   return family === 4 ? router : routerLinkLocal(router);
 }
@@ -207,11 +194,11 @@ function overlayAddress(router: string, family: Family): KernelAddress {
     : { linkIndex: OVERLAY_LINK_INDEX, address: routerAddress6(router), prefixLength: 128 };
 }
 
-function overlayLink(own: string, facts: NodeFacts, mtu: number): KernelLink {
+function overlayLink(ownRouter: string, facts: NodeFacts, mtu: number): KernelLink {
   return {
     index: OVERLAY_LINK_INDEX,
     name: OVERLAY_LINK,
-    mac: overlayMac(own),
+    mac: overlayMac(ownRouter),
     mtu,
     up: true,
     vxlan: { id: OVERLAY_ID, local: facts.dataPathAddress, port: facts.dataPathPort, learning: false },
@@ -220,39 +207,23 @@ function overlayLink(own: string, facts: NodeFacts, mtu: number): KernelLink {
 
 /**
  * Packets to an overlay address without a task must not leave through the node's default route. The route type is
- * `prohibit`, because TCP gives up immediately only for that one (RFC 1122, 4.2.3.9).
+ * `prohibit`, because TCP gives up immediately only for this type (RFC 1122, 4.2.3.9).
  */
 function prohibitingRoute(subnet: string): KernelRoute {
-  return {
-    table: MAIN_TABLE,
-    destination: subnet,
-    metric: PROHIBIT_METRIC,
-    type: 'prohibit',
-    gateway: null,
-    linkIndex: null,
-    onlink: false,
-    scopeLink: false,
-    source: null,
-    mtu: null,
-    protocol: ROUTE_PROTOCOL,
-  };
+  return { ...PLAIN_ROUTE, destination: subnet, metric: PROHIBIT_METRIC, type: 'prohibit' };
 }
 
 function overlayRoute(table: number, destination: string, router: string): KernelRoute {
   const family = familyOf(destination);
   return {
+    ...PLAIN_ROUTE,
     table,
     destination,
     metric: family === 4 ? 0 : ROUTE_METRIC6,
-    type: 'unicast',
     gateway: nextHop(router, family),
     linkIndex: OVERLAY_LINK_INDEX,
     // The kernel knows that a link-local next hop is on the link.
     onlink: family === 4,
-    scopeLink: false,
-    source: null,
-    mtu: null,
-    protocol: ROUTE_PROTOCOL,
   };
 }
 
@@ -283,7 +254,7 @@ function backendRoutes(
   for (const backend of networkState.backends) {
     const router = routers.get(backend.nodeId);
     if (backend.nodeId === nodeId || router === undefined) continue;
-    // Encrypted networks have their own routes, or none.
+    // The routes of encrypted networks are separate.
     const attachments = backend.attachments.filter(
       ({ networkId }) => !local.has(networkId) && !encrypted.has(networkId),
     );

@@ -69,7 +69,6 @@ export function reconcile(plan: NodePlan, actual: KernelState): Changes {
       .filter((link) => link.lacksAddressing && isOwnLink(link))
       .map(({ index, name }) => setLinkAddressing(index, name)),
   );
-  const overlayKept = plan.overlay !== null;
   const taskLinks = new Set(before.links.filter(isTaskLink).map((link) => link.index));
   reconcileAddresses(plan, before, taskLinks, { additions, removals });
   const neighbours = difference(
@@ -91,7 +90,7 @@ export function reconcile(plan: NodePlan, actual: KernelState): Changes {
   const routes = difference(
     [...plan.routes, ...taskRoutes(plan, before)],
     before.routes.filter((route) => route.protocol === ROUTE_PROTOCOL),
-    routeKey,
+    (route) => `${route.table} ${route.destination} ${route.metric}`,
     routeContent,
   );
   const rules = difference(
@@ -105,7 +104,7 @@ export function reconcile(plan: NodePlan, actual: KernelState): Changes {
     ...rules.surplus.map(deleteRule),
     ...routes.surplus.filter((route) => !isTaskRoute(route, before.links)).map(deleteRoute),
   );
-  if (overlayKept) {
+  if (plan.overlay !== null) {
     // Neighbours on a task's link are removed with the link, or when the task leaves the network.
     const unknown = neighbours.surplus.filter(({ linkIndex }) => !taskLinks.has(linkIndex));
     removals.push(...unknown.map(deleteNeighbour), ...forwarding.surplus.map(deleteForwarding));
@@ -116,16 +115,8 @@ export function reconcile(plan: NodePlan, actual: KernelState): Changes {
 /** Returns the state of the kernel after a plan was applied, so that it need not be read for the next comparison. */
 export function stateOfPlan(plan: NodePlan, links: readonly KernelLink[]): KernelState {
   const others = links.filter((link) => link.name !== OVERLAY_LINK);
-  const state = {
-    links: (plan.overlay === null ? others : [...others, plan.overlay]).map((link) =>
-      isTaskLink(link) ? { ...link, up: true } : link,
-    ),
-    addresses: plan.addresses,
-    routes: plan.routes,
-    neighbours: plan.neighbours,
-    forwarding: plan.forwarding,
-    rules: plan.rules,
-  };
+  const planned = plan.overlay === null ? others : [...others, plan.overlay];
+  const state = { ...plan, links: planned.map((link) => (isTaskLink(link) ? { ...link, up: true } : link)) };
   return {
     ...state,
     addresses: [...plan.addresses, ...taskGateways(plan, state)],
@@ -134,9 +125,7 @@ export function stateOfPlan(plan: NodePlan, links: readonly KernelLink[]): Kerne
   };
 }
 
-/**
- * Returns messages that delete everything of Skep: rules, routes, addresses, the overlay's device and all task links.
- */
+/** Removes only Skep's objects, including the links of all tasks. */
 export function removeEverything(actual: KernelState): readonly NetlinkMessage[] {
   const ours = actual.links.filter((link) => link.name === OVERLAY_LINK || isTaskLink(link));
   return [
@@ -152,15 +141,12 @@ export function isTaskLink(link: KernelLink): boolean {
   return link.name.startsWith(TASK_LINK_PREFIX);
 }
 
-/** Reports whether Skep created the device. Packets may arrive through any of these. */
+/** Reports whether Skep created the device. Packets of tasks may arrive through any such device. */
 function isOwnLink(link: KernelLink): boolean {
   return link.name === OVERLAY_LINK || link.name.startsWith(ENCRYPTED_LINK_PREFIX) || isTaskLink(link);
 }
 
-/**
- * Adds the changes for the overlay's device, and returns the state after them. A recreated device has no addresses,
- * routes or neighbours.
- */
+/** Returns the state after the changes. A recreated device has no addresses, routes or neighbours. */
 function reconcileOverlay(
   wanted: KernelLink | null,
   actual: KernelState,
@@ -190,10 +176,7 @@ function reconcileOverlay(
   return found === undefined ? actual : withoutLink(actual, found.index);
 }
 
-/**
- * Returns the state after a device was set up again. The kernel removed its routes when it went down, so they are
- * missing in the state and will be added.
- */
+/** The kernel removed the device's routes when it went down, so they are missing in the state and will be added. */
 function afterDown(state: KernelState, link: KernelLink): KernelState {
   return { ...state, links: state.links.map((other) => (other === link ? { ...link, up: true } : other)) };
 }
@@ -256,7 +239,6 @@ function isGateway({ linkIndex, address }: KernelAddress): boolean {
   return linkIndex === LOOPBACK_INDEX && GATEWAYS.has(address);
 }
 
-/** Returns the addresses of this node's tasks whose links exist and are up. */
 function linkedAddresses(
   plan: NodePlan,
   state: KernelState,
@@ -274,7 +256,6 @@ function taskGateways(plan: NodePlan, state: KernelState): readonly KernelAddres
   return [...new Set(with6.map(({ link }) => link.index))].map(linkGateway6);
 }
 
-/** Returns the neighbour entries for this node's tasks. */
 function taskNeighbours(plan: NodePlan, state: KernelState): readonly KernelNeighbour[] {
   return linkedAddresses(plan, state).map(({ link, address, mac = taskMac(link.name) }) => ({
     linkIndex: link.index,
@@ -284,7 +265,7 @@ function taskNeighbours(plan: NodePlan, state: KernelState): readonly KernelNeig
   }));
 }
 
-/** Returns the routes to this node's tasks whose links exist. A link that is being created gets its route with it. */
+/** Returns the routes to this node's tasks whose links exist. The messages that create a link also add its route. */
 function taskRoutes(plan: NodePlan, state: KernelState): readonly KernelRoute[] {
   const tasks = linkedAddresses(plan, state);
   const with6 = tasks.filter(({ address }) => familyOf(address) === 6);
@@ -294,17 +275,10 @@ function taskRoutes(plan: NodePlan, state: KernelState): readonly KernelRoute[] 
   ];
 }
 
-/**
- * Reports whether a route leads over a task's link. It belongs to the link, even if the network state does not contain
- * the task yet.
- */
+/** Such a route belongs to the link, even if the network state does not contain the task yet. */
 function isTaskRoute(route: KernelRoute, links: readonly KernelLink[]): boolean {
   if ((route.table !== MAIN_TABLE && route.type !== 'local') || route.linkIndex === null) return false;
   return links.some((link) => link.index === route.linkIndex && isTaskLink(link));
-}
-
-function routeKey(route: KernelRoute): string {
-  return `${route.table} ${route.destination} ${route.metric}`;
 }
 
 function routeContent(route: KernelRoute): string {
@@ -312,31 +286,28 @@ function routeContent(route: KernelRoute): string {
   return type === 'prohibit' ? type : [type, gateway, linkIndex, onlink, scopeLink, source, mtu].join(' ');
 }
 
-/** Reports whether any of these rules is missing in the kernel. */
 export function lacksRules(wanted: readonly KernelRule[], actual: readonly KernelRule[]): boolean {
-  const there = new Set(actual.map(ruleKey));
-  return wanted.some((rule) => !there.has(ruleKey(rule)));
+  const existing = new Set(actual.map(ruleKey));
+  return wanted.some((rule) => !existing.has(ruleKey(rule)));
 }
 
 function ruleKey(rule: KernelRule): string {
   return JSON.stringify([rule.family, rule.priority, rule.mark, rule.action]);
 }
 
-/**
- * Compares two lists by key and content. `missing` must be added or replaced; `surplus` has keys that are not wanted.
- */
+/** `missing` must be added or replaced; `surplus` has keys that are not wanted. */
 function difference<T>(
   wanted: readonly T[],
   actual: readonly T[],
   key: (item: T) => string,
   content: (item: T) => string,
 ): { readonly missing: readonly T[]; readonly surplus: readonly T[] } {
-  const there = new Map(actual.map((item) => [key(item), item]));
+  const unmatched = new Map(actual.map((item) => [key(item), item]));
   const missing: T[] = [];
   for (const [name, item] of new Map(wanted.map((item) => [key(item), item]))) {
-    const found = there.get(name);
+    const found = unmatched.get(name);
     if (found === undefined || content(found) !== content(item)) missing.push(item);
-    there.delete(name);
+    unmatched.delete(name);
   }
-  return { missing, surplus: [...there.values()] };
+  return { missing, surplus: [...unmatched.values()] };
 }

@@ -10,7 +10,7 @@ import {
   parseBlock6,
 } from '../../../lib/network/ip-address.ts';
 
-/** With a longer prefix the last 32 bits of an address would not be free. */
+/** The longest IPv6 prefix that leaves the last 32 bits of an address free. */
 const LONGEST_PREFIX6 = 96;
 
 /** The subnets that earlier networks use. */
@@ -57,11 +57,11 @@ export function subnetsOf(network: Pick<NetworkItem, 'subnet' | 'moreSubnets'>):
 function take(network: NetworkItem, text: string, taken: Taken): string | null {
   const block = parseBlock(text);
   if (block === undefined) {
-    taken.problems.push(`network ${network.name} has the malformed subnet ${text}`);
+    taken.problems.push(`the subnet ${text} of network ${network.name} is invalid`);
     return null;
   }
   if (taken.blocks.some((other) => blocksOverlap(block, other))) {
-    taken.problems.push(`network ${network.name} overlaps another one with its subnet ${text}`);
+    taken.problems.push(`the subnet ${text} of network ${network.name} overlaps another network`);
     return null;
   }
   taken.blocks.push(block);
@@ -71,11 +71,11 @@ function take(network: NetworkItem, text: string, taken: Taken): string | null {
 function take6(network: NetworkItem, text: string, taken: Taken): string | null {
   const block = parseBlock6(text);
   if (block === undefined || block.prefixLength > LONGEST_PREFIX6) {
-    taken.problems.push(`network ${network.name} has the malformed IPv6 subnet ${text}`);
+    taken.problems.push(`the IPv6 subnet ${text} of network ${network.name} is invalid`);
     return null;
   }
   if (taken.blocks6.some((other) => blocksOverlap6(block, other))) {
-    taken.problems.push(`network ${network.name} overlaps another one with its IPv6 subnet ${text}`);
+    taken.problems.push(`the IPv6 subnet ${text} of network ${network.name} overlaps another network`);
     return null;
   }
   taken.blocks6.push(block);

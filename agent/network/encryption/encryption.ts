@@ -3,6 +3,7 @@ import { promisify } from 'node:util';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type { EncryptionKey } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
+import { createListeners, type Listeners } from '../../../lib/listeners.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import type { NetlinkAnswer } from '../../executor/executor.ts';
@@ -28,9 +29,9 @@ import {
 import { renderEncryptionTable } from './core/encryption-ruleset.ts';
 import { EMPTY_VIEW, type EncryptionView, encryptionView } from './core/encryption-view.ts';
 import {
-  askFamily,
   type EncryptedLink,
   getDevice,
+  getFamily,
   keyText,
   parseDevice,
   parseEncryptedRoutes,
@@ -41,21 +42,19 @@ import {
 /** The interval of full comparisons with the kernel, which also detect whether it supports WireGuard now. */
 const FULL_COMPARE_MS = 60_000;
 /** The interval and number of checks while peers have no handshake after a change. */
-const ANSWER_LOOK_MS = 2_000;
-const MAX_ANSWER_LOOKS = 30;
+const HANDSHAKE_CHECK_MS = 2_000;
+const MAX_HANDSHAKE_CHECKS = 30;
 /** After this many checks, a node also contacts peers that should have started the handshake. */
-const PATIENT_LOOKS = 10;
-/** Well below the keeper's limit of 1 MiB, which includes some overhead for each message. */
+const CHECKS_BEFORE_CONTACT = 10;
+/** The size of frames to the keeper, well below its limit of 1 MiB, which includes overhead for each message. */
 const MAX_FRAME_BYTES = 512 * 1024;
 const RETRIES: RetryPauses = { firstMs: 500, longestMs: 60_000 };
 
-/** Manages the encrypted networks of one node. */
 export interface Encryption {
   /** Returns the public keys of this node, newest first; none while it cannot encrypt. */
   keys(): readonly EncryptionKey[];
-  /** Calls the listener when `keys` changes. Returns a function that removes the listener. */
   onKeys(listener: () => void): () => void;
-  /** Sets the latest network state. The kernel is updated in the background. */
+  /** The kernel is updated in the background. */
   apply(networkState: NetworkState): void;
   /** Called when the node joins or leaves a swarm. */
   moveTo(facts: NodeFacts): void;
@@ -74,7 +73,7 @@ export interface EncryptionOptions {
   readonly send: SendNetlink;
   readonly clock: Clock;
   readonly log: Log;
-  /** The MTU of the overlay: 50 bytes less than that of the host network. */
+  /** The MTU of the overlay: 50 bytes less than the host network's MTU. */
   readonly mtu?: number;
   readonly runNft?: RunNft;
 }
@@ -82,7 +81,7 @@ export interface EncryptionOptions {
 interface State {
   readonly options: EncryptionOptions;
   readonly runNft: RunNft;
-  readonly listeners: Set<() => void>;
+  readonly listeners: Listeners<[]>;
   facts: NodeFacts;
   networkState: NetworkState | null;
   /** Null before the first network state. */
@@ -90,37 +89,37 @@ interface State {
   keys: readonly EncryptionKey[];
   /** The table that was written last; null when unknown. */
   table: string | null;
-  /** True when the kernel may have such routes, possibly from an earlier daemon. */
+  /** True when the kernel may have routes of encrypted networks, possibly from an earlier daemon. */
   mayHaveRoutes: boolean;
   /** Successive checks that only wait for handshakes. */
-  looks: number;
-  wanted: boolean;
+  handshakeChecks: number;
+  isRequested: boolean;
   running: Promise<void> | null;
   retryMs: number;
   cancel: () => void;
   isClosed: boolean;
-  isMissingTold: boolean;
+  hasLoggedMissing: boolean;
 }
 
-/** Creates the encryption of a node. It has keys from now on, with or without encrypted networks. */
+/** The node gets keys even when there are no encrypted networks. */
 export function createEncryption(options: EncryptionOptions): Encryption {
   const state: State = {
     options,
     runNft: options.runNft ?? nftProgram(),
-    listeners: new Set(),
+    listeners: createListeners(),
     facts: options.facts,
     networkState: null,
     view: null,
     keys: [],
     table: null,
     mayHaveRoutes: true,
-    looks: 0,
-    wanted: true,
+    handshakeChecks: 0,
+    isRequested: true,
     running: null,
     retryMs: 0,
     cancel: () => undefined,
     isClosed: false,
-    isMissingTold: false,
+    hasLoggedMissing: false,
   };
   const applied = async () => {
     while (state.running !== null) await state.running;
@@ -128,22 +127,19 @@ export function createEncryption(options: EncryptionOptions): Encryption {
   wake(state);
   return {
     keys: () => state.keys,
-    onKeys: (listener) => {
-      state.listeners.add(listener);
-      return () => state.listeners.delete(listener);
-    },
+    onKeys: state.listeners.add,
     apply: (networkState) => {
       state.networkState = networkState;
-      look(state);
+      updateView(state);
     },
     moveTo: (facts) => {
       state.facts = facts;
-      look(state);
-      want(state);
+      updateView(state);
+      requestComparison(state);
     },
     compare: () => {
-      state.looks = 0;
-      want(state);
+      state.handshakeChecks = 0;
+      requestComparison(state);
       return applied();
     },
     applied,
@@ -156,21 +152,21 @@ export function createEncryption(options: EncryptionOptions): Encryption {
 }
 
 /** Most network states do not affect encryption, and need no comparison with the kernel. */
-function look(state: State): void {
+function updateView(state: State): void {
   const view = state.networkState === null ? null : encryptionView(state.networkState, state.facts);
   if (JSON.stringify(view) === JSON.stringify(state.view)) return;
   state.view = view;
-  state.looks = 0;
-  want(state);
+  state.handshakeChecks = 0;
+  requestComparison(state);
 }
 
-function want(state: State): void {
-  state.wanted = true;
+function requestComparison(state: State): void {
+  state.isRequested = true;
   wake(state);
 }
 
 function wake(state: State): void {
-  if (state.isClosed || state.running !== null || !state.wanted) return;
+  if (state.isClosed || state.running !== null || !state.isRequested) return;
   state.cancel();
   state.running = work(state).finally(() => {
     state.running = null;
@@ -180,7 +176,7 @@ function wake(state: State): void {
 
 async function work(state: State): Promise<void> {
   const { clock, log } = state.options;
-  state.wanted = false;
+  state.isRequested = false;
   let delayMs: number;
   try {
     delayMs = await compare(state);
@@ -188,13 +184,13 @@ async function work(state: State): Promise<void> {
   } catch (thrown) {
     state.table = null;
     state.retryMs = nextPauseMs(RETRIES, state.retryMs);
-    log('error', 'Encrypted networks could not be set up, which is tried again.', {
+    log('error', 'Encrypted networks could not be set up; retrying.', {
       error: describeError(thrown),
       retryMs: state.retryMs,
     });
     delayMs = state.retryMs;
   }
-  if (!state.isClosed) state.cancel = clock.schedule(delayMs, () => want(state));
+  if (!state.isClosed) state.cancel = clock.schedule(delayMs, () => requestComparison(state));
 }
 
 /** Compares once with the kernel. Returns the time until the next comparison. */
@@ -203,12 +199,13 @@ async function compare(state: State): Promise<number> {
   const { send, clock, log } = options;
   if (!hasEncryptedPorts(facts.dataPathPort)) return FULL_COMPARE_MS;
   const names = SLOTS.map(encryptedLink);
-  const [answer, ...links] = await sendAll(send, [askFamily(), ...names.map(findLink)]);
+  const [answer, ...links] = await sendAll(send, [getFamily(), ...names.map(findLink)]);
   const family = parseFamily(answer?.messages ?? []);
   if (family === null) {
-    if (!state.isMissingTold) log('info', "This node's kernel has no WireGuard: no encrypted networks here.");
-    state.isMissingTold = true;
-    tellKeys(state, []);
+    if (!state.hasLoggedMissing)
+      log('info', 'The kernel of this node has no WireGuard, so it cannot use encrypted networks.');
+    state.hasLoggedMissing = true;
+    setKeys(state, []);
     // The rules stay in place, so that nothing leaves unencrypted.
     await writeTable(state, view);
     return FULL_COMPARE_MS;
@@ -220,29 +217,29 @@ async function compare(state: State): Promise<number> {
     schedule,
     nodeId: facts.nodeId,
     dataPathPort: facts.dataPathPort,
-    asksAll: state.looks >= PATIENT_LOOKS,
+    contactsAll: state.handshakeChecks >= CHECKS_BEFORE_CONTACT,
     mtu: encryptedMtu(options.mtu),
     family,
-    spares: [await newKeyPair(), await newKeyPair()],
+    newKeys: [await newKeyPair(), await newKeyPair()],
   });
   await writeTable(state, view);
   for (const frame of inFrames(plan.messages)) await sendAll(send, frame);
   if (plan.renewed.length > 0) {
-    log('info', 'This node has a new key for encrypted networks.', {
+    log('info', 'Renewed the key of this node for encrypted networks.', {
       devices: plan.renewed.map(encryptedLink).join(' '),
     });
-    state.looks = 0;
+    state.handshakeChecks = 0;
   }
-  tellKeys(state, plan.keys);
-  const isWaiting = plan.unanswered > 0 && state.looks < MAX_ANSWER_LOOKS;
-  state.looks = plan.unanswered > 0 ? state.looks + 1 : 0;
-  return Math.min(isWaiting ? ANSWER_LOOK_MS : FULL_COMPARE_MS, schedule.nextMs);
+  setKeys(state, plan.keys);
+  const isWaiting = plan.unanswered > 0 && state.handshakeChecks < MAX_HANDSHAKE_CHECKS;
+  state.handshakeChecks = plan.unanswered > 0 ? state.handshakeChecks + 1 : 0;
+  return Math.min(isWaiting ? HANDSHAKE_CHECK_MS : FULL_COMPARE_MS, schedule.nextMs);
 }
 
-/** Splits messages into frames for the keeper, because those about peers are long. */
+/** Splits messages into frames for the keeper, because messages about peers are long. */
 function inFrames(messages: readonly NetlinkMessage[]): readonly (readonly NetlinkMessage[])[] {
   const frames: NetlinkMessage[][] = [];
-  let size = MAX_FRAME_BYTES;
+  let size = MAX_FRAME_BYTES; // So that the first message starts a frame.
   for (const message of messages) {
     size += message.bytes.length;
     if (size > MAX_FRAME_BYTES) {
@@ -259,41 +256,45 @@ async function readState(
   family: number,
   links: readonly NetlinkAnswer[],
 ): Promise<EncryptionState> {
-  const [one = null, two = null] = links.map(({ messages }) => parseLink(messages));
-  const found = [one, two].filter((link) => link?.isWireguard === true);
-  // Without encrypted networks the list of all routes is read only while some of them may be ours.
+  const [first = null, second = null] = links.map(({ messages }) => parseLink(messages));
+  const found = [first, second].filter((link) => link !== null).filter(({ isWireguard }) => isWireguard);
+  // When no peer has encrypted tasks, routes are read only while some may remain from earlier networks.
   const hasPeers = state.view !== null && state.view.peers.length > 0;
   const wantsRoutes = state.view !== null && (hasPeers || state.mayHaveRoutes);
   const answers = await sendAll(state.options.send, [
-    ...found.flatMap((link) => (link === null ? [] : [getDevice(family, link.name)])),
+    ...found.map(({ name }) => getDevice(family, name)),
     ...(wantsRoutes ? [dumpMessage('routes')] : []),
   ]);
   if (wantsRoutes) state.mayHaveRoutes = hasPeers;
   const device = (link: EncryptedLink | null): EncryptedDevice | null =>
     link === null ? null : { link, device: parseDevice(answers[found.indexOf(link)]?.messages ?? []) };
   return {
-    devices: [device(one), device(two)],
+    devices: [device(first), device(second)],
     routes: wantsRoutes ? parseEncryptedRoutes(answers.at(-1)?.messages ?? []) : [],
   };
 }
 
 /**
- * Writes the table at each comparison, except while waiting for handshakes. It is small, and cheaper to write than to
- * compare.
+ * Writes the table at each comparison, because it is small, and cheaper to write than to compare. An unchanged table is
+ * skipped when it is empty, or while peers have no handshake.
  */
 async function writeTable(state: State, view: EncryptionView | null): Promise<void> {
   if (view === null) return;
   const table = renderEncryptionTable(view);
   const isEmpty = view.subnets.length === 0 && view.subnets6.length === 0;
-  if (state.table === table && (isEmpty || (state.looks > 0 && state.looks < MAX_ANSWER_LOOKS))) return;
+  if (
+    state.table === table &&
+    (isEmpty || (state.handshakeChecks > 0 && state.handshakeChecks < MAX_HANDSHAKE_CHECKS))
+  )
+    return;
   await state.runNft(['-f', '-'], table);
   state.table = table;
 }
 
-function tellKeys(state: State, keys: readonly EncryptionKey[]): void {
+function setKeys(state: State, keys: readonly EncryptionKey[]): void {
   if (JSON.stringify(keys) === JSON.stringify(state.keys)) return;
   state.keys = keys;
-  for (const listener of state.listeners) listener();
+  state.listeners.call();
 }
 
 async function close(state: State): Promise<void> {
@@ -313,7 +314,7 @@ async function removeAll({ options, runNft }: State): Promise<void> {
 
 const generate = promisify(generateKeyPair);
 
-/** Creates a key pair. The private key goes to the kernel and is not kept. */
+/** The private key goes to the kernel and is not kept. */
 export async function newKeyPair(): Promise<KeyPair> {
   const { publicKey, privateKey } = await generate('x25519');
   const bytes = (text: string | undefined) => new Uint8Array(Buffer.from(text ?? '', 'base64url'));

@@ -1,7 +1,9 @@
+import { readFile } from 'node:fs/promises';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
 import { encryptedPort } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
+import { runToEnd } from '../../../platform/run-program.ts';
 import { GATEWAY_ADDRESS, OVERLAY_LINK, TASK_LINK_PREFIX } from '../core/names.ts';
 import { type NodeFacts, usablePeers } from '../core/node-plan.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../encryption/core/encryption-names.ts';
@@ -14,16 +16,16 @@ import {
   NLM_F_REQUEST,
   parseMessage,
 } from '../netlink/core/netlink-attributes.ts';
+import { text } from '../netlink/core/netlink-parser.ts';
 import type { NetlinkMessage } from '../netlink/netlink-message.ts';
-import type { Iptables } from './iptables-command.ts';
 
 /** Prevents the rules of iptables, ufw and Docker from dropping Skep's packets. */
 export interface Firewall {
-  /** Allows the traffic that this network state needs. A failure is logged, and blocks nothing. */
+  /** Allows the traffic that this network state needs. Failures are logged, and never rejected. */
   open(networkState: NetworkState, facts: NodeFacts): Promise<void>;
-  /** Does the same when the node's peers have changed. */
+  /** Calls `open` if the node's peers or ports have changed. */
   follow(networkState: NetworkState, facts: NodeFacts): Promise<void>;
-  /** Reports whether other programs have changed these chains since. */
+  /** Reports whether other programs have changed the firewall's chains since the last update. */
   isChanged(): Promise<boolean>;
   /** Removes Skep's chains. */
   remove(): Promise<void>;
@@ -43,11 +45,11 @@ async function readChains(send: SendNetlink): Promise<readonly SharedChain[]> {
   return parseSharedChains(answer?.messages ?? []);
 }
 
-function sayChains(chains: readonly SharedChain[]): string {
+function describeChains(chains: readonly SharedChain[]): string {
   return JSON.stringify(chains.filter(({ name }) => WATCHED.test(name)));
 }
 
-function waysOf(networkState: NetworkState, facts: NodeFacts): OpenWays {
+function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTraffic {
   const peers = usablePeers(networkState, facts).map(({ dataPathAddress }) => dataPathAddress);
   return { peers, tcpPorts: facts.tcpPorts ?? [], dataPathPort: facts.dataPathPort };
 }
@@ -66,7 +68,7 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
     const script = listing === null ? null : plan(listing);
     if (script === null) return false;
     await iptables.restore(family, script);
-    log('info', 'Rules of others were told to let through what Skep sends.', { family });
+    log('info', "Changed the firewall rules to accept Skep's packets.", { family });
     return true;
   }
 
@@ -77,29 +79,31 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
       let isChanged = false;
       for (const family of MESH_FAMILIES)
         if (await change(family, chains, (listing) => plan(family, listing))) isChanged = true;
-      known = isChanged ? '' : sayChains(chains);
+      known = isChanged ? '' : describeChains(chains);
     } catch (thrown) {
-      log('warn', 'Rules of others may drop packets of tasks: skep system check tells more.', {
-        error: describeError(thrown),
-      });
-      // The next full comparison tries again, or the next change by another program.
-      known = sayChains(chains);
+      log(
+        'warn',
+        'Cannot update the firewall rules, which may drop packets of tasks. For details, run skep system check.',
+        { error: describeError(thrown) },
+      );
+      // The next attempt follows a full comparison, or a change by another program.
+      known = describeChains(chains);
     }
   }
 
   let opened = '';
-  function open(ways: OpenWays): Promise<void> {
-    opened = JSON.stringify(ways);
-    return changeAll((family, listing) => firewallScript(family, listing, ways));
+  function open(traffic: AllowedTraffic): Promise<void> {
+    opened = JSON.stringify(traffic);
+    return changeAll((family, listing) => firewallScript(family, listing, traffic));
   }
 
   return {
-    open: (networkState, facts) => open(waysOf(networkState, facts)),
+    open: (networkState, facts) => open(allowedTraffic(networkState, facts)),
     follow: async (networkState, facts) => {
-      const ways = waysOf(networkState, facts);
-      if (JSON.stringify(ways) !== opened) await open(ways);
+      const traffic = allowedTraffic(networkState, facts);
+      if (JSON.stringify(traffic) !== opened) await open(traffic);
     },
-    isChanged: async () => sayChains(await readChains(send)) !== known,
+    isChanged: async () => describeChains(await readChains(send)) !== known,
     remove: () => changeAll(firewallRemoval),
   };
 }
@@ -124,7 +128,6 @@ interface SharedChain {
   readonly uses: number;
 }
 
-/** Builds a request for the chains of all tables. */
 function dumpChains(): NetlinkMessage {
   return encodeMessage({
     protocol: NETLINK_NETFILTER,
@@ -137,37 +140,30 @@ function dumpChains(): NetlinkMessage {
   });
 }
 
-function numberOf(bytes: Uint8Array | undefined): number | null {
+function readBe32(bytes: Uint8Array | undefined): number | null {
   return bytes === undefined ? null : new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
 }
 
-function textOf(bytes: Uint8Array | undefined): string {
-  return new TextDecoder().decode(bytes).replace(/\0.*$/s, '');
-}
-
-/** Returns the chains of the shared table from a dump. */
 function parseSharedChains(messages: readonly Uint8Array[]): readonly SharedChain[] {
   return messages.flatMap((bytes): readonly SharedChain[] => {
     const parsed = parseMessage(bytes, HEAD_BYTES);
     if (parsed === null || parsed.type !== NEW_CHAIN) return [];
     const { attributes, head } = parsed;
     const family = (['ip', 'ip6'] as const).find((each) => FAMILY_NUMBERS[each] === head[0]);
-    if (family === undefined || textOf(attributes.get(CHAIN_TABLE)) !== 'filter') return [];
-    const policy = numberOf(attributes.get(CHAIN_POLICY));
-    const uses = numberOf(attributes.get(CHAIN_USE)) ?? 0;
-    return [{ family, name: textOf(attributes.get(CHAIN_NAME)), policy, uses }];
+    if (family === undefined || text(attributes.get(CHAIN_TABLE)) !== 'filter') return [];
+    const policy = readBe32(attributes.get(CHAIN_POLICY));
+    const uses = readBe32(attributes.get(CHAIN_USE)) ?? 0;
+    return [{ family, name: text(attributes.get(CHAIN_NAME)), policy, uses }];
   });
 }
 
 /** Skep's chains in the table that iptables, ufw and Docker share. */
 const INPUT = 'SKEP-INPUT';
 const FORWARD = 'SKEP-FORWARD';
-/** ufw's chain for user rules. If it exists, there are more rules than a dropping policy. */
-const UFW = '-N ufw-user-input';
+/** ufw's chain for user rules. If it exists, rules of ufw may drop packets even when the policy accepts them. */
+const UFW_CHAIN = '-N ufw-user-input';
 
-/** The traffic to this node that must be allowed. */
-interface OpenWays {
-  /** Addresses of the other nodes in the swarm. */
+interface AllowedTraffic {
   readonly peers: readonly string[];
   /** TCP ports for other nodes. */
   readonly tcpPorts: readonly number[];
@@ -175,7 +171,7 @@ interface OpenWays {
   readonly dataPathPort: number;
 }
 
-function peerRules({ peers, tcpPorts, dataPathPort }: OpenWays): readonly string[] {
+function peerRules({ peers, tcpPorts, dataPathPort }: AllowedTraffic): readonly string[] {
   if (dataPathPort === 0) return [];
   const udpPorts = `${dataPathPort}:${encryptedPort(dataPathPort, 1)}`;
   return peers
@@ -192,7 +188,7 @@ function peerRules({ peers, tcpPorts, dataPathPort }: OpenWays): readonly string
  * Returns the rules of both chains in the format of `iptables -S`. They only prevent other rules from dropping packets;
  * Skep's own table controls access.
  */
-function chainRules(family: MeshFamily, ways: OpenWays): readonly string[] {
+function chainRules(family: MeshFamily, traffic: AllowedTraffic): readonly string[] {
   const links = [`${TASK_LINK_PREFIX}+`, OVERLAY_LINK, `${ENCRYPTED_LINK_PREFIX}+`];
   const gateway =
     family === 'ip'
@@ -200,7 +196,7 @@ function chainRules(family: MeshFamily, ways: OpenWays): readonly string[] {
       : [`-A ${INPUT} -i ${TASK_LINK_PREFIX}+ -p udp -m udp --dport 53 -j ACCEPT`];
   return [
     ...gateway,
-    ...(family === 'ip' ? peerRules(ways) : []),
+    ...(family === 'ip' ? peerRules(traffic) : []),
     ...links.flatMap((link) => [`-A ${FORWARD} -i ${link} -j ACCEPT`, `-A ${FORWARD} -o ${link} -j ACCEPT`]),
   ];
 }
@@ -209,12 +205,12 @@ function chainRules(family: MeshFamily, ways: OpenWays): readonly string[] {
  * Returns the input of `iptables-restore --noflush` that lets Skep's packets pass; null when nothing has to change.
  * `listing` is the output of `iptables -S`. Where no other rule drops packets, Skep's chains are removed.
  */
-export function firewallScript(family: MeshFamily, listing: string, ways: OpenWays): string | null {
+export function firewallScript(family: MeshFamily, listing: string, traffic: AllowedTraffic): string | null {
   const lines = listing.split('\n').map((line) => line.trim());
-  const drops = ['-P INPUT DROP', '-P FORWARD DROP', UFW].some((line) => lines.includes(line));
-  const own = lines.filter((line) => line.startsWith(`-A ${INPUT} `) || line.startsWith(`-A ${FORWARD} `));
-  // The first chain comes first, since it concerns only nodes of the swarm. The second comes last, so that the user's
-  // rules have priority.
+  const drops = ['-P INPUT DROP', '-P FORWARD DROP', UFW_CHAIN].some((line) => lines.includes(line));
+  const rules = lines.filter((line) => line.startsWith(`-A ${INPUT} `) || line.startsWith(`-A ${FORWARD} `));
+  // SKEP-INPUT is called before all other rules, since it concerns only nodes of the swarm. SKEP-FORWARD is called
+  // last, so that the user's rules have priority.
   const jumps = [`-A INPUT -j ${INPUT}`, `-A FORWARD -j ${FORWARD}`] as const;
   const existing = jumps.filter((jump) => lines.includes(jump));
   const chains = [INPUT, FORWARD].filter((name) => lines.includes(`-N ${name}`));
@@ -225,8 +221,8 @@ export function firewallScript(family: MeshFamily, listing: string, ways: OpenWa
     const removals = existing.map((jump) => jump.replace('-A', '-D'));
     return script([...empty, ...removals, ...chains.map((name) => `-X ${name}`)]);
   }
-  const wanted = chainRules(family, ways);
-  const isSame = own.length === wanted.length && wanted.every((rule) => own.includes(rule));
+  const wanted = chainRules(family, traffic);
+  const isSame = rules.length === wanted.length && wanted.every((rule) => rules.includes(rule));
   if (isSame && existing.length === jumps.length) return null;
   const missing = jumps
     .filter((jump) => !existing.includes(jump))
@@ -236,8 +232,58 @@ export function firewallScript(family: MeshFamily, listing: string, ways: OpenWa
 
 /** Returns the input of `iptables-restore --noflush` that removes Skep's chains; null when there are none. */
 export function firewallRemoval(family: MeshFamily, listing: string): string | null {
+  // Without the lines by which `firewallScript` recognizes that other rules drop packets, it removes Skep's chains.
   const others = listing
     .split('\n')
-    .filter((line) => !/^-P \w+ DROP$/.test(line.trim()) && line.trim() !== UFW);
+    .filter((line) => !/^-P \w+ DROP$/.test(line.trim()) && line.trim() !== UFW_CHAIN);
   return firewallScript(family, others.join('\n'), { peers: [], tcpPorts: [], dataPathPort: 0 });
+}
+
+/** The time to wait for the lock of iptables, which another program may hold. The next comparison tries again. */
+const LOCK_SECONDS = '5';
+const TIMEOUT_MS = 20_000;
+const MAX_LISTING_CHARACTERS = 16 * 1024 * 1024;
+const PROGRAMS: Readonly<Record<MeshFamily, string>> = { ip: 'iptables', ip6: 'ip6tables' };
+/** Files in /proc that list the tables of the reader's network namespace. */
+const OLDER_TABLES: Readonly<Record<MeshFamily, string>> = {
+  ip: '/proc/self/net/ip_tables_names',
+  ip6: '/proc/self/net/ip6_tables_names',
+};
+
+/** Rules that other programs manage with iptables, in nftables or in the older tables of the kernel. */
+export interface Iptables {
+  /** Reports whether the older tables of the kernel are in use. */
+  hasOlderTable(family: MeshFamily): Promise<boolean>;
+  /** Returns the output of `iptables -S`; null when the program or the family is missing. */
+  list(family: MeshFamily): Promise<string | null>;
+  /** Runs `iptables-restore --noflush`. Rejects with INTERNAL and its error output. */
+  restore(family: MeshFamily, script: string): Promise<void>;
+}
+
+/** `before` is the start of the command line, such as `nsenter` with its options. */
+export function iptablesPrograms(before: readonly string[] = []): Iptables {
+  const run = (words: readonly string[], input = '') => {
+    const [program = '', ...rest] = [...before, ...words];
+    return runToEnd(program, rest, { input, timeoutMs: TIMEOUT_MS, maxCharacters: MAX_LISTING_CHARACTERS });
+  };
+  return {
+    hasOlderTable: async (family) => {
+      const path = OLDER_TABLES[family];
+      const names =
+        before.length === 0 ? readFile(path, 'utf8') : run(['cat', path]).then(({ stdout }) => stdout);
+      return (await names.catch(() => '')).split('\n').includes('filter');
+    },
+    list: async (family) => {
+      const end = await run([PROGRAMS[family], '-w', LOCK_SECONDS, '-S']).catch(() => null);
+      return end?.code === 0 ? end.stdout : null;
+    },
+    restore: async (family, script) => {
+      const end = await run([`${PROGRAMS[family]}-restore`, '-w', LOCK_SECONDS, '--noflush'], script);
+      if (end.code === 0) return;
+      throw new SkepError(
+        'INTERNAL',
+        `${PROGRAMS[family]}-restore refused Skep's rules: ${end.stderr.trim().split('\n')[0] ?? ''}`,
+      );
+    },
+  };
 }

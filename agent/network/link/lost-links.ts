@@ -2,24 +2,10 @@ import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { CONTAINER_LINK, CONTAINER_LINK_INDEX, GATEWAY_MAC } from '../core/names.ts';
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
-import {
-  createVeth,
-  disableLinkLocal6,
-  dumpMessage,
-  setLinkAddressing,
-  setLinkUp,
-} from '../netlink/core/netlink-codec.ts';
+import { createVeth, dumpMessage } from '../netlink/core/netlink-codec.ts';
 import { parseLinks } from '../netlink/core/netlink-parser.ts';
-import {
-  additionMessages,
-  hostObjects,
-  type LinkStep,
-  macOfLink,
-  type TaskLink,
-  taskObjects,
-} from './core/task-link.ts';
+import { containerSetup, hostSetup, type LinkStep, macOfLink, type TaskLink } from './core/task-link.ts';
 
-/** A container whose link is missing in the kernel. */
 export interface LostLink {
   readonly containerId: string;
   readonly link: TaskLink;
@@ -38,27 +24,12 @@ export function renewalSteps(link: TaskLink, mtu: number): readonly LinkStep[] {
   };
   return [
     { side: 'container', messages: [createVeth(pair)] },
-    {
-      side: 'host',
-      messages: [
-        disableLinkLocal6(link.index, link.name),
-        setLinkAddressing(link.index, link.name),
-        setLinkUp(link.index, link.name),
-        ...additionMessages(hostObjects(link)),
-      ],
-    },
-    {
-      side: 'container',
-      messages: [
-        disableLinkLocal6(CONTAINER_LINK_INDEX, CONTAINER_LINK),
-        setLinkUp(CONTAINER_LINK_INDEX, CONTAINER_LINK),
-        ...additionMessages(taskObjects(link)),
-      ],
-    },
+    { side: 'host', messages: hostSetup(link) },
+    { side: 'container', messages: containerSetup(link) },
   ];
 }
 
-/** Sends steps in order. Steps for the container run in its network namespace. */
+/** Steps for the container run in its network namespace. */
 export async function sendSteps(
   send: SendNetlink,
   containerId: string,
@@ -69,10 +40,7 @@ export async function sendSteps(
   }
 }
 
-/**
- * Recreates deleted links of running containers. Containers that are not running, and links that were created during
- * the reading, are skipped. Never rejects; the next comparison tries again.
- */
+/** Skips stopped containers, and links created during the reading. Never rejects; the next comparison tries again. */
 export async function recreateLostLinks(
   { send, log }: { readonly send: SendNetlink; readonly log: Log },
   lost: readonly LostLink[],

@@ -31,7 +31,7 @@ const COUNTER_TYPE = 1;
 const COUNTER_PACKETS = 2;
 const HEAD_BYTES = 4;
 
-function about(
+function counterMessage(
   [type, flags]: readonly [type: number, flags: number],
   family: MeshFamily,
   attributes: readonly Attribute[],
@@ -56,21 +56,23 @@ function about(
 export function counterChange(family: MeshFamily, verb: 'gone' | 'added', name: string): NetlinkMessage {
   const named = textAttribute(OBJECT_NAME, name);
   return verb === 'gone'
-    ? about([DELETE_OBJECT, NLM_F_ACK], family, [named])
-    : about([NEW_OBJECT, NLM_F_ACK | NLM_F_CREATE], family, [named, nestedAttribute(OBJECT_DATA, [])]);
+    ? counterMessage([DELETE_OBJECT, NLM_F_ACK], family, [named])
+    : counterMessage([NEW_OBJECT, NLM_F_ACK | NLM_F_CREATE], family, [
+        named,
+        nestedAttribute(OBJECT_DATA, []),
+      ]);
 }
 
-/** Builds a request for the counters of a table. The answer is empty without the table. */
+/** Builds a request for the counters of a table. The answer is empty when the table does not exist. */
 export function dumpCounters(family: MeshFamily): NetlinkMessage {
-  return about([GET_OBJECT, NLM_F_DUMP], family, []);
+  return counterMessage([GET_OBJECT, NLM_F_DUMP], family, []);
 }
 
 /** Builds a request for one counter, which may be missing. */
 export function readCounter(family: MeshFamily, name: string): NetlinkMessage {
-  return about([GET_OBJECT, NLM_F_ACK], family, [textAttribute(OBJECT_NAME, name)], [ENOENT]);
+  return counterMessage([GET_OBJECT, NLM_F_ACK], family, [textAttribute(OBJECT_NAME, name)], [ENOENT]);
 }
 
-/** Returns the values of counters by name. */
 export function parseCounters(messages: readonly Uint8Array[]): ReadonlyMap<string, number> {
   const counted = new Map<string, number>();
   for (const message of messages) {

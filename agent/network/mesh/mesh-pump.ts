@@ -16,7 +16,6 @@ import { encodeDifferences } from './core/nft-codec.ts';
 import { dumpCounters, parseCounters, readCounter } from './counter-codec.ts';
 import type { RunNft } from './nft-command.ts';
 
-/** Access to the kernel's tables. */
 export interface MeshPort {
   readonly send: SendNetlink;
   readonly runNft: RunNft;
@@ -32,7 +31,6 @@ export type MeshChange =
 
 const NO_DIFFERENCE: ElementDifference = { gone: [], added: [] };
 
-/** Returns the change from one plan to another, for a kernel that has the first one. */
 export function meshChange(before: MeshPlan, after: MeshPlan, families: readonly MeshFamily[]): MeshChange {
   const rebuilt = families.filter((family) => !haveSameRules(before[family], after[family]));
   const difference = (family: MeshFamily) =>
@@ -45,7 +43,6 @@ export function meshChange(before: MeshPlan, after: MeshPlan, families: readonly
   );
 }
 
-/** Returns the number of elements or commands of a change. */
 export function changeSize(change: MeshChange): number {
   switch (change.kind) {
     case 'none':
@@ -69,10 +66,7 @@ export async function carryOutMesh({ send, runNft }: MeshPort, change: MeshChang
   else await runNft(['-f', '-'], renderDifferences(change.differences));
 }
 
-/**
- * Compares the tables in the kernel with the plan, and returns the change that repairs them. A table with other rules
- * is replaced.
- */
+/** Returns the change that repairs the tables in the kernel. A table with other rules is replaced. */
 export async function compareMesh(port: MeshPort, plan: MeshPlan): Promise<MeshChange> {
   const families = await meshFamilies(port);
   const differences = { ip: NO_DIFFERENCE, ip6: NO_DIFFERENCE };
@@ -86,18 +80,17 @@ export async function compareMesh(port: MeshPort, plan: MeshPlan): Promise<MeshC
 }
 
 /**
- * Returns the number of connections to each service through this node, by service ID: all services, or only
- * `serviceIds`. A count starts when the node learns about the service, or when the table is created.
+ * Returns counts by service ID. A count starts when the node learns about the service, or when the table is created.
  */
 export async function readServiceConnections(
   port: Pick<MeshPort, 'send' | 'hasIpv6'>,
   serviceIds?: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
   const families = await meshFamilies(port);
-  const questions = serviceIds?.flatMap((id) =>
+  const requests = serviceIds?.flatMap((id) =>
     families.map((family) => readCounter(family, counterName(id))),
   );
-  const answers = await sendAll(port.send, questions ?? families.map(dumpCounters));
+  const answers = await sendAll(port.send, requests ?? families.map(dumpCounters));
   const connections = new Map<string, number>();
   for (const { messages } of answers) {
     for (const [name, count] of parseCounters(messages)) {
@@ -135,10 +128,7 @@ function renderDifferences(differences: Readonly<Record<MeshFamily, ElementDiffe
   return MESH_FAMILIES.map((family) => renderDifference(family, differences[family])).join('');
 }
 
-/**
- * Returns the difference between the table in the kernel and the plan, or a plan to create the table anew when it is
- * missing or has other rules.
- */
+/** Returns the elements to change, or the plan for a new table when the table is missing or has other rules. */
 async function tableDifference(
   { runNft }: MeshPort,
   plan: FamilyPlan,

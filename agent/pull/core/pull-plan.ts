@@ -5,7 +5,6 @@ import { formatPlatform, normalArchitecture, platformRank } from '../../../lib/i
 import type { BlobDescriptor } from '../../../registry/registry-client.ts';
 import type { ReceivedImage } from '../../image/image-intake.ts';
 
-/** The two digests of a layer. */
 export interface LayerPair {
   readonly diffId: string;
   readonly blob: BlobDescriptor;
@@ -39,7 +38,7 @@ export function layersToFetch(pairs: readonly LayerPair[], missing: readonly str
 export function checkPlatform(
   document: Platform,
   wanted: Platform,
-  { isAskedFor, what }: { readonly isAskedFor: boolean; readonly what: string },
+  { isExplicit, what }: { readonly isExplicit: boolean; readonly what: string },
 ): string {
   const { os, architecture } = document;
   if (os !== '' && os !== 'linux') {
@@ -51,11 +50,11 @@ export function checkPlatform(
   const variant = document.variant || (isSame ? wanted.variant : '');
   if (platformRank(wanted, { os: 'linux', architecture, variant }) !== undefined) return '';
   const message = `${what} is for ${formatPlatform({ os: 'linux', architecture, variant: document.variant })}`;
-  if (isAskedFor) throw new SkepError('NOT_FOUND', `${message}, not for ${formatPlatform(wanted)}`);
+  if (isExplicit) throw new SkepError('NOT_FOUND', `${message}, not for ${formatPlatform(wanted)}`);
   return `${message}, and this node is ${formatPlatform(wanted)}: its programs may not run`;
 }
 
-/** Returns the names of a pulled image. As in Docker, an image that was pulled by digest gets no tag. */
+/** As in Docker, an image that was pulled by digest gets no tag. */
 export function namesOf(
   reference: ImageReference,
   digest: string,

@@ -24,30 +24,28 @@ export interface Candidate {
   readonly mountFrom: string;
 }
 
-export interface OwnManifest {
+export interface OriginalManifest {
   readonly bytes: Uint8Array;
   readonly mediaType: string;
   readonly layers: readonly BlobDescriptor[];
   readonly config: BlobDescriptor;
 }
 
-function readOwn(bytes: Uint8Array): { readonly manifest: Manifest; readonly mediaType: string } | null {
+function readManifest(bytes: Uint8Array): { readonly manifest: Manifest; readonly mediaType: string } | null {
   try {
     const { mediaType } = JSON.parse(new TextDecoder().decode(bytes)) as { mediaType?: unknown };
     const type = typeof mediaType === 'string' ? mediaType : OCI_MANIFEST;
-    return { manifest: parseManifest(bytes, type, 'a kept manifest'), mediaType: type };
+    return { manifest: parseManifest(bytes, type, 'a stored manifest'), mediaType: type };
   } catch (error) {
     if (error instanceof SkepError || error instanceof SyntaxError) return null;
     throw error;
   }
 }
 
-/**
- * Returns the manifest that the image was pulled with; null for an image that was built here, or loaded without one.
- */
-export function ownManifest({ id, diffIds, manifests }: ImageDocuments): OwnManifest | null {
+/** Returns null for an image that was built here, or loaded without a manifest. */
+export function originalManifest({ id, diffIds, manifests }: ImageDocuments): OriginalManifest | null {
   for (const bytes of manifests) {
-    const read = readOwn(bytes);
+    const read = readManifest(bytes);
     if (read?.manifest.kind !== 'image') continue;
     const { config, layers } = read.manifest;
     if (config.digest === id && layers.length === diffIds.length) {
@@ -57,61 +55,50 @@ export function ownManifest({ id, diffIds, manifests }: ImageDocuments): OwnMani
   return null;
 }
 
-/**
- * Returns blobs to check, best first: that of the image's manifest, then those of this repository, then those of
- * others.
- */
+/** The best candidates come first: that of the image's manifest, then those of this repository, then others. */
 export function candidatesOf(
   layer: StoredLayer,
-  own: BlobDescriptor | undefined,
+  original: BlobDescriptor | undefined,
   reference: ImageReference,
 ): readonly Candidate[] {
-  const home = `${reference.domain}/`;
-  const here = `${home}${reference.path}`;
-  const found = new Map<string, Candidate>();
-  if (own !== undefined) found.set(own.digest, { blob: own, mountFrom: '' });
-  const nearest = layer.blobs.toSorted(
-    (left, right) => Number(right.repository === here) - Number(left.repository === here),
+  const registry = `${reference.domain}/`;
+  const repository = `${registry}${reference.path}`;
+  const candidates = new Map<string, Candidate>();
+  // This registry may have the blob even if the image came from another one.
+  if (original !== undefined) candidates.set(original.digest, { blob: original, mountFrom: '' });
+  const ownRepositoryFirst = layer.blobs.toSorted(
+    (left, right) => Number(right.repository === repository) - Number(left.repository === repository),
   );
-  for (const { repository, ...blob } of nearest) {
-    // Other registries may have the same blob, and one more request costs less than compressing again.
-    if (!repository.startsWith(home) && blob.digest !== own?.digest) continue;
-    const known = found.get(blob.digest);
-    const from = repository.startsWith(home) && repository !== here ? repository.slice(home.length) : '';
-    found.set(blob.digest, { blob: known?.blob ?? blob, mountFrom: known?.mountFrom || from });
+  for (const { repository: source, ...blob } of ownRepositoryFirst) {
+    if (!source.startsWith(registry)) continue;
+    const known = candidates.get(blob.digest);
+    const mountFrom = source === repository ? '' : source.slice(registry.length);
+    candidates.set(blob.digest, { blob: known?.blob ?? blob, mountFrom: known?.mountFrom || mountFrom });
   }
-  return [...found.values()].slice(0, MAX_CANDIDATES);
+  return [...candidates.values()].slice(0, MAX_CANDIDATES);
 }
 
-/** Reports whether a layer must not be pushed, because its owner distributes it at given URLs. */
-export function isElsewhere({ mediaType, urls }: BlobDescriptor): boolean {
+/** Reports whether a layer is not pushed, because the manifest refers to the URLs of its owner. */
+export function isForeignLayer({ mediaType, urls }: BlobDescriptor): boolean {
   return layerKind(mediaType) === 'foreign' && urls !== undefined;
 }
 
-function isDockerType(mediaType: string): boolean {
-  return mediaType.startsWith('application/vnd.docker.');
-}
-
-export function compressedLayer(written: {
-  readonly digest: string;
-  readonly sizeBytes: number;
-}): BlobDescriptor {
-  return { mediaType: DOCKER_LAYER, ...written };
-}
-
 /**
- * Returns the manifest to push. If the registry has exactly the blobs of the original manifest, that one is pushed
- * unchanged, so that the digest stays the same. Otherwise it is a Docker schema 2 manifest, which all registries and
- * engines support, or an OCI manifest for zstd and uncompressed layers.
+ * If the registry has exactly the blobs of the original manifest, that one is pushed unchanged, so that the digest
+ * stays the same. Otherwise a Docker schema 2 manifest is pushed, which all registries and engines support, or an OCI
+ * manifest for zstd and uncompressed layers.
  */
 export function planManifest(
   config: BlobDescriptor,
   layers: readonly BlobDescriptor[],
-  own: OwnManifest | null,
+  original: OriginalManifest | null,
 ): { readonly mediaType: string; readonly bytes: Uint8Array } {
-  if (own !== null && layers.every(({ digest }, index) => digest === own.layers[index]?.digest)) return own;
+  if (original !== null && layers.every(({ digest }, index) => digest === original.layers[index]?.digest))
+    return original;
   const isDocker = layers.every(
-    (layer) => layerKind(layer.mediaType) === 'gzip' || (isElsewhere(layer) && isDockerType(layer.mediaType)),
+    (layer) =>
+      layerKind(layer.mediaType) === 'gzip' ||
+      (isForeignLayer(layer) && layer.mediaType.startsWith('application/vnd.docker.')),
   );
   const describe = ({ digest, sizeBytes, urls }: BlobDescriptor, mediaType: string) => ({
     mediaType,
@@ -119,7 +106,7 @@ export function planManifest(
     digest,
     ...(urls === undefined ? {} : { urls }),
   });
-  const dockerType = (layer: BlobDescriptor) => (isElsewhere(layer) ? layer.mediaType : DOCKER_LAYER);
+  const dockerType = (layer: BlobDescriptor) => (isForeignLayer(layer) ? layer.mediaType : DOCKER_LAYER);
   const mediaType = isDocker ? DOCKER_MANIFEST : OCI_MANIFEST;
   const document = {
     schemaVersion: 2,

@@ -18,10 +18,7 @@ function keyOf({ kind, id }: AssignmentKey): string {
   return `${kind}/${id}`;
 }
 
-/**
- * Applies a message to the assignments. Null means that a message is missing: the stream must be reopened, which starts
- * with a complete set.
- */
+/** Null means that a message is missing: the stream must be reopened, which starts with a complete set. */
 export function applyAssignments(
   state: AssignmentState | null,
   message: AssignmentMessage,
@@ -54,7 +51,17 @@ export function withdrawnOf(state: AssignmentState): ReadonlySet<string> {
   return withdrawn;
 }
 
-/** Reports whether a message may have changed the network state. */
+/** Returns the ports that web requests arrive at, by the ID of the task. */
+export function webPortsOf(state: AssignmentState): ReadonlyMap<string, readonly number[]> {
+  const ports = new Map<string, readonly number[]>();
+  for (const { id, serviceId } of tasksOf(state).values()) {
+    const balancer = state.items.get(keyOf({ kind: 'balancer', id: serviceId }));
+    if (balancer?.kind !== 'balancer' || balancer.routing === undefined) continue;
+    ports.set(id, [...new Set(balancer.routing.routes.map(({ port }) => port))]);
+  }
+  return ports;
+}
+
 export function touchesNetwork(message: AssignmentMessage): boolean {
   return (
     message.kind === 'complete' ||

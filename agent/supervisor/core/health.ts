@@ -3,7 +3,6 @@ import type { TaskHealth } from '../../../lib/domain/objects.ts';
 
 export type HealthStatus = 'none' | 'starting' | 'healthy' | 'unhealthy';
 
-/** The health history of a container. */
 export interface Health {
   readonly status: HealthStatus;
   readonly failingStreak: number;
@@ -33,7 +32,8 @@ export function isProbing(check: HealthCheck | undefined): check is HealthCheck 
 
 export function probeArgv(check: HealthCheck): readonly string[] {
   const [kind, ...rest] = check.test;
-  return kind === 'CMD-SHELL' ? ['/bin/sh', '-c', rest.join(' ')] : kind === 'CMD' ? rest : check.test;
+  if (kind === 'CMD-SHELL') return ['/bin/sh', '-c', rest.join(' ')];
+  return kind === 'CMD' ? rest : check.test;
 }
 
 /** Returns a phase that is derived from an ID, stable across restarts and evenly distributed. */
@@ -45,13 +45,11 @@ export function phaseOf(id: string): number {
   return ((hash ^ (hash >>> 12)) >>> 0) / 2 ** 32;
 }
 
-/** Returns the health status to report to the managers; undefined without a check. */
 export function taskHealthOf(health: Health | null): TaskHealth | undefined {
   if (health === null || health.status === 'none') return undefined;
   return health.status === 'healthy' && health.failingStreak > 0 ? 'failing' : health.status;
 }
 
-/** Returns the health of a container that has just started. */
 export function initialHealth(check: HealthCheck | undefined, nowMs: number, phase = 0): Health {
   return {
     status: isProbing(check) ? 'starting' : 'none',

@@ -14,20 +14,20 @@ export function configOf(images: ImageStore, image: string): ImageConfig {
 }
 
 /**
- * Returns the stop signal of the specification, the image, or SIGTERM. `unknown` is called for an invalid signal in the
- * image.
+ * Returns the stop signal of the specification, or else of the image, or else SIGTERM. Calls `onInvalid` for an invalid
+ * signal in the image.
  */
 export function effectiveStopSignal(
   { stopSignal }: Pick<ContainerSpec, 'stopSignal'>,
   config: Pick<ImageConfig, 'stopSignal'>,
-  unknown: (error: string) => void = () => undefined,
+  onInvalid: (error: string) => void = () => undefined,
 ): number {
   const text = stopSignal ?? config.stopSignal;
   if (text === '') return SIGNAL_TERM;
   try {
     return parseSignal(text);
   } catch (thrown) {
-    unknown(describeError(thrown));
+    onInvalid(describeError(thrown));
     return SIGNAL_TERM;
   }
 }

@@ -9,7 +9,12 @@ export interface ContainerStop {
   readonly killedAtMs: number | null;
 }
 
-/** The next step until the container has ended. */
+/** Returns the requested grace period, or else the container's own. A negative request means no limit (null). */
+export function effectiveGraceMs(requestedMs: number | undefined, defaultMs: number): number | null {
+  if (requestedMs === undefined) return defaultMs;
+  return requestedMs < 0 ? null : requestedMs;
+}
+
 export type StopStep =
   | { readonly kind: 'signal'; readonly signal: number }
   | { readonly kind: 'kill' }
@@ -76,10 +81,12 @@ export function parseSignal(text: string): number {
   const name = text.trim().toUpperCase().replace(/^SIG/, '');
   const known = NUMBERS[name];
   if (known !== undefined) return known;
-  const realtime = /^RTM(IN|AX)(?:([+-])(\d{1,2}))?$/.exec(name);
-  const offset = Number(realtime?.[3] ?? 0) * (realtime?.[2] === '-' ? -1 : 1);
-  const number = realtime ? (realtime[1] === 'IN' ? REALTIME_FIRST : REALTIME_LAST) + offset : Number(name);
-  if (!/^\d+$/.test(name) && realtime === null) {
+  const realtime = /^RTM(IN|AX)([+-]\d{1,2})?$/.exec(name);
+  let number = Number(name);
+  if (realtime !== null) {
+    const base = realtime[1] === 'IN' ? REALTIME_FIRST : REALTIME_LAST;
+    number = base + Number(realtime[2] ?? 0);
+  } else if (!/^\d+$/.test(name)) {
     throw new SkepError('INVALID_ARGUMENT', `unknown signal "${text}"`, {
       help: 'for example SIGTERM or 15',
     });

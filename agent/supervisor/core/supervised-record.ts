@@ -4,7 +4,7 @@ import type { ProbedRecord } from '../health-pump.ts';
 
 /** The supervisor's state of one container. Owners add the fields that their decisions need. */
 export interface SupervisedRecord extends DrivenRecord, ProbedRecord {
-  /** The container's state in the keeper; undefined when it has none or was not asked yet. */
+  /** The container's state in the keeper; undefined when the keeper has none or was not asked yet. */
   container: ContainerState | undefined;
 }
 
@@ -17,7 +17,7 @@ export function supervisionOf(container: ContainerState | undefined): Supervised
     health: null,
     healthLog: [],
     busy: false,
-    again: false,
+    hasChanged: false,
     retryDelayMs: 0,
     cancelTimer: nothing,
     cancelProbe: nothing,

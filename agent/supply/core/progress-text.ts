@@ -6,7 +6,6 @@ interface LayerProgress {
   readonly totalBytes: number;
 }
 
-/** The progress of one image. */
 export interface SupplyProgress {
   /** The current action: `pulling web:1 from registry.example`. */
   readonly headline: string;
@@ -20,7 +19,6 @@ export const NO_PROGRESS: SupplyProgress = { headline: '', note: '', layers: new
 const MB = 1_000_000;
 const KB = 1_000;
 
-/** Updates the progress with a message. */
 export function afterProgress(before: SupplyProgress, event: ImageProgress): SupplyProgress {
   const { layer, message, phase, currentBytes, totalBytes } = event;
   if (layer === '') {

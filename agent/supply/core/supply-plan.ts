@@ -10,7 +10,7 @@ export type SupplyStep =
   | { readonly kind: 'registry'; readonly reference: string; readonly server: string };
 
 function nodesStep(digest: string, name: string, images: readonly Image[]): SupplyStep {
-  // On this node the name belongs to another image.
+  // A name that another image has on this node must not move to the new one.
   const isTaken = images.some(({ references }) => references.includes(name));
   return { kind: 'nodes', digest, name: isTaken || isDigest(name) ? '' : name };
 }
@@ -19,8 +19,12 @@ function registryStep(reference: string): SupplyStep {
   return { kind: 'registry', reference, server: parseReference(reference).domain };
 }
 
+function findByDigest(images: readonly Image[], digest: string): Image | undefined {
+  return images.find(({ digests }) => digests.some((known) => known.endsWith(`@${digest}`)));
+}
+
 /** Returns the name of a request without an ID or digest; undefined for others. */
-function openName({ reference, policy, imageId }: SupplyRequest): string | undefined {
+function unpinnedName({ reference, policy, imageId }: SupplyRequest): string | undefined {
   if (imageId !== undefined || isDigest(reference) || policy === 'always') return undefined;
   const parsed = parseReference(reference);
   return parsed.digest === null ? formatReference(parsed) : undefined;
@@ -30,26 +34,30 @@ function openName({ reference, policy, imageId }: SupplyRequest): string | undef
  * Returns the name to resolve in a registry before {@link planSupply}, because a tag may have moved; undefined when the
  * answer would not matter. Throws INVALID_ARGUMENT for an invalid reference.
  */
-export function registryQuestion(request: SupplyRequest, images: readonly Image[]): string | undefined {
-  const name = openName(request);
+export function nameToResolve(request: SupplyRequest, images: readonly Image[]): string | undefined {
+  const name = unpinnedName(request);
   if (name === undefined) return undefined;
   return images.some(({ localReferences }) => localReferences.includes(name)) ? undefined : name;
 }
 
 /** `newest` is the digest in the registry. Without it, the image on this node is used. */
-function planOpen(name: string, images: readonly Image[], newest: string | undefined): readonly SupplyStep[] {
+function planUnpinned(
+  name: string,
+  images: readonly Image[],
+  newest: string | undefined,
+): readonly SupplyStep[] {
   const named = images.find(({ references }) => references.includes(name));
-  const here = named === undefined ? [] : [{ kind: 'here', imageId: named.id } as const];
+  const useNamed: readonly SupplyStep[] = named === undefined ? [] : [{ kind: 'here', imageId: named.id }];
   if (newest === undefined)
-    return here.length > 0 ? here : [{ kind: 'nodes', digest: '', name }, registryStep(name)];
-  const current = images.find(({ digests }) => digests.some((digest) => digest.endsWith(`@${newest}`)));
+    return named === undefined ? [{ kind: 'nodes', digest: '', name }, registryStep(name)] : useNamed;
+  const current = findByDigest(images, newest);
   if (current !== undefined) return [{ kind: 'here', imageId: current.id }];
-  return [{ kind: 'nodes', digest: newest, name }, registryStep(name), ...here];
+  return [{ kind: 'nodes', digest: newest, name }, registryStep(name), ...useNamed];
 }
 
 /**
- * Returns the ways to get an image, in order. `images` are those of this node, and `newest` answers {@link
- * registryQuestion}. An image that was pinned by ID is never pulled, because a registry may have another image under
+ * Returns the ways to get an image, in order. `images` are those of this node, and `newest` is the digest of {@link
+ * nameToResolve}. An image that was pinned by ID is never pulled, because a registry may have another image under
  * the same name. Throws INVALID_ARGUMENT for an invalid reference.
  */
 export function planSupply(
@@ -64,14 +72,12 @@ export function planSupply(
     if (here !== undefined) return [{ kind: 'here', imageId: here.id }];
     return [nodesStep(pinnedId, reference, images)];
   }
-  const open = openName(request);
-  if (open !== undefined) return planOpen(open, images, newest);
+  const unpinned = unpinnedName(request);
+  if (unpinned !== undefined) return planUnpinned(unpinned, images, newest);
   const parsed = parseReference(reference);
   const name = formatReference({ ...parsed, digest: null });
   if (parsed.digest === null || (policy === 'always' && parsed.tag !== null)) return [registryStep(name)];
-  const suffix = `@${parsed.digest}`;
-  const here = images.find(({ digests }) => digests.some((digest) => digest.endsWith(suffix)));
+  const here = findByDigest(images, parsed.digest);
   if (here !== undefined) return [{ kind: 'here', imageId: here.id }];
-  const named = parsed.tag === null ? '' : name;
-  return [nodesStep(parsed.digest, named, images), registryStep(reference)];
+  return [nodesStep(parsed.digest, parsed.tag === null ? '' : name, images), registryStep(reference)];
 }

@@ -20,7 +20,6 @@ export interface PartRange {
   readonly toByte: number;
 }
 
-/** The progress of one layer. */
 export interface LayerState {
   readonly parts: readonly PartRange[];
   /** The number of parts that the store has read, which is also the index of the next one. */
@@ -41,7 +40,7 @@ export interface SourceState {
   readonly restUntilMs: number;
   readonly failuresInRow: number;
   /** The reason why the source was given up; absent while it is used. */
-  readonly lostBecause?: string;
+  readonly givenUpBecause?: string;
 }
 
 /** A pending request for a part. */
@@ -58,7 +57,7 @@ export interface FetchState {
   readonly flights: readonly Flight[];
 }
 
-/** Divides a layer into parts. An empty layer has one part. */
+/** An empty layer has one part. */
 export function cutLayer(tarBytes: number): readonly PartRange[] {
   const count = Math.max(1, Math.ceil(tarBytes / PART_BYTES));
   return Array.from({ length: count }, (_, part) => ({
@@ -77,7 +76,7 @@ export function activeLayers(layers: readonly LayerState[]): readonly number[] {
   return active;
 }
 
-interface Wanted {
+interface MissingPart {
   readonly layer: number;
   readonly part: number;
   /** The number of earlier parts that the store has not read. */
@@ -85,8 +84,8 @@ interface Wanted {
 }
 
 /** Returns parts that nobody fetches yet and that have room, most urgent first. */
-function wantedParts({ layers, flights }: FetchState): readonly Wanted[] {
-  const wanted: Wanted[] = [];
+function missingParts({ layers, flights }: FetchState): readonly MissingPart[] {
+  const missing: MissingPart[] = [];
   for (const layer of activeLayers(layers)) {
     const state = layers[layer];
     if (state === undefined) continue;
@@ -94,37 +93,45 @@ function wantedParts({ layers, flights }: FetchState): readonly Wanted[] {
     for (let part = state.delivered; part < end; part++) {
       if (state.waiting.has(part)) continue;
       if (flights.some((flight) => flight.layer === layer && flight.part === part)) continue;
-      wanted.push({ layer, part, distance: part - state.delivered });
+      missing.push({ layer, part, distance: part - state.delivered });
     }
   }
-  return wanted.sort((left, right) => left.distance - right.distance || left.layer - right.layer);
+  return missing.sort((left, right) => left.distance - right.distance || left.layer - right.layer);
 }
 
 function isUsable(source: SourceState, nowMs: number): boolean {
-  return source.lostBecause === undefined && source.restUntilMs <= nowMs;
+  return source.givenUpBecause === undefined && source.restUntilMs <= nowMs;
+}
+
+/** Returns the node with the fewest requests; undefined when all nodes have FLIGHTS_PER_SOURCE. */
+function leastBusy(nodeIds: readonly string[], busy: ReadonlyMap<string, number>): string | undefined {
+  let best: string | undefined;
+  let fewest = FLIGHTS_PER_SOURCE;
+  for (const nodeId of nodeIds) {
+    const flights = busy.get(nodeId) ?? 0;
+    if (flights >= fewest) continue;
+    best = nodeId;
+    fewest = flights;
+  }
+  return best;
 }
 
 /** Returns the next requests: the most urgent part goes to the least busy source. All limits are respected. */
 export function nextFlights(state: FetchState, nowMs: number): readonly Flight[] {
   const busy = new Map<string, number>();
   for (const { nodeId } of state.flights) busy.set(nodeId, (busy.get(nodeId) ?? 0) + 1);
-  const usable = state.sources.filter((source) => isUsable(source, nowMs));
-  const begun: Flight[] = [];
-  for (const { layer, part } of wantedParts(state)) {
-    if (state.flights.length + begun.length >= FLIGHTS_AT_ONCE) break;
+  const usable = state.sources.filter((source) => isUsable(source, nowMs)).map(({ nodeId }) => nodeId);
+  const started: Flight[] = [];
+  for (const { layer, part } of missingParts(state)) {
+    if (state.flights.length + started.length >= FLIGHTS_AT_ONCE) break;
     const onlyFrom = state.layers[layer]?.onlyFrom ?? '';
-    let best: { readonly nodeId: string; readonly flights: number } | undefined;
-    for (const { nodeId } of usable) {
-      if (onlyFrom !== '' && nodeId !== onlyFrom) continue;
-      const flights = busy.get(nodeId) ?? 0;
-      if (flights < FLIGHTS_PER_SOURCE && flights < (best?.flights ?? Number.POSITIVE_INFINITY))
-        best = { nodeId, flights };
-    }
-    if (best === undefined) continue;
-    busy.set(best.nodeId, best.flights + 1);
-    begun.push({ layer, part, nodeId: best.nodeId, startedAtMs: nowMs });
+    const allowed = onlyFrom === '' ? usable : usable.filter((candidate) => candidate === onlyFrom);
+    const nodeId = leastBusy(allowed, busy);
+    if (nodeId === undefined) continue;
+    busy.set(nodeId, (busy.get(nodeId) ?? 0) + 1);
+    started.push({ layer, part, nodeId, startedAtMs: nowMs });
   }
-  return begun;
+  return started;
 }
 
 /** Returns parts to move from slow sources to idle ones. */
@@ -132,7 +139,7 @@ export function slowFlights(state: FetchState, nowMs: number): readonly Flight[]
   const idle = state.sources.filter(
     (source) => isUsable(source, nowMs) && !state.flights.some(({ nodeId }) => nodeId === source.nodeId),
   );
-  if (idle.length === 0 || wantedParts(state).length > 0) return [];
+  if (idle.length === 0 || missingParts(state).length > 0) return [];
   return state.flights
     .filter(({ layer, part, startedAtMs }) => {
       const { moved, onlyFrom } = state.layers[layer] ?? {};
@@ -144,14 +151,14 @@ export function slowFlights(state: FetchState, nowMs: number): readonly Flight[]
 /** Updates a source after a failure: it pauses longer each time, and is given up in the end. */
 export function afterFailure(source: SourceState, reason: string, nowMs: number): SourceState {
   const failuresInRow = source.failuresInRow + 1;
-  if (failuresInRow >= MAX_FAILURES) return { ...source, failuresInRow, lostBecause: reason };
+  if (failuresInRow >= MAX_FAILURES) return { ...source, failuresInRow, givenUpBecause: reason };
   return { ...source, failuresInRow, restUntilMs: nowMs + FIRST_REST_MS * 2 ** failuresInRow };
 }
 
 /** Returns the next time at which a decision may change without an event; Infinity for never. */
-export function nextLookMs(state: FetchState, nowMs: number): number {
+export function nextCheckMs(state: FetchState, nowMs: number): number {
   const times = state.sources
-    .filter(({ lostBecause }) => lostBecause === undefined)
+    .filter(({ givenUpBecause }) => givenUpBecause === undefined)
     .map(({ restUntilMs }) => restUntilMs);
   if (state.sources.length > 1)
     times.push(...state.flights.map((flight) => flight.startedAtMs + SLOW_PART_MS));

@@ -1,9 +1,8 @@
 import { describeError, ERROR_CODES, type ErrorCode, SkepError } from '../../../lib/errors.ts';
-import type { TriedPort } from '../../../lib/host-check/peer-check.ts';
+import type { TestedPort } from '../../../lib/host-check/peer-check.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
 import { isDigest } from '../../../lib/images/image-reference.ts';
 import type { ImageDocuments, LayerPart, StoredLayer } from '../../image/image-exchange.ts';
-import type { SentPart } from '../part-cache.ts';
 
 /** The limit for one request, in bytes of the uncompressed tar. */
 export const MAX_PART_BYTES = 16 * 1024 * 1024;
@@ -11,7 +10,6 @@ export const MAX_PART_BYTES = 16 * 1024 * 1024;
 export const TAR_BYTES_HEADER = 'skep-tar-bytes';
 /** The header with the milliseconds after which a refused node may ask again. */
 export const RETRY_AFTER_HEADER = 'skep-retry-after-ms';
-/** The limit for the text of an error. */
 export const MAX_ERROR_BYTES = 4 * 1024;
 
 const IMAGES = '/v1/images/';
@@ -19,11 +17,9 @@ const LAYERS = '/v1/layers/';
 /** Requested by a node that has finished, so that others can have its place. */
 export const LEAVE_PATH = '/v1/leave';
 const REACH = '/v1/reach';
-/** The number of ports in one request. */
 const MAX_TRIED_PORTS = 8;
 const COMPRESSIONS = ['none', 'zstd'] as const;
 
-/** A request from one node to another. */
 export type TransferRequest =
   | {
       readonly kind: 'image';
@@ -33,7 +29,7 @@ export type TransferRequest =
   | {
       readonly kind: 'part';
       readonly diffId: string;
-      readonly part: SentPart;
+      readonly part: LayerPart;
     }
   | { readonly kind: 'leave' }
   /** Asks whether the answering node can connect to these ports of the client. */
@@ -55,18 +51,18 @@ export function reachPath(ports: readonly number[]): string {
 
 /** The result of connecting to ports of the client. */
 export interface ReachAnswer {
-  readonly ports: readonly TriedPort[];
+  readonly ports: readonly TestedPort[];
   /** The clock of the answering node. */
   readonly nowMs: number;
 }
 
-/** Reads the result. Throws DATA_LOSS when it is invalid. */
+/** Throws DATA_LOSS for an invalid answer. */
 export function readReachAnswer(body: Uint8Array): ReachAnswer {
   const { ports, nowMs }: { ports?: unknown; nowMs?: unknown } = JSON.parse(new TextDecoder().decode(body));
   if (!Array.isArray(ports) || typeof nowMs !== 'number')
     throw new SkepError('DATA_LOSS', 'the response has no list of ports');
   return {
-    ports: ports.map(({ port, reached }: TriedPort) => ({ port: Number(port), reached: reached === true })),
+    ports: ports.map(({ port, reached }: TestedPort) => ({ port: Number(port), reached: reached === true })),
     nowMs,
   };
 }
@@ -76,47 +72,49 @@ function readPorts(text: string | null): readonly number[] {
   const isPort = (port: number) => Number.isInteger(port) && port > 0 && port < 65_536;
   return ports.length <= MAX_TRIED_PORTS && ports.every(isPort)
     ? ports
-    : refuse(`needs 1 to ${MAX_TRIED_PORTS} ports`);
+    : invalidRequest(`needs 1 to ${MAX_TRIED_PORTS} ports`);
 }
 
-function refuse(reason: string): never {
+function invalidRequest(reason: string): never {
   throw new SkepError('INVALID_ARGUMENT', `the request ${reason}`);
 }
 
 function readByte(text: string | null): number {
-  return text !== null && /^\d{1,15}$/.test(text) ? Number(text) : refuse('has no valid range of bytes');
+  return text !== null && /^\d{1,15}$/.test(text)
+    ? Number(text)
+    : invalidRequest('has no valid range of bytes');
 }
 
-/** Reads the path of a request. Throws INVALID_ARGUMENT, or NOT_FOUND for an unknown path. */
+/** Throws INVALID_ARGUMENT, or NOT_FOUND for an unknown path. */
 export function parsePath(path: string): TransferRequest {
-  const [place = '', query = ''] = path.split('?');
-  if (place === LEAVE_PATH) return { kind: 'leave' };
-  if (place.startsWith(IMAGES)) {
+  const [pathname = '', query = ''] = path.split('?');
+  if (pathname === LEAVE_PATH) return { kind: 'leave' };
+  if (pathname.startsWith(IMAGES)) {
     try {
-      return { kind: 'image', reference: decodeURIComponent(place.slice(IMAGES.length)) };
+      return { kind: 'image', reference: decodeURIComponent(pathname.slice(IMAGES.length)) };
     } catch {
-      return refuse('has an invalid path');
+      return invalidRequest('has an invalid path');
     }
   }
-  if (place === REACH) return { kind: 'reach', ports: readPorts(new URLSearchParams(query).get('ports')) };
-  if (!place.startsWith(LAYERS)) throw new SkepError('NOT_FOUND', 'unknown path');
-  const diffId = place.slice(LAYERS.length);
-  if (!isDigest(diffId)) refuse('has no valid layer digest');
-  const words = new URLSearchParams(query);
-  const [fromByte, toByte] = [readByte(words.get('from')), readByte(words.get('to'))];
+  if (pathname === REACH) return { kind: 'reach', ports: readPorts(new URLSearchParams(query).get('ports')) };
+  if (!pathname.startsWith(LAYERS)) throw new SkepError('NOT_FOUND', 'unknown path');
+  const diffId = pathname.slice(LAYERS.length);
+  if (!isDigest(diffId)) invalidRequest('has no valid layer digest');
+  const parameters = new URLSearchParams(query);
+  const fromByte = readByte(parameters.get('from'));
+  const toByte = readByte(parameters.get('to'));
   if (toByte < fromByte || toByte - fromByte > MAX_PART_BYTES)
-    refuse(`has an invalid range: a part can have at most ${MAX_PART_BYTES} bytes`);
+    invalidRequest(`has an invalid range: a part can have at most ${MAX_PART_BYTES} bytes`);
   const compression =
-    COMPRESSIONS.find((name) => name === words.get('compression')) ?? refuse('has an unknown compression');
+    COMPRESSIONS.find((name) => name === parameters.get('compression')) ??
+    invalidRequest('has an unknown compression');
   return { kind: 'part', diffId, part: { fromByte, toByte, compression } };
 }
 
-/** Writes the body of an error answer. */
 export function writeError({ code, message }: SkepError): string {
   return JSON.stringify({ code, message: message.slice(0, MAX_ERROR_BYTES / 4) });
 }
 
-/** Reads an error answer; `status` is the HTTP status. */
 export function readError(status: number, text: string): SkepError {
   try {
     const { code, message }: { code?: unknown; message?: unknown } = JSON.parse(text);
@@ -138,28 +136,26 @@ const LENGTH = /^\d{1,15}$/;
 /** Headers that may occur only once. */
 const SINGLE = new Set(['content-length', 'connection', 'transfer-encoding']);
 
-/** The part of an answer before its body. */
 export interface AnswerHead {
   readonly status: number;
   /** Headers by lower-case name; the first of those that are repeated. */
   readonly headers: ReadonlyMap<string, string>;
-  /** The length of the body. */
   readonly bodyBytes: number;
   /** True when the connection can be reused after the body. */
   readonly staysOpen: boolean;
 }
 
-function refuseHead(reason: string): never {
+function invalidHead(reason: string): never {
   throw new SkepError('UNAVAILABLE', `invalid response: ${reason}`);
 }
 
 function readHeaders(lines: readonly string[]): ReadonlyMap<string, string> {
   const headers = new Map<string, string>();
   for (const line of lines) {
-    const [, spelling = '', value = ''] = HEADER.exec(line) ?? refuseHead('malformed header');
+    const [, spelling = '', value = ''] = HEADER.exec(line) ?? invalidHead('malformed header');
     const name = spelling.toLowerCase();
     if (!headers.has(name)) headers.set(name, value);
-    else if (SINGLE.has(name)) refuseHead(`duplicate header ${name}`);
+    else if (SINGLE.has(name)) invalidHead(`duplicate header ${name}`);
   }
   return headers;
 }
@@ -170,11 +166,11 @@ function readHeaders(lines: readonly string[]): ReadonlyMap<string, string> {
  */
 export function parseAnswerHead(text: string): AnswerHead {
   const [first = '', ...lines] = text.split('\r\n');
-  const [, status = ''] = STATUS_LINE.exec(first) ?? refuseHead('no HTTP/1.1 status line');
+  const [, status = ''] = STATUS_LINE.exec(first) ?? invalidHead('no HTTP/1.1 status line');
   const headers = readHeaders(lines);
-  if (headers.has('transfer-encoding')) refuseHead('content-length is missing');
-  const length = headers.get('content-length') ?? refuseHead('content-length is missing');
-  if (!LENGTH.test(length)) refuseHead('content-length is not a number');
+  if (headers.has('transfer-encoding')) invalidHead('transfer-encoding is not supported');
+  const length = headers.get('content-length') ?? invalidHead('content-length is missing');
+  if (!LENGTH.test(length)) invalidHead('content-length is not a number');
   const connection = headers.get('connection')?.toLowerCase() ?? 'keep-alive';
   return {
     status: Number(status),
@@ -196,15 +192,15 @@ export interface Answer {
 export interface AnswerReader {
   /**
    * Reads more bytes, which are copied. Returns the answer when it is complete. Throws UNAVAILABLE for invalid bytes
-   * and for bytes after the answer, and the errors of `take`. The reader is unusable afterwards.
+   * and for bytes after the answer, and the errors of `allocate`. The reader is unusable afterwards.
    */
   read(bytes: Uint8Array): Answer | null;
-  /** Returns the buffers of `take`, once it was called. */
+  /** Returns the buffer of `allocate`, once it was called. */
   body(): Uint8Array | null;
 }
 
-/** `take` returns buffers for exactly the length of the body, or throws. */
-export function createAnswerReader(take: (head: AnswerHead) => Uint8Array): AnswerReader {
+/** `allocate` returns a buffer for exactly the length of the body, or throws. */
+export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array): AnswerReader {
   let text = '';
   /** The number of bytes of END_OF_HEAD that matched so far. */
   let matched = 0;
@@ -212,7 +208,7 @@ export function createAnswerReader(take: (head: AnswerHead) => Uint8Array): Answ
   let body: Uint8Array | null = null;
   let filled = 0;
 
-  /** The number of bytes that belong to the head. */
+  /** Reads bytes of the head. Returns how many of `bytes` belong to it. */
   const readHead = (bytes: Uint8Array): number => {
     let end = 0;
     while (end < bytes.length && matched < END_OF_HEAD.length) {
@@ -225,7 +221,7 @@ export function createAnswerReader(take: (head: AnswerHead) => Uint8Array): Answ
     for (let index = 0; index < end; index++) text += String.fromCharCode(bytes[index] ?? 0);
     if (matched === END_OF_HEAD.length) {
       head = parseAnswerHead(text.slice(0, -END_OF_HEAD.length));
-      body = take(head);
+      body = allocate(head);
     }
     return end;
   };
@@ -246,7 +242,6 @@ export function createAnswerReader(take: (head: AnswerHead) => Uint8Array): Answ
 
 /** The limit for the description of an image. */
 export const MAX_DOCUMENT_BYTES = 8 * 1024 * 1024;
-/** The limit for the uncompressed tar of a layer. */
 const MAX_TAR_BYTES = 64 * 1024 ** 3;
 const MAX_LAYERS = 1_000;
 const MAX_MANIFESTS = 16;
@@ -256,7 +251,6 @@ const DIGEST = /^sha256:[0-9a-f]{64}$/;
 /** A layer as a source describes it. No digest proves its size. */
 export type OfferedLayer = Omit<StoredLayer, 'blobs'>;
 
-/** A node's description of an image. */
 export interface OfferedImage extends Omit<ImageDocuments, 'diffIds'> {
   /** Names on that node that did not come from a registry. */
   readonly localReferences: readonly string[];
@@ -265,7 +259,6 @@ export interface OfferedImage extends Omit<ImageDocuments, 'diffIds'> {
   readonly layers: readonly OfferedLayer[];
 }
 
-/** Writes the description of an image. */
 export function writeAnswer(
   { documentBytes, manifests, digests }: ImageDocuments,
   layers: readonly OfferedLayer[],
@@ -283,14 +276,15 @@ export function writeAnswer(
   return new TextEncoder().encode(JSON.stringify(answer));
 }
 
-function fail(reason: string): never {
+function invalidAnswer(reason: string): never {
   throw new SkepError('DATA_LOSS', `the response ${reason}`);
 }
 
 type Fields = Readonly<Record<string, unknown>>;
 
 function readFields(value: unknown, what: string): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return fail(`has no ${what}`);
+  if (typeof value !== 'object' || value === null || Array.isArray(value))
+    return invalidAnswer(`has no ${what}`);
   return value as Fields;
 }
 
@@ -299,19 +293,19 @@ function readJson(bytes: Uint8Array, what: string): Fields {
   try {
     value = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
   } catch (thrown) {
-    return fail(`has an invalid ${what}: ${describeError(thrown)}`);
+    return invalidAnswer(`has an invalid ${what}: ${describeError(thrown)}`);
   }
   return readFields(value, what);
 }
 
 function readTexts(value: unknown, what: string, limit: number): readonly string[] {
-  if (!Array.isArray(value) || value.length > limit) return fail(`needs a list of at most ${limit} ${what}`);
+  if (!Array.isArray(value) || value.length > limit)
+    return invalidAnswer(`needs a list of at most ${limit} ${what}`);
   return value.map((item: unknown) =>
-    typeof item === 'string' ? item : fail(`has ${what} that are not strings`),
+    typeof item === 'string' ? item : invalidAnswer(`has ${what} that are not strings`),
   );
 }
 
-/** Reports whether a layer may have this size. */
 export function isTarSize(bytes: number): boolean {
   return Number.isSafeInteger(bytes) && bytes >= 0 && bytes <= MAX_TAR_BYTES;
 }
@@ -324,20 +318,20 @@ function readTimes(value: unknown): readonly number[] {
 
 function readLayer(value: unknown): OfferedLayer {
   const { diffId, tarBytes } = readFields(value, 'layer');
-  if (typeof diffId !== 'string' || !DIGEST.test(diffId)) return fail('has a layer without a digest');
-  if (typeof tarBytes !== 'number' || !isTarSize(tarBytes)) return fail('has a layer without a size');
+  if (typeof diffId !== 'string' || !DIGEST.test(diffId))
+    return invalidAnswer('has a layer without a digest');
+  if (typeof tarBytes !== 'number' || !isTarSize(tarBytes))
+    return invalidAnswer('has a layer without a size');
   return { diffId, tarBytes };
 }
 
-/** Returns the digests of the layers in a configuration document, lowest first. */
-function layersOf(document: Fields): readonly string[] {
+function diffIdsOf(document: Fields): readonly string[] {
   const { diff_ids } = readFields(document.rootfs, 'rootfs in its configuration');
   const layers = readTexts(diff_ids, 'layers', MAX_LAYERS);
-  return layers.every((layer) => DIGEST.test(layer)) ? layers : fail('has layers without digests');
+  return layers.every((layer) => DIGEST.test(layer)) ? layers : invalidAnswer('has layers without digests');
 }
 
-/** Returns the digests that a manifest or an index refers to. */
-function targetsOf(manifest: Uint8Array): readonly unknown[] {
+function referredDigests(manifest: Uint8Array): readonly unknown[] {
   const { config, manifests } = readJson(manifest, 'manifest');
   const items: readonly unknown[] = Array.isArray(manifests) ? manifests : [config];
   return items.map((item) =>
@@ -345,20 +339,20 @@ function targetsOf(manifest: Uint8Array): readonly unknown[] {
   );
 }
 
-/** Returns the manifests that lead to the configuration, in any order, by digest. */
-function leadingTo(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<string, Uint8Array> {
+/** Returns the manifests and indexes that refer to the configuration, directly or through others, by digest. */
+function manifestsOf(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<string, Uint8Array> {
   const reached = new Set<unknown>([id]);
-  const leading = new Map<string, Uint8Array>();
+  const found = new Map<string, Uint8Array>();
   // Two rounds, because an index may refer to manifests, but not to another index.
   for (let round = 0; round < 2; round++) {
     for (const manifest of manifests) {
-      if (!targetsOf(manifest).some((target) => reached.has(target))) continue;
+      if (!referredDigests(manifest).some((target) => reached.has(target))) continue;
       const digest = digestOf(manifest);
-      leading.set(digest, manifest);
+      found.set(digest, manifest);
       reached.add(digest);
     }
   }
-  return leading;
+  return found;
 }
 
 /**
@@ -368,22 +362,23 @@ function leadingTo(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<st
 export function readAnswer(bytes: Uint8Array, wanted: string): OfferedImage {
   const answer = readJson(bytes, 'content');
   const { document, layers } = answer;
-  if (typeof document !== 'string') return fail('has no configuration');
+  if (typeof document !== 'string') return invalidAnswer('has no configuration');
   const documentBytes = new Uint8Array(Buffer.from(document, 'base64'));
   const id = digestOf(documentBytes);
-  const manifests = leadingTo(
+  const manifests = manifestsOf(
     id,
     readTexts(answer.manifests, 'manifests', MAX_MANIFESTS).map(
       (text) => new Uint8Array(Buffer.from(text, 'base64')),
     ),
   );
   if (DIGEST.test(wanted) && wanted !== id && !manifests.has(wanted))
-    fail(`is for another image than ${wanted}`);
-  const diffIds = layersOf(readJson(documentBytes, 'configuration'));
-  if (!Array.isArray(layers) || layers.length > MAX_LAYERS) return fail('has no valid list of layers');
+    invalidAnswer(`is for a different image, not ${wanted}`);
+  const diffIds = diffIdsOf(readJson(documentBytes, 'configuration'));
+  if (!Array.isArray(layers) || layers.length > MAX_LAYERS)
+    return invalidAnswer('has no valid list of layers');
   const offered = layers.map(readLayer);
-  if (offered.length !== diffIds.length || offered.some(({ diffId }, place) => diffId !== diffIds[place]))
-    fail('lists other layers than the configuration of the image');
+  if (offered.length !== diffIds.length || offered.some(({ diffId }, index) => diffId !== diffIds[index]))
+    invalidAnswer('lists other layers than the configuration of the image');
   return {
     id,
     documentBytes,

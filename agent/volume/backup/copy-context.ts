@@ -4,7 +4,7 @@ import type { VolumeStore } from '../volume-store.ts';
 import type { StorageFolders } from './open-storage.ts';
 import type { VolumeUsers } from './volume-users.ts';
 
-/** What the copies of a node share. */
+/** The dependencies of all volume copies on a node. */
 export interface CopyContext {
   readonly volumes: VolumeStore;
   readonly users: VolumeUsers;
@@ -17,14 +17,12 @@ export interface CopyContext {
 }
 
 export type CopyResult = Partial<NodeProgress>;
-
-/** One request of the leader. */
 export interface CopyCall {
   readonly signal: AbortSignal;
-  readonly tell: (progress: CopyResult) => void;
+  readonly reportProgress: (progress: CopyResult) => void;
 }
 
-/** Calls `work` while the containers of the volume run, are paused or have ended, as the order says. */
+/** Calls `work` while the containers of the volume run, are paused or have ended, depending on `during`. */
 export function withUsers<Result>(
   { users }: CopyContext,
   { during, volume }: CopyOrder,

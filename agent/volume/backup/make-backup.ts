@@ -51,14 +51,14 @@ async function save(
   { volumes, nodeName }: CopyContext,
   repository: Repository,
   { id, volume, during }: CopyOrder,
-  { tell, signal }: CopyCall,
+  { reportProgress, signal }: CopyCall,
   isPartial: boolean,
 ): Promise<CopyResult> {
   let result: CopyResult = {};
   const onMessage = (message: Message): void => {
     const count = (name: string): number => Number(message[name] ?? 0);
     if (message.message_type === 'status') {
-      tell({ copiedBytes: count('bytes_done'), totalBytes: count('total_bytes') });
+      reportProgress({ copiedBytes: count('bytes_done'), totalBytes: count('total_bytes') });
     } else if (message.message_type === 'summary') {
       const totalBytes = count('total_bytes_processed');
       const fileCount = count('total_files_processed');
@@ -66,9 +66,9 @@ async function save(
     }
   };
   const tags = tagsOf(id, nodeName, isPartial).flatMap((tag) => ['--tag', tag]);
-  const words = ['backup', 'data', '--json', '--one-file-system', '--host', volume, ...tags];
+  const args = ['backup', 'data', '--json', '--one-file-system', '--host', volume, ...tags];
   const cwd = dirname(volumes.inspect(volume).mountpoint);
-  const end = await endOfRestic(repository, words, { signal, onMessage, cwd });
+  const end = await endOfRestic(repository, args, { signal, onMessage, cwd });
   if (end.code === 0 && !end.isTimedOut) return result;
   const isUsable = end.code === INCOMPLETE && (isPartial || during === 'run');
   if (!isUsable) throw failureOf(end, repository);
@@ -83,12 +83,12 @@ async function save(
 async function markChangedSince(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
   // Sets the mode that each file has, which changes only the time of the last status change.
-  const words = [folder, '-xdev', '-type', 'f', '-newerct', since, '-exec', 'chmod', 'u+', '--', '{}', '+'];
-  await runProgram('find', words, { timeoutMs: TOUCH_TIMEOUT_MS });
+  const args = [folder, '-xdev', '-type', 'f', '-newerct', since, '-exec', 'chmod', 'u+', '--', '{}', '+'];
+  await runProgram('find', args, { timeoutMs: TOUCH_TIMEOUT_MS });
 }
 
 function storageOf({ storage }: CopyOrder): Storage {
-  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'the storage is missing');
+  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'the request names no storage');
   return storage;
 }
 
@@ -115,8 +115,9 @@ export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCal
   const { mountpoint } = volumes.inspect(volume);
   return withStorage(storageOf(order), folders, async (repository) => {
     await openRepository(repository, { signal, create: true });
-    const known = backupsAmong(await snapshotsIn(repository, signal)).find((one) => isOfRun(one, id));
-    if (known !== undefined) return { backupId: known.id, ...(await sizeOf(repository, known.id, signal)) };
+    const earlier = backupsAmong(await snapshotsIn(repository, signal)).find((one) => isOfRun(one, id));
+    if (earlier !== undefined)
+      return { backupId: earlier.id, ...(await sizeOf(repository, earlier.id, signal)) };
     let made: CopyResult = {};
     const copy = async (): Promise<CopyResult> => {
       if (during !== 'run') await syncVolume(mountpoint);
@@ -134,7 +135,7 @@ export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCal
   });
 }
 
-/** Removes named backups, those that no rule keeps, and what interrupted calls left. */
+/** Removes named backups, expired ones, and incomplete ones of interrupted calls. */
 export function removeBackups(
   { folders }: CopyContext,
   order: RemoveBackupsOrder,

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { SkepError, systemCodeOf, toCancellation } from '../../../lib/errors.ts';
 import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
 
-/** Longer than a connection takes, and shorter than restic tries. */
+/** Enough for a slow connection. Restic itself would retry for much longer. */
 const OPEN_TIMEOUT_MS = 40_000;
 /** A run that reads and writes less than this in a period is stuck. */
 const MIN_WORK_BYTES = 64 * 1024;
@@ -27,7 +27,7 @@ export interface ResticRun {
   readonly signal: AbortSignal;
   readonly cwd?: string;
   readonly timeoutMs?: number;
-  /** Gets each JSON document that restic prints. */
+  /** Called for each JSON document that restic prints. */
   readonly onMessage?: (message: Message) => void;
 }
 
@@ -85,15 +85,18 @@ function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onM
 
 /** Runs restic to its end. Throws when it is missing or the signal aborts. */
 export async function endOfRestic(
-  { words, environment, secrets }: Repository,
+  { args, environment, secrets }: Repository,
   subcommand: readonly string[],
   { signal, cwd, timeoutMs, onMessage }: ResticRun,
 ): Promise<ResticEnd> {
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
-  const child = spawn('restic', [...words, ...subcommand], {
+  const child = spawn('restic', [...args, ...subcommand], {
     env: {
-      ...{ PATH, HOME, LC_ALL: 'C', RESTIC_PROGRESS_FPS: '1' },
+      PATH,
+      HOME,
+      LC_ALL: 'C',
+      RESTIC_PROGRESS_FPS: '1',
       ...(TMPDIR === undefined ? {} : { TMPDIR }),
       ...environment,
       ...secrets,

@@ -1,13 +1,25 @@
 import { rm } from 'node:fs/promises';
-import { toCancellation } from '../../../lib/errors.ts';
+import { join } from 'node:path';
+import { SkepError } from '../../../lib/errors.ts';
 import { SNAPSHOT_LABEL } from '../../../lib/text/labels.ts';
+import { timeStamp } from '../../../lib/time/stamp.ts';
+import { runProgram } from '../../../platform/run-program.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { NodeProgress, VolumeSnapshot } from '../../../proto/backup-messages.ts';
+import type {
+  CopyOrder,
+  NodeProgress,
+  RestoreOrder,
+  Storage,
+  VolumeSnapshot,
+} from '../../../proto/backup-messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import type { volumeCopiesMethods } from '../../../proto/services.ts';
-import type { CopyCall, CopyContext, CopyResult } from './copy-context.ts';
-import { findBackups, makeBackup, prepareBackup, removeBackups } from './make-backup.ts';
-import { copyVolume, restoreVolume } from './restore.ts';
+import { syncVolume } from '../volume-copy.ts';
+import { type CopyCall, type CopyContext, type CopyResult, withUsers } from './copy-context.ts';
+import { backupsAmong, findBackup } from './core/stored-backups.ts';
+import { findBackups, makeBackup, prepareBackup, removeBackups, snapshotsIn } from './make-backup.ts';
+import { withStorage } from './open-storage.ts';
+import { openRepository, runRestic } from './restic.ts';
 import { type ContainerCalls, createVolumeUsers } from './volume-users.ts';
 
 const PROGRESS_PERIOD_MS = 500;
@@ -25,26 +37,28 @@ export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'node
 /** The part of a node in snapshots, backups and restores of volumes. */
 export type VolumeCopies = Handlers<typeof volumeCopiesMethods>;
 
-const BEGINNING: NodeProgress = {
-  ...{ copiedBytes: 0, totalBytes: 0, done: false, backupId: '', fileCount: 0, former: '' },
+const NO_PROGRESS: NodeProgress = {
+  copiedBytes: 0,
+  totalBytes: 0,
+  done: false,
+  backupId: '',
+  fileCount: 0,
+  former: '',
 };
 
 /** Sends the progress of `work`, and its result at the end. The work is over when the stream is. */
-async function* report(
+async function* withProgress(
   { clock }: CopyContext,
   { signal }: Call,
   work: (call: CopyCall) => Promise<CopyResult>,
 ): AsyncGenerator<NodeProgress> {
-  let progress = BEGINNING;
+  let progress = NO_PROGRESS;
   let result: CopyResult | undefined;
-  const abort = new AbortController();
-  const onAbort = (): void => abort.abort(toCancellation(signal));
-  signal.addEventListener('abort', onAbort, { once: true });
-  if (signal.aborted) onAbort();
-  const tell = (news: CopyResult): void => {
-    progress = { ...progress, ...news };
+  const end = new AbortController();
+  const reportProgress = (update: CopyResult): void => {
+    progress = { ...progress, ...update };
   };
-  const working = work({ tell, signal: abort.signal }).then((ended) => {
+  const working = work({ reportProgress, signal: AbortSignal.any([signal, end.signal]) }).then((ended) => {
     result = ended;
   });
   working.catch(() => undefined);
@@ -55,8 +69,7 @@ async function* report(
     }
     yield { ...progress, ...result, done: true };
   } finally {
-    signal.removeEventListener('abort', onAbort);
-    abort.abort();
+    end.abort();
     await working.catch(() => undefined);
   }
 }
@@ -75,18 +88,101 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
   await rm(folders.temporary, { recursive: true, force: true });
   const users = createVolumeUsers({ volumes, containers, folder: pausedFolder, clock, log });
   const context: CopyContext = {
-    ...{ volumes, users, folders, nodeName, clock, log },
+    volumes,
+    users,
+    folders,
+    nodeName,
+    clock,
+    log,
     partialSinceMs: new Map(),
   };
   return {
-    prepareBackup: (order, call) => report(context, call, (one) => prepareBackup(context, order, one)),
-    makeBackup: (order, call) => report(context, call, (one) => makeBackup(context, order, one)),
-    removeBackups: (order, call) => report(context, call, (one) => removeBackups(context, order, one)),
+    prepareBackup: (order, call) => withProgress(context, call, (one) => prepareBackup(context, order, one)),
+    makeBackup: (order, call) => withProgress(context, call, (one) => makeBackup(context, order, one)),
+    removeBackups: (order, call) => withProgress(context, call, (one) => removeBackups(context, order, one)),
     async *findBackups(storage, { signal }) {
       yield { backups: await findBackups(context, storage, signal) };
     },
-    restoreVolume: (order, call) => report(context, call, (one) => restoreVolume(context, order, one)),
-    copyVolume: (order, call) => report(context, call, (one) => copyVolume(context, order, one)),
+    restoreVolume: (order, call) => withProgress(context, call, (one) => restoreVolume(context, order, one)),
+    copyVolume: (order, call) => withProgress(context, call, (one) => copyVolume(context, order, one)),
     findSnapshots: async ({ reference }) => ({ snapshots: snapshotsOf(context, reference) }),
   };
+}
+
+/** Copies a folder with all attributes into `temporary`/data. If the file system can, the copy shares its blocks. */
+async function copyFolder(folder: string, temporary: string, signal: AbortSignal): Promise<void> {
+  const args = ['--archive', '--reflink=auto', '--one-file-system', '--', folder, join(temporary, 'data')];
+  await runProgram('cp', args, { signal });
+}
+
+/** Creates a snapshot: another volume on this node with the same content. */
+async function copyVolume(context: CopyContext, order: CopyOrder, { signal }: CopyCall): Promise<CopyResult> {
+  const { volumes } = context;
+  const { volume, into, during } = order;
+  const { mountpoint } = volumes.inspect(volume);
+  await withUsers(context, order, signal, async () => {
+    if (during !== 'run') await syncVolume(mountpoint);
+    const labels = { [SNAPSHOT_LABEL]: volume };
+    await volumes.createWith(into, labels, (temporary) => copyFolder(mountpoint, temporary, signal));
+  });
+  return {};
+}
+
+async function restoreBackup(
+  { folders }: CopyContext,
+  storage: Storage,
+  { backupId, verify }: RestoreOrder,
+  temporary: string,
+  signal: AbortSignal,
+): Promise<string> {
+  const { volume, to } = storage;
+  return withStorage(storage, folders, async (repository) => {
+    await openRepository(repository, { signal, create: false });
+    const backups = backupsAmong(await snapshotsIn(repository, signal));
+    const wanted = backupId === '' ? backups[0] : findBackup(backups, backupId);
+    if (wanted === undefined) {
+      throw new SkepError('NOT_FOUND', `${to} has no backup of volume ${volume}`, {
+        help: 'skep volume backup ls shows where backups are',
+      });
+    }
+    const args = ['restore', wanted.id, '--target', temporary, '--no-lock'];
+    await runRestic(repository, verify ? [...args, '--verify'] : args, { signal });
+    return wanted.id;
+  });
+}
+
+async function countFiles(folder: string, signal: AbortSignal): Promise<number> {
+  const script = 'find "$1" ! -type d -printf "\\n" | wc -l';
+  const output = await runProgram('sh', ['-c', script, 'sh', folder], { signal });
+  return Number.parseInt(output, 10) || 0;
+}
+
+/** Restores a backup or snapshot: into a new volume, in place of the content of one, or only to compare it. */
+export async function restoreVolume(
+  context: CopyContext,
+  order: RestoreOrder,
+  { signal }: CopyCall,
+): Promise<CopyResult> {
+  const { volumes, users, clock } = context;
+  const { volume, into, storage, snapshot, verify } = order;
+  let result: CopyResult = {};
+  const fill = async (temporary: string): Promise<void> => {
+    let backupId = '';
+    if (storage === undefined) await copyFolder(volumes.inspect(snapshot).mountpoint, temporary, signal);
+    else backupId = await restoreBackup(context, storage, order, temporary, signal);
+    result = { backupId, fileCount: await countFiles(join(temporary, 'data'), signal) };
+  };
+  if (verify && into === '') {
+    await volumes.withTemporary(fill);
+    return result;
+  }
+  const exists = volumes.list().some(({ name }) => name === volume);
+  if (into !== '' || !exists) {
+    await volumes.createWith(into === '' ? volume : into, {}, fill);
+    return result;
+  }
+  const former = `${volume}_former_${timeStamp(clock.nowMs())}`;
+  const labels = { [SNAPSHOT_LABEL]: volume };
+  await users.whileUnused(volume, signal, () => volumes.replaceWith(volume, { name: former, labels }, fill));
+  return { ...result, former };
 }

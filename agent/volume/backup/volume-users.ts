@@ -11,7 +11,7 @@ import type { VolumeStore } from '../volume-store.ts';
 
 /** How long the tasks of a volume may take to release it after they have ended. */
 const MAX_RELEASE_MS = 20_000;
-const LOOK_AGAIN_MS = 20;
+const CHECK_AGAIN_MS = 20;
 const MAX_OUTPUT = 4_096;
 
 export type ContainerCalls = Pick<
@@ -19,9 +19,27 @@ export type ContainerCalls = Pick<
   'inspect' | 'exec' | 'pause' | 'unpause'
 >;
 
+/** Locks a volume once its last container has released it. Throws FAILED_PRECONDITION when that takes too long. */
+export async function lockWhenReleased(
+  volumes: Pick<VolumeStore, 'lock'>,
+  name: string,
+  reason: string,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<() => void> {
+  const untilMs = clock.nowMs() + MAX_RELEASE_MS;
+  for (;;) {
+    try {
+      return volumes.lock(name, reason);
+    } catch (thrown) {
+      if (clock.nowMs() >= untilMs || signal.aborted) throw thrown;
+      await pause(clock, CHECK_AGAIN_MS, signal);
+    }
+  }
+}
+
 export interface VolumeUsersOptions {
   readonly volumes: Pick<VolumeStore, 'inspect' | 'lock'>;
-  /** The containers of this node. */
   readonly containers: () => ContainerCalls;
   /** Remembers paused containers, so that they continue after a crash of the daemon. */
   readonly folder: string;
@@ -29,13 +47,11 @@ export interface VolumeUsersOptions {
   readonly log: Log;
 }
 
-/** The containers that use a volume. */
 export interface VolumeUsers {
   /** Runs a command with a shell in a container that uses the volume. Throws when it fails. */
   run(volume: string, command: string, signal: AbortSignal): Promise<void>;
   /** Calls `work` while all containers of the volume are paused. Throws when another one started meanwhile. */
   whilePaused<Result>(volume: string, work: () => Promise<Result>): Promise<Result>;
-  /** Calls `work` while no container can use the volume. */
   whileUnused<Result>(volume: string, signal: AbortSignal, work: () => Promise<Result>): Promise<Result>;
 }
 
@@ -49,7 +65,7 @@ export async function resumeLeftovers(
 ): Promise<void> {
   for (const id of await readdir(folder).catch(() => [])) {
     await executor.unpause(id).catch((thrown: unknown) => {
-      log('debug', 'A paused container is gone.', { id, error: describeError(thrown) });
+      log('debug', 'A paused container was removed.', { id, error: describeError(thrown) });
     });
     await rm(join(folder, id), { force: true });
   }
@@ -67,6 +83,28 @@ function callOf(signal: AbortSignal): Call {
 /** A call that must finish, even when the backup is canceled. */
 const UNCANCELED = callOf(new AbortController().signal);
 
+/** `errors` is the end of the command's standard error. */
+async function runWithShell(
+  containers: ContainerCalls,
+  reference: string,
+  command: string,
+  signal: AbortSignal,
+): Promise<{ readonly exitCode: number | undefined; readonly errors: string }> {
+  const program = { reference, argv: ['/bin/sh', '-c', command], env: [], workdir: '', user: '' };
+  const header = { ...program, tty: false, stdin: false, privileged: false, detach: false };
+  const requests = async function* (): AsyncGenerator<StreamInput> {
+    yield { exec: header, data: new Uint8Array(), end: false };
+    yield { data: new Uint8Array(), end: true };
+  };
+  let errors = '';
+  let exitCode: number | undefined;
+  for await (const answer of containers.exec(requests(), callOf(signal))) {
+    if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_OUTPUT);
+    exitCode = answer.exitCode ?? exitCode;
+  }
+  return { exitCode, errors };
+}
+
 export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
   const { volumes, containers, folder, clock, log } = options;
 
@@ -82,7 +120,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
   };
 
   const resume = async ({ reference, id }: RunningUser): Promise<void> => {
-    // It may have been killed meanwhile.
+    // The container may have been killed meanwhile.
     await containers()
       .unpause({ reference }, UNCANCELED)
       .catch((thrown: unknown) => {
@@ -96,28 +134,16 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       const [user] = await runningUsers(volume);
       if (user === undefined) {
         throw new SkepError('FAILED_PRECONDITION', `no running container uses volume ${volume}`, {
-          help: 'the command before the backup runs in one: start the service, or leave the command out',
+          help: 'the pre-backup command needs a running container that uses the volume: start the service, or omit the command',
         });
       }
       const { reference } = user;
-      const argv = ['/bin/sh', '-c', command];
-      const exec = { reference, argv, env: [], workdir: '', user: '' };
-      const header = { ...exec, tty: false, stdin: false, privileged: false, detach: false };
-      const requests = async function* (): AsyncGenerator<StreamInput> {
-        yield { exec: header, data: new Uint8Array(), end: false };
-        yield { data: new Uint8Array(), end: true };
-      };
-      let output = '';
-      let exitCode: number | undefined;
-      for await (const answer of containers().exec(requests(), callOf(signal))) {
-        if (answer.stream === 'stderr') output = (output + Buffer.from(answer.data)).slice(-MAX_OUTPUT);
-        exitCode = answer.exitCode ?? exitCode;
-      }
+      const { exitCode, errors } = await runWithShell(containers(), reference, command, signal);
       if (exitCode === 0) return;
-      const why = output.trim().split('\n').at(-1) || 'it wrote no error';
+      const reason = errors.trim().split('\n').at(-1) || 'it wrote no error';
       throw new SkepError(
         'FAILED_PRECONDITION',
-        `the command before the backup ended with exit code ${exitCode ?? 'unknown'}: ${why}`,
+        `the pre-backup command failed with exit code ${exitCode ?? 'unknown'}: ${reason}`,
         { help: `try it with skep exec ${reference}` },
       );
     },
@@ -131,16 +157,14 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
           await containers().pause({ reference }, UNCANCELED);
         }
         const result = await work();
-        // A task that was prepared before may have started.
+        // A task that was prepared before the lock may have started meanwhile.
         const pausedIds = new Set(paused.map(({ id }) => id));
         const another = (await runningUsers(volume)).find(({ id }) => !pausedIds.has(id));
         if (another === undefined) return result;
         throw new SkepError(
           'UNAVAILABLE',
           `${another.reference} started to use volume ${volume} during the copy`,
-          {
-            help: 'try again when the service is up',
-          },
+          { help: 'try again when the service is running' },
         );
       } finally {
         for (const user of paused) await resume(user);
@@ -148,16 +172,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       }
     },
     async whileUnused(volume, signal, work) {
-      const untilMs = clock.nowMs() + MAX_RELEASE_MS;
-      let unlock: (() => void) | undefined;
-      while (unlock === undefined) {
-        try {
-          unlock = volumes.lock(volume, IN_BACKUP);
-        } catch (thrown) {
-          if (clock.nowMs() >= untilMs || signal.aborted) throw thrown;
-          await pause(clock, LOOK_AGAIN_MS, signal);
-        }
-      }
+      const unlock = await lockWhenReleased(volumes, volume, IN_BACKUP, clock, signal);
       try {
         return await work();
       } finally {

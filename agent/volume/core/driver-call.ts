@@ -1,13 +1,12 @@
 import type { Labels } from '../../../lib/domain/objects.ts';
 import { lastName } from '../../../lib/text/plain-path.ts';
 
-/** What a volume driver is called with, as its first argument. */
+/** The first argument of a volume driver. */
 export type DriverOperation = 'create' | 'mount' | 'unmount' | 'delete';
 
 /** The JSON that a driver gets on its standard input. */
 export interface DriverRequest {
   readonly operation: DriverOperation;
-  /** Of the volume. */
   readonly name: string;
   readonly options: Labels;
   readonly labels: Labels;
@@ -21,14 +20,13 @@ export function driverEnvironment({
   options,
   folder,
 }: DriverRequest): Readonly<Record<string, string>> {
-  const ofOptions = Object.entries(options).map(([option, value]): [string, string] => [
-    `SKEP_OPTION_${option.toUpperCase().replace(/[^A-Z0-9]/g, '_')}`,
-    value,
-  ]);
-  return { SKEP_VOLUME: name, SKEP_FOLDER: folder, ...Object.fromEntries(ofOptions) };
+  const environment: Record<string, string> = { SKEP_VOLUME: name, SKEP_FOLDER: folder };
+  for (const [option, value] of Object.entries(options)) {
+    environment[`SKEP_OPTION_${option.toUpperCase().replace(/[^A-Z0-9]/g, '_')}`] = value;
+  }
+  return environment;
 }
 
-/** How a driver ended. */
 export interface DriverEnd {
   readonly exitCode: number | null;
   readonly stdout: string;
@@ -65,15 +63,15 @@ function parseAnswer(stdout: string): Readonly<Record<string, unknown>> | undefi
 /** Reads what a driver wrote: nothing, `{"path": …}`, or `{"error": …}`. */
 export function readDriverAnswer(driverPath: string, end: DriverEnd, limitMs: number): DriverAnswer {
   const answer = parseAnswer(end.stdout);
-  const said = typeof answer?.error === 'string' ? lastLine(answer.error) : '';
+  const reason = typeof answer?.error === 'string' ? lastLine(answer.error) : '';
   if (end.exitCode !== 0) {
-    if (said !== '') return { error: said };
+    if (reason !== '') return { error: reason };
     if (end.exitCode !== null && TIMEOUT_EXIT_CODES.includes(end.exitCode)) {
       return { error: `it did not finish within ${limitMs / 1_000} s` };
     }
     return { error: lastLine(end.stderr) || `${lastName(driverPath)} ended with exit code ${end.exitCode}` };
   }
-  if (said !== '') return { error: said };
+  if (reason !== '') return { error: reason };
   if (answer === undefined) return { error: 'its answer is not a JSON object' };
   const { path } = answer;
   if (path === undefined) return {};

@@ -9,7 +9,7 @@ export interface VolumeRecord {
   readonly createdAtMs: number;
   /** The task that owns an anonymous volume; empty for a named one. */
   readonly taskId: string;
-  /** What is mounted on it while it is used; absent for a folder of the node. */
+  /** Describe the storage that is mounted while the volume is in use; absent for a folder of the node. */
   readonly options?: Labels;
   /** The executable that provides the storage; absent for `local`. */
   readonly driver?: string;
@@ -22,7 +22,7 @@ export interface VolumeRecord {
   readonly moveId?: string;
   /** True once that move has copied everything. */
   readonly isComplete?: boolean;
-  /** While a volume is restored, its former content has this record: the name to return to after a crash. */
+  /** Set during a restore: the name that the former content gets back if a crash leaves no volume with this name. */
   readonly returnsTo?: string;
 }
 
@@ -31,7 +31,7 @@ export function isArriving({ moveId, isComplete }: Pick<VolumeRecord, 'moveId' |
   return moveId !== undefined && isComplete !== true;
 }
 
-/** Reports whether something is mounted on the volume while it is used. */
+/** Reports whether storage is mounted while the volume is in use. */
 export function hasStorage({ options, driver }: Pick<VolumeRecord, 'options' | 'driver'>): boolean {
   return options !== undefined || driver !== undefined;
 }
@@ -62,7 +62,7 @@ function isLabels(value: unknown): value is Labels {
 export function parseVolumeRecord(name: string, text: string): VolumeRecord {
   const damaged = (cause?: unknown) =>
     new SkepError('DATA_LOSS', `volume ${name}: its volume.json is damaged`, {
-      help: 'its data is untouched; put the file right, or move the folder away',
+      help: 'correct the file, or move the folder of the volume away; the data of the volume is unchanged',
       cause,
     });
   let value: Partial<Record<keyof VolumeRecord, unknown>> | null;
@@ -77,7 +77,10 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
   if (typeof createdAtMs !== 'number' || typeof taskId !== 'string') throw damaged();
   if (!isLabels(labels) || (options !== undefined && !isLabels(options))) throw damaged();
   return {
-    ...{ name, labels, createdAtMs, taskId },
+    name,
+    labels,
+    createdAtMs,
+    taskId,
     ...(options === undefined ? {} : { options }),
     ...(typeof driver === 'string' ? { driver } : {}),
     ...(begun === undefined ? {} : { begun }),

@@ -3,24 +3,23 @@ import type { SecretOf } from '../volume-storage.ts';
 
 export interface VolumeUser {
   readonly taskId: string;
-  /** Returns the content of a secret that the options of a volume name; absent for users without secrets. */
+  /** Returns the content of a secret that is mentioned in the options of a volume; absent for users without secrets. */
   readonly secretOf?: SecretOf;
   /** The name in messages: `web.1.<id>`. */
   readonly name: string;
 }
 
-/** A volume of a task. */
 export interface WantedVolume {
   readonly name: string;
   /** The path in the container. */
   readonly target: string;
   /** True when the image's content at the target fills an empty volume. */
   readonly copiesImage: boolean;
-  /** Belongs to the task and goes with it. */
+  /** True for a volume that is removed with its task. */
   readonly anonymous: boolean;
-  /** True: it may be one that belongs to another container, and stays that one's. */
-  readonly mayBeOthers?: boolean;
-  /** True: it may still be on its way from another node, because the container starts only afterwards. */
+  /** True when the volume may belong to another container, as with --volumes-from. */
+  readonly mayBelongToAnother?: boolean;
+  /** True when the volume may still be copied from another node, because the container starts later. */
   readonly mayArrive?: boolean;
   /** The driver of a missing volume, and its options. An existing one keeps its own, as in Docker. */
   readonly driver?: string;

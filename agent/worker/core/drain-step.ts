@@ -6,27 +6,24 @@ import type { TaskSpec } from '../../../lib/domain/objects.ts';
  */
 export const MAX_WITHDRAWAL_WAIT_MS = 15_000;
 /** Connections that were in transit when the last node stopped arrive within this time. */
-export const SETTLE_MS = 200;
-/** A client may have resolved the task's name, and not have connected yet. */
-const NAMES_IN_USE_MS = 1_000;
-/** The interval of checks for connections during draining. */
+export const TRANSIT_MS = 200;
+/** The time between a client's DNS query for the task's name and its connection. */
+const CONNECT_AFTER_QUERY_MS = 1_000;
 const CONNECTIONS_POLL_MS = 250;
-/** A program that accepts no connections for this long after its drain time is stopped while some wait. */
-export const MAX_UNTAKEN_WAIT_MS = 5_000;
+/** How long after the drain time the program can still accept connections that wait in the kernel. */
+export const MAX_ACCEPT_WAIT_MS = 5_000;
 
-/** The progress of stopping a task's container. */
 export interface StopProgress {
   readonly begunAtMs: number;
-  /** The time since which no node sends it new connections; null while unknown. */
+  /** The time since which no node sends the task new connections; null while unknown. */
   readonly withdrawnAtMs: number | null;
-  /** The last check of its connections; null before the first. */
-  readonly looked: ConnectionsLook | null;
+  /** The last check of the task's connections; null before the first. */
+  readonly lastCheck: ConnectionsCheck | null;
   readonly signalledAtMs: number | null;
   readonly killedAtMs: number | null;
 }
 
-/** The state of a container's sockets at one moment. */
-export interface ConnectionsLook {
+export interface ConnectionsCheck {
   readonly atMs: number;
   /** True when a client is connected to a listening port, or this is unknown. */
   readonly isConnected: boolean;
@@ -34,38 +31,37 @@ export interface ConnectionsLook {
   readonly isWaiting: boolean;
 }
 
-/** The facts for the next step of draining. */
 export interface DrainObservation {
   readonly spec: Pick<TaskSpec, 'drainMs'>;
   readonly stop: StopProgress;
-  /** True when no node sends it new connections, according to the managers. */
+  /** True when no node sends the task new connections, according to the managers. */
   readonly withdrawn: boolean;
   readonly nowMs: number;
 }
 
-/** The next step before the stop signal; `over` means that the signal can be sent. */
+/** The next step before the stop signal; `drained` means that the signal can be sent. */
 export type DrainStep =
   /** Not confirmed when the wait for the managers timed out. */
   | { readonly kind: 'noteWithdrawn'; readonly isConfirmed: boolean }
-  | { readonly kind: 'lookAtConnections' }
+  | { readonly kind: 'checkConnections' }
   | { readonly kind: 'wait'; readonly untilMs: number }
-  | { readonly kind: 'over' };
+  | { readonly kind: 'drained' };
 
-/** Starts stopping a task. One that others can connect to is drained first. */
+/** Starts stopping a task. If nobody can connect to the task, its drain time is already over. */
 export function beginStop(isReachable: boolean, nowMs: number): StopProgress {
   return {
     begunAtMs: nowMs,
     withdrawnAtMs: isReachable ? null : Number.NEGATIVE_INFINITY,
-    looked: null,
+    lastCheck: null,
     signalledAtMs: null,
     killedAtMs: null,
   };
 }
 
 /**
- * Returns the next step of draining. First all nodes stop sending new connections to the task. Then existing
- * connections have the service's drain time, which ends early when no client is connected. A busy program gets the
- * connections that it has not accepted yet, because their clients already consider them open.
+ * First all nodes stop sending new connections to the task. Then existing connections have the service's drain time,
+ * which ends early when no client is connected. A busy program gets the connections that it has not accepted yet,
+ * because their clients already consider them open.
  */
 export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation): DrainStep {
   if (stop.withdrawnAtMs === null) {
@@ -74,26 +70,26 @@ export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation
       ? { kind: 'noteWithdrawn', isConfirmed: withdrawn }
       : { kind: 'wait', untilMs: giveUpAtMs };
   }
-  const drainMs = Math.max(spec.drainMs, SETTLE_MS);
+  const drainMs = Math.max(spec.drainMs, TRANSIT_MS);
   const endAtMs = stop.withdrawnAtMs + drainMs;
-  if (nowMs >= endAtMs) return nextUntakenStep(stop.looked, endAtMs, nowMs);
-  const earliestMs = stop.withdrawnAtMs + Math.min(drainMs, NAMES_IN_USE_MS);
+  if (nowMs >= endAtMs) return nextAcceptStep(stop.lastCheck, endAtMs, nowMs);
+  const earliestMs = stop.withdrawnAtMs + Math.min(drainMs, CONNECT_AFTER_QUERY_MS);
   if (nowMs < earliestMs) return { kind: 'wait', untilMs: earliestMs };
-  if (stop.looked === null) return { kind: 'lookAtConnections' };
-  if (!stop.looked.isConnected) return { kind: 'over' };
-  const nextLookMs = stop.looked.atMs + CONNECTIONS_POLL_MS;
-  return nowMs >= nextLookMs
-    ? { kind: 'lookAtConnections' }
-    : { kind: 'wait', untilMs: Math.min(nextLookMs, endAtMs) };
+  if (stop.lastCheck === null) return { kind: 'checkConnections' };
+  if (!stop.lastCheck.isConnected) return { kind: 'drained' };
+  const nextCheckMs = stop.lastCheck.atMs + CONNECTIONS_POLL_MS;
+  return nowMs >= nextCheckMs
+    ? { kind: 'checkConnections' }
+    : { kind: 'wait', untilMs: Math.min(nextCheckMs, endAtMs) };
 }
 
-function nextUntakenStep(looked: ConnectionsLook | null, endAtMs: number, nowMs: number): DrainStep {
-  const giveUpAtMs = endAtMs + MAX_UNTAKEN_WAIT_MS;
-  if (nowMs >= giveUpAtMs) return { kind: 'over' };
-  if (looked === null || looked.atMs < endAtMs) return { kind: 'lookAtConnections' };
-  if (!looked.isWaiting) return { kind: 'over' };
-  const nextLookMs = looked.atMs + CONNECTIONS_POLL_MS;
-  return nowMs >= nextLookMs
-    ? { kind: 'lookAtConnections' }
-    : { kind: 'wait', untilMs: Math.min(nextLookMs, giveUpAtMs) };
+function nextAcceptStep(lastCheck: ConnectionsCheck | null, endAtMs: number, nowMs: number): DrainStep {
+  const giveUpAtMs = endAtMs + MAX_ACCEPT_WAIT_MS;
+  if (nowMs >= giveUpAtMs) return { kind: 'drained' };
+  if (lastCheck === null || lastCheck.atMs < endAtMs) return { kind: 'checkConnections' };
+  if (!lastCheck.isWaiting) return { kind: 'drained' };
+  const nextCheckMs = lastCheck.atMs + CONNECTIONS_POLL_MS;
+  return nowMs >= nextCheckMs
+    ? { kind: 'checkConnections' }
+    : { kind: 'wait', untilMs: Math.min(nextCheckMs, giveUpAtMs) };
 }

@@ -1,21 +1,36 @@
-import { hasReached, isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
+import {
+  hasReached,
+  isTerminal,
+  type Task,
+  type TaskState,
+  type TaskStatus,
+} from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { containerVolumes, type ImageVolumes } from '../../request/container-request.ts';
-import { changedFiles, versionsWanted } from '../../secret/core/held-files.ts';
+import { changedFiles, versionsWanted } from '../../secret/held-files.ts';
 import { taskHealthOf } from '../../supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../supervisor/core/supervised-record.ts';
 import type { VolumeUser, WantedVolume } from '../../volume/core/wanted-volume.ts';
 import type { StopProgress } from './drain-step.ts';
-import type { TaskObservation } from './task-step.ts';
+import type { PortsCheck } from './listen-step.ts';
+import {
+  isDrained,
+  nextStep,
+  type SidecarsProgress,
+  type TaskObservation,
+  type TaskStep,
+} from './task-step.ts';
 
 /** The worker's state of one task. Only the worker's loop changes it. */
 export interface TaskRecord extends SupervisedRecord {
   task: Task;
   status: TaskStatus;
+  /** True when the assignment was removed. */
   removed: boolean;
-  /** True when no node sends it new connections, according to the managers. */
+  /** True when no node sends the task new connections, according to the managers. */
   withdrawn: boolean;
+  /** True when this agent or an earlier one tried to start the container. */
   startTried: boolean;
   /** The image that the task was prepared with; empty until then. */
   imageId: string;
@@ -24,27 +39,44 @@ export interface TaskRecord extends SupervisedRecord {
   releaseImage: () => void;
   /** Folders of the prepared volumes by target. */
   volumeFolders: ReadonlyMap<string, string> | null;
-  /** The versions of secrets and configs in its container. */
+  /** The versions of the secrets and configs in the container. */
   fileVersions: readonly string[];
   /** True when an unhealthy container stays, but gets no traffic. */
   staysUnhealthy: boolean;
+  /** The ports that web requests arrive at. */
+  webPorts: readonly number[];
+  portsCheck: PortsCheck | null;
   stop: StopProgress | null;
   stopSignal: number;
+  sidecars: readonly TaskRecord[];
+  /** Undefined unless the task is a sidecar. */
+  sidecar: SidecarRun | undefined;
+}
+
+export interface SidecarRun {
+  readonly name: string;
+  readonly startsAfter: boolean;
+  /** The task that the sidecar belongs to. */
+  readonly main: TaskRecord;
+  /** The start of the latest run; 0 = before this daemon. */
+  startedAtMs: number;
+  restartDelayMs: number;
+  /** Why the last run ended. */
+  lastError: string | undefined;
 }
 
 /** The part of the state that is stored on disk. */
 export interface StoredTask {
   readonly task: Task;
   readonly status: TaskStatus;
-  /** The keeper that was asked to start it; empty before that. */
+  /** The keeper instance that got the request to start the task; empty before that. */
   readonly startedBy: string;
-  /** The image that it was prepared with; empty, or absent in files of older versions, before that. */
+  /** The image that the task was prepared with; before that empty, or absent in files of older versions. */
   readonly imageId?: string;
-  /** The versions of secrets and configs in its container; absent for those of its specification. */
+  /** The versions of the secrets and configs in the container; absent for those of the specification. */
   readonly fileVersions?: readonly string[];
 }
 
-/** Creates the record of a new task, or of one from disk. */
 export function newRecord(
   task: Task,
   status: TaskStatus,
@@ -64,12 +96,15 @@ export function newRecord(
     volumeFolders: null,
     fileVersions: versionsWanted({ spec: task.spec }),
     staysUnhealthy: false,
+    webPorts: [],
+    portsCheck: null,
     stop: null,
     stopSignal,
+    sidecars: [],
+    sidecar: undefined,
   };
 }
 
-/** Returns the facts for the next step. */
 export function observe(record: TaskRecord, nowMs: number): TaskObservation {
   return {
     task: record.task,
@@ -83,6 +118,19 @@ export function observe(record: TaskRecord, nowMs: number): TaskObservation {
     hasNewFiles: changedFiles(record.task, record.fileVersions).length > 0,
     withdrawn: record.withdrawn,
     healthOutput: record.health?.output ?? '',
+    // A sidecar that starts afterwards may be the one that listens.
+    webPorts: record.sidecars.some(({ sidecar }) => sidecar?.startsAfter) ? [] : record.webPorts,
+    portsCheck: record.portsCheck,
+    sidecars: progressOfSidecars(
+      record.sidecars.map(({ sidecar, status, container }) => ({
+        name: sidecar?.name ?? '',
+        startsAfter: sidecar?.startsAfter ?? false,
+        status,
+        lastError: sidecar?.lastError,
+        isRunning: container?.exit === null,
+      })),
+    ),
+    hasEndpoint: record.task.attachments.length > 0 && record.sidecar === undefined,
     stop: record.stop,
     stopSignal: record.stopSignal,
     nowMs,
@@ -111,4 +159,55 @@ export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes)
 
 export function volumeUser(task: Task): VolumeUser {
   return { taskId: task.id, name: taskName(task) };
+}
+
+/**
+ * Returns the desired state of a sidecar. The sidecar starts before the program of its `main` task, and runs until that
+ * program has ended. With `startsAfter`, it runs from the time when the program is ready until the stop signal.
+ */
+export function desiredStateOfSidecar(main: TaskObservation, startsAfter: boolean): TaskState {
+  const { status, container, removed } = main;
+  const isOver = removed || isTerminal(status.state) || hasReached(main.task.desiredState, 'SHUTDOWN');
+  if (container?.exit === null) {
+    if (!startsAfter) return 'RUNNING';
+    if (isOver && isDrained(main)) return 'SHUTDOWN';
+    return status.state === 'RUNNING' ? 'RUNNING' : 'READY';
+  }
+  if (isOver || container !== undefined) return 'SHUTDOWN';
+  return !startsAfter && hasReached(status.state, 'STARTING') ? 'RUNNING' : 'READY';
+}
+
+export interface SidecarState {
+  readonly name: string;
+  readonly startsAfter: boolean;
+  readonly status: TaskStatus;
+  /** Why its last run ended; undefined before that. */
+  readonly lastError: string | undefined;
+  readonly isRunning: boolean;
+}
+
+export function progressOfSidecars(sidecars: readonly SidecarState[]): SidecarsProgress {
+  const rejected = sidecars.find(({ status }) => status.state === 'REJECTED');
+  const missing = sidecars.find(({ startsAfter, status }) => !startsAfter && status.state !== 'RUNNING');
+  const error = missing?.status.error ?? missing?.lastError;
+  const reason = error === undefined ? '' : `: ${error}`;
+  return {
+    rejection: rejected === undefined ? undefined : `sidecar ${rejected.name}: ${rejected.status.error}`,
+    arePrepared: sidecars.every(({ status }) => hasReached(status.state, 'READY')),
+    obstacle: missing === undefined ? undefined : `waiting for sidecar ${missing.name}${reason}`,
+    haveEnded: sidecars.every(({ isRunning }) => !isRunning),
+    haveLaterOnesEnded: sidecars.every(({ startsAfter, isRunning }) => !startsAfter || !isRunning),
+  };
+}
+
+/** The next step of a sidecar, which starts again after each end while its task needs it. */
+export type SidecarStep = TaskStep | { readonly kind: 'startAgain' };
+
+/** Returns the next step of a sidecar. It starts again at `restartAtMs` at the earliest. */
+export function nextSidecarStep(observation: TaskObservation, restartAtMs: number): SidecarStep {
+  const step = nextStep(observation);
+  const { status, task, removed, nowMs } = observation;
+  const isEnded = step.kind === 'wait' && isTerminal(status.state) && status.state !== 'REJECTED';
+  if (!isEnded || removed || hasReached(task.desiredState, 'SHUTDOWN')) return step;
+  return nowMs < restartAtMs ? { kind: 'wait', untilMs: restartAtMs } : { kind: 'startAgain' };
 }

@@ -10,8 +10,20 @@ import type { ContainerState } from '../../executor/executor.ts';
 import type { HealthStatus } from '../../supervisor/core/health.ts';
 import { nextStopStep, type StopStep } from '../../supervisor/core/stop-step.ts';
 import { type DrainStep, nextDrainStep, type StopProgress } from './drain-step.ts';
+import { nextListenStep, type PortsCheck } from './listen-step.ts';
 
-/** The facts about a task that its next step depends on. */
+/** The progress of a task's sidecars, which the task waits for. */
+export interface SidecarsProgress {
+  /** Why a sidecar cannot be prepared, for example because its image does not exist. */
+  readonly rejection: string | undefined;
+  readonly arePrepared: boolean;
+  /** What the program of the task waits for before it starts. */
+  readonly obstacle: string | undefined;
+  readonly haveEnded: boolean;
+  /** True when no sidecar with `startsAfter` is running; these stop before the program of the task. */
+  readonly haveLaterOnesEnded: boolean;
+}
+
 export interface TaskObservation {
   readonly task: Task;
   /** The agent's latest status, at least as new as `task.status`. */
@@ -19,7 +31,7 @@ export interface TaskObservation {
   /** True when the assignment was removed: the task is stopped, then forgotten. */
   readonly removed: boolean;
   readonly container: ContainerState | undefined;
-  /** True when this agent or an earlier one tried to start it. */
+  /** True when this agent or an earlier one tried to start the container. */
   readonly startTried: boolean;
   readonly health: HealthStatus;
   /** The health status for the managers; undefined without a health check. */
@@ -28,24 +40,29 @@ export interface TaskObservation {
   readonly staysUnhealthy: boolean;
   /** True when a running container needs new content of its secrets or configs. */
   readonly hasNewFiles: boolean;
-  /** True when no node sends it new connections, according to the managers. */
+  /** True when no node sends the task new connections, according to the managers. */
   readonly withdrawn: boolean;
-  /** The output of the failed health check. */
   readonly healthOutput: string;
+  /** The ports that web requests arrive at. */
+  readonly webPorts: readonly number[];
+  readonly portsCheck: PortsCheck | null;
+  readonly sidecars: SidecarsProgress;
+  /** False for a sidecar, whose connections end with the program of the task. */
+  readonly hasEndpoint: boolean;
   readonly stop: StopProgress | null;
   readonly stopSignal: number;
   readonly nowMs: number;
 }
 
-/** The next step of a task. */
 export type TaskStep =
   | { readonly kind: 'report'; readonly status: TaskStatus }
   | { readonly kind: 'prepare' }
   | { readonly kind: 'start' }
+  | { readonly kind: 'checkPorts' }
   /** Replaces the secrets and configs of a running container, and signals its program. */
   | { readonly kind: 'replaceFiles' }
   | { readonly kind: 'beginStop'; readonly isReachable: boolean }
-  | Exclude<DrainStep, { kind: 'wait' | 'over' }>
+  | Exclude<DrainStep, { kind: 'wait' | 'drained' }>
   | StopStep
   /** Removes the container after its final status was reported. */
   | { readonly kind: 'removeContainer' }
@@ -54,31 +71,36 @@ export type TaskStep =
 const WAIT: TaskStep = { kind: 'wait', untilMs: null };
 
 /** A program that has just started may not handle signals yet, and would be killed by one. */
-export const BEGINNING_MS = 5_000;
+export const MIN_RUN_BEFORE_SIGNAL_MS = 5_000;
 
-function report(observation: TaskObservation, state: TaskState, message: string, error?: string): TaskStep {
-  const { container, nowMs, taskHealth } = observation;
+type ReportStep = Extract<TaskStep, { kind: 'report' }>;
+
+/** Returns the container's part of a status; without a container, that of the last status. */
+function containerStatus({ container, status }: TaskObservation): TaskStatus['container'] {
+  if (container === undefined) return status.container;
+  const { id, pid, exit } = container;
+  const ended = exit === null ? {} : { exitCode: exit.exitCode, oomKilled: exit.oomKilled };
+  return { containerId: id, pid, ...ended };
+}
+
+function report(observation: TaskObservation, state: TaskState, message: string, error?: string): ReportStep {
+  const { nowMs, taskHealth } = observation;
+  const container = containerStatus(observation);
   const status: TaskStatus = {
     state,
     timestampMs: nowMs,
     message,
     ...(error === undefined ? {} : { error }),
     ...(taskHealth === undefined || isTerminal(state) ? {} : { health: taskHealth }),
-    ...(container === undefined
-      ? observation.status.container === undefined
-        ? {}
-        : { container: observation.status.container }
-      : {
-          container: {
-            containerId: container.id,
-            pid: container.pid,
-            ...(container.exit === null
-              ? {}
-              : { exitCode: container.exit.exitCode, oomKilled: container.exit.oomKilled }),
-          },
-        }),
+    ...(container === undefined ? {} : { container }),
   };
   return { kind: 'report', status };
+}
+
+/** Reports a failure that is not the program's, so that the restart policy and updates do not count it. */
+function reportLoss(observation: TaskObservation, error: string): TaskStep {
+  const { status } = report(observation, 'FAILED', 'failed', error);
+  return { kind: 'report', status: { ...status, lostWithNode: true } };
 }
 
 /** Describes how a container ended, for the ERROR column. */
@@ -89,24 +111,32 @@ export function describeExit(container: ContainerState): string {
   return `task: non-zero exit (${exit.exitCode})`;
 }
 
-function hasEndpoint(task: Task): boolean {
-  return task.attachments.length > 0;
+function stepDrain(observation: TaskObservation, stop: StopProgress): DrainStep {
+  // The managers no longer report on a task whose assignment was removed.
+  const withdrawn = observation.withdrawn || observation.removed;
+  return nextDrainStep({ spec: observation.task.spec, stop, withdrawn, nowMs: observation.nowMs });
+}
+
+/** Reports whether the program can get its stop signal. */
+export function isDrained(observation: TaskObservation): boolean {
+  const { stop } = observation;
+  if (stop === null) return false;
+  return (
+    stop.signalledAtMs !== null || stop.killedAtMs !== null || stepDrain(observation, stop).kind === 'drained'
+  );
 }
 
 function stepStop(observation: TaskObservation): TaskStep {
-  const { container, stop, task, nowMs, status } = observation;
+  const { container, stop, task, nowMs, status, hasEndpoint, sidecars } = observation;
   if (container === undefined || container.exit !== null) {
-    if (!isTerminal(status.state)) return report(observation, 'SHUTDOWN', 'shutdown');
-    return stepEnded(observation);
+    if (isTerminal(status.state)) return stepEnded(observation);
+    return sidecars.haveEnded ? report(observation, 'SHUTDOWN', 'shutdown') : WAIT;
   }
-  if (stop === null) {
-    return { kind: 'beginStop', isReachable: status.state === 'RUNNING' && hasEndpoint(task) };
-  }
+  if (stop === null) return { kind: 'beginStop', isReachable: status.state === 'RUNNING' && hasEndpoint };
   if (stop.signalledAtMs === null && stop.killedAtMs === null) {
-    // The managers no longer report on a task whose assignment was removed.
-    const withdrawn = observation.withdrawn || observation.removed;
-    const step = nextDrainStep({ spec: task.spec, stop, withdrawn, nowMs });
-    if (step.kind !== 'over') return step;
+    const step = stepDrain(observation, stop);
+    if (step.kind !== 'drained') return step;
+    if (!sidecars.haveLaterOnesEnded) return WAIT;
   }
   const graceMs = task.spec.container.stopGracePeriodMs;
   return nextStopStep({ ...stop, signal: observation.stopSignal, graceMs }, nowMs);
@@ -119,16 +149,26 @@ function stepEnded(observation: TaskObservation): TaskStep {
   return observation.removed ? { kind: 'forget' } : WAIT;
 }
 
+function stepPreparing(observation: TaskObservation): TaskStep {
+  const { rejection, arePrepared } = observation.sidecars;
+  if (rejection !== undefined) return report(observation, 'REJECTED', 'preparing', rejection);
+  return arePrepared ? { kind: 'prepare' } : WAIT;
+}
+
 function stepStarting(observation: TaskObservation): TaskStep {
-  const { container, health } = observation;
+  const { container, health, status, sidecars } = observation;
   if (container === undefined) {
-    return observation.startTried
-      ? report(observation, 'FAILED', 'failed', 'task: the node restarted while the container was starting')
-      : { kind: 'start' };
+    if (observation.startTried)
+      return reportLoss(observation, 'task: the node restarted while the container was starting');
+    if (sidecars.obstacle === undefined) return { kind: 'start' };
+    if (status.message === sidecars.obstacle) return WAIT;
+    const { status: newStatus } = report(observation, 'STARTING', sidecars.obstacle);
+    return { kind: 'report', status: { ...newStatus, waitsFor: 'sidecar' } };
   }
   if (container.exit !== null) return stepExited(observation, container);
   switch (health) {
     case 'none':
+      return stepListening(observation, container);
     case 'healthy':
       return report(observation, 'RUNNING', 'started');
     case 'starting':
@@ -138,21 +178,37 @@ function stepStarting(observation: TaskObservation): TaskStep {
   }
 }
 
-/** The managers hear of each change of health once. */
+/** Lets a program without a health check get web requests only when it listens. */
+function stepListening(observation: TaskObservation, { startedAtMs }: ContainerState): TaskStep {
+  const step = nextListenStep({ ...observation, startedAtMs });
+  if (step.kind === 'checkPorts') return step;
+  if (step.kind === 'ready') {
+    return report(
+      observation,
+      'RUNNING',
+      step.problem === undefined ? 'started' : `started, but ${step.problem}`,
+    );
+  }
+  if (step.problem === undefined || observation.status.message === step.problem) {
+    return { kind: 'wait', untilMs: step.untilMs };
+  }
+  const { status } = report(observation, 'STARTING', step.problem);
+  return { kind: 'report', status: { ...status, waitsFor: 'port' } };
+}
+
+/** Reports each change of health to the managers once. */
 function stepHealth(observation: TaskObservation): TaskStep {
   const { status, taskHealth } = observation;
   if (status.health === taskHealth) return WAIT;
-  const step = report(observation, status.state, status.message);
-  // The state keeps its time.
-  return step.kind === 'report'
-    ? { ...step, status: { ...step.status, timestampMs: status.timestampMs } }
-    : step;
+  const { status: newStatus } = report(observation, status.state, status.message);
+  // The time is that of the last change of the state.
+  return { kind: 'report', status: { ...newStatus, timestampMs: status.timestampMs } };
 }
 
 function stepRunning(observation: TaskObservation, { startedAtMs }: ContainerState): TaskStep {
   const step = stepHealth(observation);
   if (step.kind !== 'wait' || !observation.hasNewFiles) return step;
-  const untilMs = startedAtMs + BEGINNING_MS;
+  const untilMs = startedAtMs + MIN_RUN_BEFORE_SIGNAL_MS;
   return observation.nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'replaceFiles' };
 }
 
@@ -188,19 +244,14 @@ export function nextStep(observation: TaskObservation): TaskStep {
     case 'ACCEPTED':
       return report(observation, 'PREPARING', 'preparing');
     case 'PREPARING':
-      return { kind: 'prepare' };
+      return stepPreparing(observation);
     case 'READY':
       return hasReached(task.desiredState, 'RUNNING') ? report(observation, 'STARTING', 'starting') : WAIT;
     case 'STARTING':
       return stepStarting(observation);
     case 'RUNNING':
       if (container === undefined) {
-        return report(
-          observation,
-          'FAILED',
-          'failed',
-          'task: the container was lost when the node restarted',
-        );
+        return reportLoss(observation, 'task: the container was lost when the node restarted');
       }
       if (container.exit !== null) return stepExited(observation, container);
       return observation.health === 'unhealthy' && !observation.staysUnhealthy

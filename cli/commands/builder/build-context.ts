@@ -19,7 +19,6 @@ import { readFileIfThere, readUserText } from '../../user-file.ts';
 const STDIN = '-';
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|(?:github|gitlab|bitbucket)\.(?:com|org)\/)/i;
 
-/** The build context and its Dockerfile. */
 export interface BuildSource {
   readonly dockerfile: string;
   /** The name for errors. */
@@ -31,7 +30,7 @@ export interface BuildSource {
   readonly discard: () => Promise<void>;
 }
 
-const NOTHING_LEFT_OUT: ContextFilter = { isLeftOut: () => false, mayContainKept: () => true };
+const NO_IGNORED_FILES: ContextFilter = { isIgnored: () => false, mayContainKept: () => true };
 const NO_DISCARD = async () => undefined;
 
 function refuseRemote(text: string): void {
@@ -50,16 +49,16 @@ function withLowerCase(paths: readonly string[]): readonly string[] {
 
 /** Reads the ignore file next to the Dockerfile, or else the one of the context. */
 async function filterOf(folder: string, dockerfilePath: string | undefined): Promise<ContextFilter> {
-  // Docker uses the name `Dockerfile` here even when it reads `dockerfile`.
+  // As in Docker, the ignore file of `dockerfile` can also be named after `Dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
   if (dockerfiles[0]?.endsWith('/dockerfile')) dockerfiles.push(join(dirname(dockerfiles[0]), 'Dockerfile'));
   let text: string | undefined;
   for (const path of [...dockerfiles, `${folder}/`])
     text ??= await readFileIfThere(`${path}.dockerignore`, '.dockerignore');
-  if (text === undefined) return NOTHING_LEFT_OUT;
+  if (text === undefined) return NO_IGNORED_FILES;
   const patterns = parseIgnoreFile(withLineFeeds(text));
   return {
-    isLeftOut: (path) => isIgnored(patterns, path),
+    isIgnored: (path) => isIgnored(patterns, path),
     mayContainKept: (path) => mayContainKept(patterns, path),
   };
 }
@@ -81,24 +80,30 @@ async function inputText(terminal: Terminal): Promise<string> {
  * in the context.
  */
 async function dockerfileOf(folder: string, file: string | undefined): Promise<Dockerfile> {
-  const candidates =
-    file === undefined ? [join(folder, 'Dockerfile')] : [resolve(file), resolve(folder, file)];
-  for (const path of withLowerCase(candidates)) {
-    const text = await readFileIfThere(path, path);
+  const paths = file === undefined ? [join(folder, 'Dockerfile')] : [resolve(file), resolve(folder, file)];
+  return readFirst(paths, file, `cannot find a Dockerfile at ${paths[0]}`);
+}
+
+/** Throws NOT_FOUND when none of the files exists. */
+async function readFirst(
+  paths: readonly string[],
+  file: string | undefined,
+  error: string,
+): Promise<Dockerfile> {
+  for (const path of withLowerCase(paths)) {
+    const text = await readFileIfThere(path, file ?? path);
     if (text !== undefined) return { text, name: file ?? basename(path), path };
   }
-  throw new SkepError('NOT_FOUND', `cannot find a Dockerfile at ${candidates[0]}`, {
-    help: 'specify its path with --file',
-  });
+  throw new SkepError('NOT_FOUND', error, { help: 'specify its path with --file' });
 }
 
 async function folderSource(
-  written: string,
-  dockerfile: (folder: string) => Promise<Dockerfile>,
+  contextPath: string,
+  findDockerfile: (folder: string) => Promise<Dockerfile>,
   onSkip: (path: string) => void,
 ): Promise<BuildSource> {
-  const folder = await realpath(written);
-  const { text, name, path } = await dockerfile(folder);
+  const folder = await realpath(contextPath);
+  const { text, name, path } = await findDockerfile(folder);
   const filter = await filterOf(folder, path);
   const root = toByteString(folder);
   const key = contextKey(root, filter, onSkip, Date.now());
@@ -123,17 +128,10 @@ async function archiveSource(
   const discard = () => rm(folder, { recursive: true, force: true });
   try {
     await unpackContext(archive, folder, onSkip);
-    const inside = async (root: string): Promise<Dockerfile> => {
-      const name = file ?? 'Dockerfile';
-      for (const path of withLowerCase([join(root, name)])) {
-        const text = await readFileIfThere(path, name);
-        if (text !== undefined) return { text, name: file ?? basename(path), path };
-      }
-      throw new SkepError('NOT_FOUND', `cannot find ${name} in the archive`, {
-        help: 'specify its path with --file',
-      });
-    };
-    return { ...(await folderSource(folder, inside, onSkip)), discard };
+    const name = file ?? 'Dockerfile';
+    const findDockerfile = (root: string) =>
+      readFirst([join(root, name)], file, `cannot find ${name} in the archive`);
+    return { ...(await folderSource(folder, findDockerfile, onSkip)), discard };
   } catch (thrown) {
     await discard();
     throw thrown;
@@ -149,11 +147,11 @@ async function inputSource(
     throw new UsageError('refusing to read from a terminal', 'use a pipe or a file');
   const input = terminal.readInput()[Symbol.asyncIterator]();
   const { kind, start } = await archiveKind(input);
-  const whole = joined(start, input);
-  if (kind === 'archive') return archiveSource(whole, file, onSkip);
+  const allInput = joined(start, input);
+  if (kind === 'archive') return archiveSource(allInput, file, onSkip);
   if (file !== undefined)
     throw new UsageError('cannot use --file when the Dockerfile is read from standard input');
-  const text = await inputText({ ...terminal, readInput: () => whole });
+  const text = withLineFeeds(await readUserText(allInput, 'the Dockerfile'));
   const content = emptyContext();
   return { dockerfile: text, dockerfileName: 'Dockerfile', contextKey: '', content, discard: NO_DISCARD };
 }
@@ -168,33 +166,33 @@ async function* emptyContext(): AsyncGenerator<Uint8Array> {
  */
 export async function openBuildSource(
   terminal: Terminal,
-  written: string,
+  contextPath: string,
   file: string | undefined,
-  onSkip: (path: string) => void,
 ): Promise<BuildSource> {
-  if (written === STDIN) {
+  const onSkip = (path: string) => terminal.writeError(`Warning: skipped ${path}: it is a device or pipe\n`);
+  if (contextPath === STDIN) {
     if (file === STDIN)
       throw new UsageError('invalid argument: cannot use stdin for both build context and dockerfile');
     return inputSource(terminal, file, onSkip);
   }
-  const status = await stat(written).catch(() => undefined);
+  const status = await stat(contextPath).catch(() => undefined);
   if (status === undefined) {
-    refuseRemote(written);
-    throw new SkepError('NOT_FOUND', `cannot find the build context ${written}`);
+    refuseRemote(contextPath);
+    throw new SkepError('NOT_FOUND', `cannot find the build context ${contextPath}`);
   }
   if (status.isDirectory()) {
-    const dockerfile =
+    const findDockerfile = async (folder: string) =>
       file === STDIN
-        ? async () => ({ text: await inputText(terminal), name: 'Dockerfile', path: undefined })
-        : (folder: string) => dockerfileOf(folder, file);
-    return folderSource(written, dockerfile, onSkip);
+        ? { text: await inputText(terminal), name: 'Dockerfile', path: undefined }
+        : dockerfileOf(folder, file);
+    return folderSource(contextPath, findDockerfile, onSkip);
   }
   if (file === STDIN)
     throw new UsageError(
       'with an archive as build context, the Dockerfile must be in the archive',
       'specify its path with --file',
     );
-  return archiveSource(createReadStream(written) as AsyncIterable<Uint8Array>, file, onSkip);
+  return archiveSource(createReadStream(contextPath) as AsyncIterable<Uint8Array>, file, onSkip);
 }
 
 const MAGIC_OFFSET = 257;
@@ -216,7 +214,6 @@ function packingOf(head: Buffer): Packing {
   return SIGNATURES.find(([, signature]) => hex.startsWith(signature))?.[0] ?? 'none';
 }
 
-/** Detects the type of the input and returns it with the bytes read so far. */
 async function archiveKind(
   input: AsyncIterator<Uint8Array>,
 ): Promise<{ readonly kind: 'archive' | 'text'; readonly start: Buffer }> {

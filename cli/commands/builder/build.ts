@@ -13,17 +13,22 @@ import { readUserBytes } from '../../user-file.ts';
 import { addListOption, addUnsupportedOptions } from '../options.ts';
 import { openBuildSource } from './build-context.ts';
 import { parseBuildFlags, type SecretSource } from './core/build-flags.ts';
-import { kindOf, runBuild } from './run-build.ts';
+import { outputKindOf, runBuild } from './run-build.ts';
 
 /** Docker's limit: larger data belongs in the context or a mount. */
 const MAX_SECRET_BYTES = 500 * 1024;
 
 /** Docker's flags that Skep does not support. */
 const UNSUPPORTED = [
-  ...['annotation', 'attest', 'build-context', 'builder', 'cache-from', 'cache-to', 'cgroup-parent'],
-  ...['compress', 'cpu-period', 'cpu-quota', 'cpu-shares', 'cpuset-cpus', 'cpuset-mems'],
-  ...['disable-content-trust', 'isolation', 'memory', 'memory-swap', 'metadata-file', 'no-cache-filter'],
-  ...['output', 'provenance', 'push', 'sbom', 'security-opt', 'shm-size', 'squash', 'ssh', 'ulimit'],
+  ...'annotation attest build-context builder cache-from cache-to cgroup-parent compress cpu-period'.split(
+    ' ',
+  ),
+  ...'cpu-quota cpu-shares cpuset-cpus cpuset-mems disable-content-trust isolation memory memory-swap'.split(
+    ' ',
+  ),
+  ...'metadata-file no-cache-filter output provenance push sbom security-opt shm-size squash ssh ulimit'.split(
+    ' ',
+  ),
 ] as const;
 
 async function readSecret(
@@ -46,13 +51,13 @@ async function readSecret(
   }
 }
 
-async function build(context: Context, written: string, flags: Flags): Promise<void> {
+async function build(context: Context, contextPath: string, flags: Flags): Promise<void> {
   const { terminal } = context;
   const choices = parseBuildFlags(flags, terminal.environment, ownPlatform());
-  const kind = kindOf(context, choices);
+  const kind = outputKindOf(context, choices);
   const idFile = textFlag(flags, 'iidfile');
-  const onSkip = (name: string) => terminal.writeError(`Warning: skipped ${name}: it is a device or pipe\n`);
-  const source = await openBuildSource(terminal, written, textFlag(flags, 'file'), onSkip);
+
+  const source = await openBuildSource(terminal, contextPath, textFlag(flags, 'file'));
   try {
     const secrets = await Promise.all(
       choices.secrets.map((secret) => readSecret(secret, terminal.environment)),
@@ -112,5 +117,5 @@ export function addBuild(parent: SkepCommand, context: Context): void {
     'directory or tar archive; - reads an archive or a Dockerfile from standard input',
   );
   addBuildOptions(command);
-  command.action((written: string, flags: Flags) => build(context, written, flags));
+  command.action((contextPath: string, flags: Flags) => build(context, contextPath, flags));
 }

@@ -4,7 +4,7 @@ const BUILD: CommandPart = { names: ['build'], load: async () => (await import('
 
 const PARTS: readonly CommandPart[] = [
   BUILD,
-  { names: ['prune'], load: async () => (await import('../image/prune.ts')).addBuilderPrune },
+  { names: ['prune'], load: async () => (await import('../image/remove.ts')).addBuilderPrune },
 ];
 
 const addBuilder: AddCommands = (program, context, words) =>

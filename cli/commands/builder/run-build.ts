@@ -1,16 +1,18 @@
-import { SkepError } from '../../../lib/errors.ts';
+import type { RegistryLogin } from '../../../lib/domain/image.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../../proto/messages.ts';
 import type { Context, Terminal } from '../../context.ts';
 import { drawBuild, plainLines } from '../../format/build-view.ts';
-import { afterMessage, type BuildView, failureOf, newBuild } from '../../format/image-progress.ts';
-import { loginsForBuild } from '../../registry/build-logins.ts';
+import { applyMessage, type BuildView, failureOf, newBuild } from '../../format/image-progress.ts';
+import { DEFAULT_REGISTRY, knownServers } from '../../registry/core/docker-config.ts';
+import { configPath, type Environment, loginFor, readConfig } from '../../registry/credentials.ts';
 import { createLivePicture, untilInterrupted } from '../../terminal.ts';
 import type { BuildSource } from './build-context.ts';
 import type { BuildChoices } from './core/build-flags.ts';
 
 const NOTHING = new Uint8Array();
 
-/** Returns the first message to the builder. */
+/** Returns the first message to the node. */
 async function headerOf(
   context: Context,
   choices: BuildChoices,
@@ -36,10 +38,10 @@ async function headerOf(
 async function* inputOf(
   header: BuildHeader,
   content: AsyncIterable<Uint8Array>,
-  wanted: Promise<void>,
+  contextRequested: Promise<void>,
 ): AsyncGenerator<BuildInput> {
   yield { header, data: NOTHING, end: false };
-  if (header.contextKey !== '') await wanted;
+  if (header.contextKey !== '') await contextRequested;
   for await (const data of content) yield { data, end: false };
   yield { data: NOTHING, end: true };
 }
@@ -63,10 +65,10 @@ async function sendBuild(
   let result: BuildMessage['result'];
   let isDone = false;
   let sendContext: () => void = () => undefined;
-  const wanted = new Promise<void>((resolve) => {
+  const contextRequested = new Promise<void>((resolve) => {
     sendContext = resolve;
   });
-  const inputs = inputOf(header, source.content, wanted);
+  const inputs = inputOf(header, source.content, contextRequested);
   try {
     await untilInterrupted(context.terminal, async (signal) => {
       for await (const message of context.images().build(inputs, { signal })) {
@@ -83,12 +85,11 @@ async function sendBuild(
   return result;
 }
 
-export function kindOf(context: Context, { progress }: BuildChoices): 'plain' | 'tty' | 'quiet' {
+export function outputKindOf(context: Context, { progress }: BuildChoices): 'plain' | 'tty' | 'quiet' {
   if (progress !== 'auto') return progress;
   return context.terminal.errorIsInteractive ? 'tty' : 'plain';
 }
 
-/** Builds an image on the node and shows the progress. */
 export async function runBuild(
   context: Context,
   choices: BuildChoices,
@@ -97,7 +98,7 @@ export async function runBuild(
 ): Promise<NonNullable<BuildMessage['result']>> {
   try {
     const header = await headerOf(context, choices, source, secrets);
-    return await sendBuild(context, header, source, kindOf(context, choices));
+    return await sendBuild(context, header, source, outputKindOf(context, choices));
   } catch (thrown) {
     throw withoutExcerpt(context, thrown);
   }
@@ -108,7 +109,6 @@ const TICK_MS = 200;
 /** For terminals of unknown size. */
 const DEFAULT_ROWS = 24;
 
-/** Shows the progress of a build on standard error. */
 interface BuildOutput {
   show(message: BuildMessage): void;
   /** Ends the output; after a failure with the output of the failed step. */
@@ -129,7 +129,7 @@ function quietOutput(terminal: Terminal): BuildOutput {
   let view = newBuild(terminal.nowMs());
   return {
     show: (message) => {
-      view = afterMessage(view, message, terminal.nowMs());
+      view = applyMessage(view, message, terminal.nowMs());
     },
     finish: (isFailed) => {
       if (isFailed) terminal.writeError(failureText(view));
@@ -139,14 +139,14 @@ function quietOutput(terminal: Terminal): BuildOutput {
 
 function plainOutput(terminal: Terminal): BuildOutput {
   let view = newBuild(terminal.nowMs());
-  let subject: number | undefined;
+  let lastStep: number | undefined;
   return {
     show: (message) => {
       const before = view;
       const nowMs = terminal.nowMs();
-      view = afterMessage(before, message, nowMs);
-      const plain = plainLines(before, message, view, subject, nowMs);
-      subject = plain.subject;
+      view = applyMessage(before, message, nowMs);
+      const plain = plainLines(before, message, view, lastStep, nowMs);
+      lastStep = plain.lastStep;
       terminal.writeError(linesOf(plain.lines));
     },
     finish: (isFailed) => {
@@ -155,7 +155,7 @@ function plainOutput(terminal: Terminal): BuildOutput {
   };
 }
 
-function drawnOutput(terminal: Terminal): BuildOutput {
+function liveOutput(terminal: Terminal): BuildOutput {
   let view = newBuild(terminal.nowMs());
   const picture = createLivePicture((text) => terminal.writeError(text), terminal.nowMs);
   const draw = (isOver: boolean) => () => {
@@ -165,7 +165,7 @@ function drawnOutput(terminal: Terminal): BuildOutput {
   const tick = setInterval(() => picture.show(draw(false)), TICK_MS);
   return {
     show: (message) => {
-      view = afterMessage(view, message, terminal.nowMs());
+      view = applyMessage(view, message, terminal.nowMs());
       picture.show(draw(false));
     },
     finish: (isFailed) => {
@@ -179,5 +179,30 @@ function drawnOutput(terminal: Terminal): BuildOutput {
 
 function createBuildOutput(terminal: Terminal, kind: 'plain' | 'tty' | 'quiet'): BuildOutput {
   if (kind === 'quiet') return quietOutput(terminal);
-  return kind === 'tty' ? drawnOutput(terminal) : plainOutput(terminal);
+  return kind === 'tty' ? liveOutput(terminal) : plainOutput(terminal);
+}
+
+/**
+ * Returns the logins that a build may need: for the default registry, and for every registry named in the texts.
+ * Failures are reported to `onFailure`, as the build may not need the login.
+ */
+async function loginsForBuild(
+  texts: readonly string[],
+  environment: Environment,
+  onFailure: (message: string) => void,
+): Promise<readonly RegistryLogin[]> {
+  const known = knownServers(await readConfig(configPath(environment)));
+  const isNamed = (server: string) => texts.some((text) => text.includes(server));
+  // Images without a registry in their name come from the default one.
+  const servers = new Set([DEFAULT_REGISTRY, ...known.filter(isNamed)]);
+  const logins: RegistryLogin[] = [];
+  for (const server of servers) {
+    try {
+      const login = await loginFor(server, environment);
+      if (login !== null) logins.push(login);
+    } catch (thrown) {
+      onFailure(`cannot read the login for ${server}: ${describeError(thrown)}`);
+    }
+  }
+  return logins;
 }

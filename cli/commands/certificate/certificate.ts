@@ -1,20 +1,24 @@
+import { formatAge, formatAgo } from '../../../lib/text/units.ts';
+import type { CertificateSummary } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import {
-  certificateColumns,
-  certificateFields,
-  certificateFilters,
-  certificateInspection,
-} from '../../format/certificate-list.ts';
-import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
+  type Column,
+  type FilterTests,
+  filterRows,
+  formatInspection,
+  formatList,
+  isTable,
+} from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
-import { forEachReference } from '../each.ts';
-import { addInspectOptions, addListOptions, type InspectOptions, type ListOptions } from '../options.ts';
+import { actOnEach, forEachReference } from '../each.ts';
+import { addInspectOptions, addListCommand, type InspectOptions, type ListOptions } from '../options.ts';
 
 async function add(context: Context, name: string, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const [certificatePath, keyPath] = [textFlag(flags, 'cert'), textFlag(flags, 'key')];
+  const certificatePath = textFlag(flags, 'cert');
+  const keyPath = textFlag(flags, 'key');
   if (certificatePath === undefined) {
     throw new UsageError('--cert is missing', 'name the file with the certificate, and its key with --key');
   }
@@ -44,46 +48,113 @@ async function inspect(context: Context, names: readonly string[], options: Insp
 
 export function addCertificate(program: SkepCommand, context: Context): void {
   const parent = program.command('certificate').description('Manage the certificates of web sites');
-  const { terminal } = context;
-
-  const adding = parent.command('add').description('Add a certificate of your own, or replace it');
-  adding
+  parent
+    .command('add')
+    .description('Add a certificate of your own, or replace it')
     .argument('<name>', 'name for the certificate, such as its domain')
     .option('--cert <file>', 'File in PEM format with the certificate and those that signed it')
     .option('--key <file>', 'File with the private key (default: in the file of --cert)')
     .action((name: string, flags: Flags) => add(context, name, flags));
 
-  const listing = addListOptions(parent.command('ls').alias('list').description('List the certificates'));
-  listing.action((options: ListOptions) => list(context, options));
+  addListCommand(parent, 'List the certificates', (options) => list(context, options));
 
-  const inspecting = addInspectOptions(
-    parent.command('inspect').description('Show certificates, without their keys'),
-  );
-  inspecting
+  addInspectOptions(parent.command('inspect').description('Show certificates, without their keys'))
     .argument('<certificate...>')
     .action((names: string[], options: InspectOptions) => inspect(context, names, options));
 
-  const removing = parent.command('rm').alias('remove').description('Remove certificates');
-  removing.argument('<certificate...>').action(async (names: string[]) => {
-    await forEachReference(context, names, async (reference) => {
-      await context.control().removeCertificate({ reference });
-      terminal.writeOut(`${reference}\n`);
-    });
-  });
+  const removeCommand = parent.command('rm').alias('remove').description('Remove certificates');
+  actOnEach(removeCommand.argument('<certificate...>'), context, (reference) =>
+    context.control().removeCertificate({ reference }),
+  );
 
-  const renewing = parent.command('renew').description('Order new certificates now');
-  renewing.argument('<certificate...>').action(async (names: string[]) => {
-    await forEachReference(context, names, async (reference) => {
-      await context.control().renewCertificate({ reference });
-      terminal.writeOut(`${reference}\n`);
-    });
-  });
+  const renewCommand = parent.command('renew').description('Order new certificates now');
+  actOnEach(renewCommand.argument('<certificate...>'), context, (reference) =>
+    context.control().renewCertificate({ reference }),
+  );
 
-  const showing = parent
+  const caCommand = parent
     .command('ca')
     .description('Display the root CA of the certificates that the cluster signs, for browsers');
-  showing.action(async () => {
+  caCommand.action(async () => {
     const { rootCertificatePem } = await context.control().getCluster({});
-    terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);
+    context.terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);
   });
+}
+
+function expiryOf({ notAfterMs }: CertificateSummary, nowMs: number): string {
+  if (notAfterMs === 0) return '';
+  return notAfterMs > nowMs
+    ? `in ${formatAge(notAfterMs - nowMs).toLowerCase()}`
+    : formatAgo(notAfterMs, nowMs);
+}
+
+function certificateColumns(nowMs: number): readonly Column<CertificateSummary>[] {
+  return [
+    { title: 'ID', field: 'ID', cell: ({ id }) => id },
+    { title: 'NAME', field: 'Name', cell: ({ name }) => name },
+    { title: 'DOMAINS', field: 'Domains', cell: ({ names }) => names.join(', ') },
+    {
+      title: 'SIGNED BY',
+      field: 'Issuer',
+      cell: ({ issuer, signedByCluster }) => (signedByCluster && issuer !== '' ? 'this cluster' : issuer),
+      value: ({ issuer }) => issuer,
+    },
+    {
+      title: 'EXPIRES',
+      field: 'ExpiresAt',
+      cell: (certificate) => expiryOf(certificate, nowMs),
+      value: ({ notAfterMs }) => (notAfterMs === 0 ? '' : new Date(notAfterMs).toISOString()),
+    },
+    {
+      title: 'STATUS',
+      field: 'Status',
+      cell: ({ state, message }) => (message === '' ? state : `${state}: ${message}`),
+    },
+  ];
+}
+
+function certificateFields(nowMs: number): readonly Column<CertificateSummary>[] {
+  return [
+    ...certificateColumns(nowMs),
+    { title: 'SOURCE', field: 'Source', cell: ({ source }) => source },
+    { title: 'STATE', field: 'State', cell: ({ state }) => state },
+    { title: 'MESSAGE', field: 'Message', cell: ({ message }) => message },
+    { title: 'SERVICES', field: 'Services', cell: ({ services }) => services.join(', ') },
+  ];
+}
+
+const certificateFilters: FilterTests<CertificateSummary> = {
+  id: ({ id }, value) => id.startsWith(value),
+  name: ({ name }, value) => name.includes(value),
+  domain: ({ names }, value) => names.some((name) => name.includes(value)),
+  service: ({ services }, value) => services.includes(value),
+  source: ({ source }, value) => source === value,
+  state: ({ state }, value) => state === value,
+};
+
+const timeText = (timeMs: number | undefined): string | undefined =>
+  timeMs === undefined || timeMs === 0 ? undefined : new Date(timeMs).toISOString();
+
+function certificateInspection(certificate: CertificateSummary): Readonly<Record<string, unknown>> {
+  const { id, version, createdAtMs, updatedAtMs, name, names, source, issuer } = certificate;
+  const { state, message, services, notBeforeMs, notAfterMs, renewAtMs, signedByCluster, chainPem } =
+    certificate;
+  return {
+    ID: id,
+    Version: { Index: version },
+    CreatedAt: timeText(createdAtMs),
+    UpdatedAt: timeText(updatedAtMs),
+    Name: name,
+    Domains: names,
+    Source: source,
+    Issuer: issuer,
+    SignedByCluster: signedByCluster,
+    ValidFrom: timeText(notBeforeMs),
+    ExpiresAt: timeText(notAfterMs),
+    RenewalAt: timeText(renewAtMs),
+    State: state,
+    Message: message,
+    Services: services,
+    Certificates: chainPem,
+  };
 }

@@ -11,6 +11,7 @@ import type { DesiredProject } from '../../../stack/desired/project-objects.ts';
 import { readComposed, readProject, readVariables } from '../../../stack/read-stack.ts';
 import { textOf, valueAt } from '../../../stack/text/tree.ts';
 import type { Context } from '../../context.ts';
+import { NO_TIMEOUT } from '../../context.ts';
 import { type Flags, integerFlag, listFlag, textFlag } from '../../flag-values.ts';
 import { type Column, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -25,32 +26,28 @@ import {
   logOptions,
 } from '../options.ts';
 import { buildImages } from '../stack/build-images.ts';
-import { readWanted } from '../stack/read-files.ts';
+import { COMPOSE_FILE_NAMES, readStackFiles } from '../stack/read-files.ts';
 import { REMOVE_TIMEOUT_MS } from '../volume/volume.ts';
-import { containersOf, existingContainer, inStopOrder, NO_BOUND } from './containers.ts';
+import { containersOf, existingContainer, inStopOrder, stopAndRemove } from './containers.ts';
 import { LABELS, projectName, stopOrder } from './core/plan-up.ts';
 import { printLogs } from './logs.ts';
-import { removeOrphans, up } from './up.ts';
+import { buildsOf, removeOrphans, up } from './up.ts';
 
 /** Combines the flags of `skep compose` with those of a subcommand. */
-type Join = (flags: Flags) => Flags;
-
-function serviceOf({ spec }: LocalContainerMessage): string {
-  return spec.container.labels[LABELS.service] ?? '';
-}
+type MergeFlags = (flags: Flags) => Flags;
 
 function columns(nowMs: number): readonly Column<LocalContainerMessage>[] {
   return [
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
     { title: 'IMAGE', field: 'Image', cell: ({ spec }) => spec.container.image },
-    { title: 'SERVICE', field: 'Service', cell: serviceOf },
+    { title: 'SERVICE', field: 'Service', cell: ({ spec }) => spec.container.labels[LABELS.service] ?? '' },
     { title: 'CREATED', field: 'Created', cell: ({ createdAtMs }) => formatAgo(createdAtMs, nowMs) },
     { title: 'STATUS', field: 'Status', cell: (container) => containerStatus(container, nowMs) },
     { title: 'PORTS', field: 'Ports', cell: ({ ports }) => formatPorts(ports) },
   ];
 }
 
-function addUp(compose: SkepCommand, context: Context, join: Join): void {
+function addUp(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   const command = compose
     .command('up')
     .description('Create and start containers, and recreate those whose configuration changed');
@@ -70,22 +67,22 @@ function addUp(compose: SkepCommand, context: Context, join: Join): void {
     .option('--wait-timeout <seconds>', 'Maximum duration to wait');
   addListOption(command, '--scale <service=count>', 'Number of containers for a service: SERVICE=COUNT');
   command.action(async (names: string[], flags: Flags) =>
-    up(context, await openProject(context, join(flags)), names, flags),
+    up(context, await openProject(context, mergeFlags(flags)), names, flags),
   );
   addUnsupportedOptions(command, ['abort-on-container-exit', 'exit-code-from', 'attach', 'watch']);
 }
 
-function addDown(compose: SkepCommand, context: Context, join: Join): void {
+function addDown(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   compose
     .command('down')
     .description('Stop and remove containers and networks')
     .option('-v, --volumes', 'Remove named and anonymous volumes too')
     .option('--remove-orphans', 'Remove containers for services not defined in the Compose file')
     .option('-t, --timeout <seconds>', 'Time to wait before killing a container')
-    .action((flags: Flags) => down(context, join(flags)));
+    .action((flags: Flags) => down(context, mergeFlags(flags)));
 }
 
-function addLooks(compose: SkepCommand, context: Context, join: Join): void {
+function addReadCommands(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   compose
     .command('ps')
     .description('List containers')
@@ -94,8 +91,9 @@ function addLooks(compose: SkepCommand, context: Context, join: Join): void {
     .option('-q, --quiet', 'Only display IDs')
     .option('--format <template>', 'Format output as table, json, or with a Go template such as {{.Name}}')
     .action(async (names: string[], flags: Flags & ListOptions) => {
-      const all = await containersOf(context, await projectNameOf(context, join(flags)), names);
-      const shown = flags.all === true ? all : all.filter((one) => existingContainer(one).isRunning);
+      const all = await containersOf(context, await projectNameOf(context, mergeFlags(flags)), names);
+      const shown =
+        flags.all === true ? all : all.filter((container) => existingContainer(container).isRunning);
       context.terminal.writeOut(formatList(columns(context.terminal.nowMs()), shown, flags, ({ id }) => id));
     });
   const logs = compose
@@ -109,19 +107,21 @@ function addLooks(compose: SkepCommand, context: Context, join: Join): void {
   });
   logs.action(async (names: string[], flags: Flags & LogFlags) => {
     const choices = logOptions(flags, context.terminal.nowMs());
-    const containers = await containersOf(context, await projectNameOf(context, join(flags)), names);
-    const look = { isPrefixed: flags.logPrefix !== false, withTime: flags.timestamps === true };
-    await printLogs(context, containers, choices, look);
+    const containers = await containersOf(context, await projectNameOf(context, mergeFlags(flags)), names);
+    const lineFormat = { isPrefixed: flags.logPrefix !== false, withTime: flags.timestamps === true };
+    await printLogs(context, containers, choices, lineFormat);
   });
   compose
     .command('config')
     .description('Print the merged Compose file with variables replaced')
-    .action((flags: Flags) => printProject(context, join(flags)));
+    .action((flags: Flags) => printProject(context, mergeFlags(flags)));
 }
 
-function addLifecycle(compose: SkepCommand, context: Context, join: Join): void {
+function addLifecycle(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   const existing = async (names: readonly string[], flags: Flags) =>
-    (await containersOf(context, await projectNameOf(context, join(flags)), names)).map(existingContainer);
+    (await containersOf(context, await projectNameOf(context, mergeFlags(flags)), names)).map(
+      existingContainer,
+    );
   const command = (name: string, description: string) =>
     compose.command(name).description(description).argument('[service...]', 'only these services');
   const timeout = ['-t, --timeout <seconds>', 'Time to wait before killing a container'] as const;
@@ -130,31 +130,31 @@ function addLifecycle(compose: SkepCommand, context: Context, join: Join): void 
     .action(async (names: string[], flags: Flags) => {
       const running = (await existing(names, flags)).filter(({ isRunning }) => isRunning);
       await inStopOrder(context, running, 'Stopped', ({ id }) =>
-        context.containers().stop({ ...graceOf(flags), reference: id }, NO_BOUND),
+        context.containers().stop({ ...graceOf(flags), reference: id }, NO_TIMEOUT),
       );
     });
-  command('start', 'Start services').action(async (names: string[], flags: Flags) => {
-    for (const { id, name, isRunning } of stopOrder(await existing(names, flags))
+  const inStartOrder = async (names: readonly string[], flags: Flags) =>
+    stopOrder(await existing(names, flags))
       .toReversed()
-      .flat()) {
+      .flat();
+  command('start', 'Start services').action(async (names: string[], flags: Flags) => {
+    for (const { id, name, isRunning } of await inStartOrder(names, flags)) {
       if (isRunning) continue;
-      await context.containers().start({ reference: id }, NO_BOUND);
+      await context.containers().start({ reference: id }, NO_TIMEOUT);
       context.terminal.writeError(`Container ${name}  Started\n`);
     }
   });
   command('restart', 'Restart service containers')
     .option(...timeout)
     .action(async (names: string[], flags: Flags) => {
-      for (const { id, name } of stopOrder(await existing(names, flags))
-        .toReversed()
-        .flat()) {
-        await context.containers().restart({ ...graceOf(flags), reference: id }, NO_BOUND);
+      for (const { id, name } of await inStartOrder(names, flags)) {
+        await context.containers().restart({ ...graceOf(flags), reference: id }, NO_TIMEOUT);
         context.terminal.writeError(`Container ${name}  Restarted\n`);
       }
     });
 }
 
-function addBuild(compose: SkepCommand, context: Context, join: Join): void {
+function addBuild(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   compose
     .command('build')
     .description('Build images of services')
@@ -163,20 +163,17 @@ function addBuild(compose: SkepCommand, context: Context, join: Join): void {
     .option('--pull', 'Always attempt to pull a newer version of the image')
     .option('-q, --quiet', 'Hide the build output')
     .action(async (names: string[], flags: Flags) => {
-      const { builds } = await openProject(context, join(flags));
-      const wanted = new Set(names.length === 0 ? builds.map(({ service }) => service) : names);
-      for (const { service, contexts } of [...builds].reverse())
-        for (const { kind, value } of contexts)
-          if (wanted.has(service) && kind === 'service') wanted.add(value);
-      await buildImages(
-        context,
-        builds.filter(({ service }) => wanted.has(service)),
-        { isQuiet: flags.quiet === true, isUncached: flags.cache === false, pulls: flags.pull === true },
-      );
+      const project = await openProject(context, mergeFlags(flags));
+      const builds = names.length === 0 ? project.builds : buildsOf(project, names);
+      await buildImages(context, builds, {
+        isQuiet: flags.quiet === true,
+        isUncached: flags.cache === false,
+        pulls: flags.pull === true,
+      });
     });
 }
 
-function addExec(compose: SkepCommand, context: Context, join: Join): void {
+function addExec(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): void {
   const command = compose.command('exec').description('Execute a command in a running container');
   command
     .argument('<service>')
@@ -188,11 +185,13 @@ function addExec(compose: SkepCommand, context: Context, join: Join): void {
   addListOption(command, '-e, --env <KEY=value>', 'Set environment variables');
   command.endFlagsAtOperand().failWith(programFailureExitCode);
   command.action(async (service: string, argv: string[], flags: Flags) => {
-    const containers = await containersOf(context, await projectNameOf(context, join(flags)), [service]);
+    const containers = await containersOf(context, await projectNameOf(context, mergeFlags(flags)), [
+      service,
+    ]);
     const number = integerFlag(flags, 'index');
     const chosen =
       number === undefined
-        ? containers.find((one) => existingContainer(one).isRunning)
+        ? containers.find((container) => existingContainer(container).isRunning)
         : containers.find(({ spec }) => spec.container.labels[LABELS.number] === String(number));
     const { inputIsTerminal, outputIsTerminal } = context.terminal;
     const tty = flags.tty !== false && inputIsTerminal && outputIsTerminal;
@@ -220,13 +219,13 @@ export function addCompose(program: SkepCommand, context: Context): void {
     'Read variables from a file instead of the .env next to the first Compose file',
   );
   addListOption(compose, '--profile <name>', 'Enable a profile (* = all)');
-  const join: Join = (flags) => ({ ...flags, ...compose.opts<Flags>() });
-  addUp(compose, context, join);
-  addDown(compose, context, join);
-  addLooks(compose, context, join);
-  addLifecycle(compose, context, join);
-  addBuild(compose, context, join);
-  addExec(compose, context, join);
+  const mergeFlags: MergeFlags = (flags) => ({ ...flags, ...compose.opts<Flags>() });
+  addUp(compose, context, mergeFlags);
+  addDown(compose, context, mergeFlags);
+  addReadCommands(compose, context, mergeFlags);
+  addLifecycle(compose, context, mergeFlags);
+  addBuild(compose, context, mergeFlags);
+  addExec(compose, context, mergeFlags);
 }
 
 /** Returns `--timeout SECONDS` as the grace period. */
@@ -275,10 +274,7 @@ async function down(context: Context, flags: Flags): Promise<void> {
   const existing = (await containersOf(context, name)).map(existingContainer);
   const own = existing.filter(({ service }) => services?.includes(service) !== false);
   const grace = graceOf(flags);
-  await inStopOrder(context, own, 'Removed', async ({ id, isRunning }) => {
-    if (isRunning) await context.containers().stop({ ...grace, reference: id }, NO_BOUND);
-    await context.containers().remove({ reference: id, force: true, volumes: true }, NO_BOUND);
-  });
+  await inStopOrder(context, own, 'Removed', (container) => stopAndRemove(context, container, grace));
   await removeOrphans(
     context,
     existing.filter((container) => !own.includes(container)),
@@ -288,16 +284,16 @@ async function down(context: Context, flags: Flags): Promise<void> {
   if (flags.volumes === true) await removeVolumes(context, name);
 }
 
-const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yaml', 'docker-compose.yml'];
-
 /** Returns the default file in the current directory or the nearest parent, with its override file. */
 async function defaultFiles(): Promise<readonly string[]> {
   for (let folder = resolve('.'); ; folder = dirname(folder)) {
-    for (const name of NAMES) {
+    for (const name of COMPOSE_FILE_NAMES) {
       const path = resolve(folder, name);
       if (!(await pathExists(path))) continue;
-      for (const over of NAMES.map((one) => resolve(folder, one.replace('.y', '.override.y'))))
-        if (await pathExists(over)) return [path, over];
+      for (const file of COMPOSE_FILE_NAMES) {
+        const overridePath = resolve(folder, file.replace('.y', '.override.y'));
+        if (await pathExists(overridePath)) return [path, overridePath];
+      }
       return [path];
     }
     if (folder === dirname(folder)) return [];
@@ -308,8 +304,8 @@ async function defaultFiles(): Promise<readonly string[]> {
 function environmentFilesOf({ terminal }: Context, flags: Flags): readonly string[] | undefined {
   const named = listFlag(flags, 'envFile');
   if (named.length > 0) return named;
-  const around = wordsOf(ownEntry(terminal.environment, 'COMPOSE_ENV_FILES'), ',');
-  if (around.length > 0) return around;
+  const variable = wordsOf(ownEntry(terminal.environment, 'COMPOSE_ENV_FILES'), ',');
+  if (variable.length > 0) return variable;
   const isOff = /^(?:1|t|true)$/i.test(ownEntry(terminal.environment, 'COMPOSE_DISABLE_ENV_FILE') ?? '');
   return isOff ? [] : undefined;
 }
@@ -318,20 +314,24 @@ function wordsOf(text: string | undefined, separator: string): readonly string[]
   return (text ?? '').split(separator).filter((word) => word !== '');
 }
 
-/** Returns the current directory and the environment. */
 async function environmentOf(context: Context, flags: Flags): Promise<Omit<ComposeRequest, 'files'>> {
   const { environment } = context.terminal;
-  const [environmentFiles, profiles] = [environmentFilesOf(context, flags), listFlag(flags, 'profile')];
-  const around = {
-    ...{ folder: resolve('.'), environment },
+  const environmentFiles = environmentFilesOf(context, flags);
+  const profiles = listFlag(flags, 'profile');
+  const request = {
+    folder: resolve('.'),
+    environment,
     ...(environment.HOME === undefined ? {} : { home: environment.HOME }),
     ...(environmentFiles === undefined ? {} : { environmentFiles }),
     ...(profiles.length === 0 ? {} : { profiles }),
   };
-  return { ...around, environment: await readWanted(context, (contents) => readVariables(around, contents)) };
+  return {
+    ...request,
+    environment: await readStackFiles(context, (contents) => readVariables(request, contents)),
+  };
 }
 
-/** Returns the files of the project. Throws UsageError when there are none. */
+/** Throws UsageError when the project has no files. */
 async function filesOf(flags: Flags, environment: ComposeRequest['environment']): Promise<readonly string[]> {
   const named = listFlag(flags, 'file');
   const separator = ownEntry(environment, 'COMPOSE_PATH_SEPARATOR') || ':';
@@ -344,31 +344,30 @@ async function filesOf(flags: Flags, environment: ComposeRequest['environment'])
   );
 }
 
-/** Returns the project name from the flags or the environment. */
-function givenName(flags: Flags, environment: ComposeRequest['environment']): string | undefined {
+function requestedName(flags: Flags, environment: ComposeRequest['environment']): string | undefined {
   const name = textFlag(flags, 'projectName') ?? ownEntry(environment, 'COMPOSE_PROJECT_NAME');
   if (name === undefined || name === '') return undefined;
   if (projectName(name) === name) return name;
   throw new UsageError(`invalid project name ${name}`, `use lowercase letters: ${projectName(name)}`);
 }
 
-/** Returns the request with the project name in the variables, where the files look for it. */
+/** Returns the project name, and the request with this name as the variable COMPOSE_PROJECT_NAME. */
 async function namedRequest(
   context: Context,
   flags: Flags,
 ): Promise<{ readonly name: string; readonly request: ComposeRequest }> {
-  const around = await environmentOf(context, flags);
-  const request: ComposeRequest = { ...around, files: await filesOf(flags, around.environment) };
-  const given = givenName(flags, around.environment);
+  const settings = await environmentOf(context, flags);
+  const request: ComposeRequest = { ...settings, files: await filesOf(flags, settings.environment) };
+  const chosenName = requestedName(flags, settings.environment);
   const [first = '-'] = request.files;
   const folder = projectName(basename(first === '-' ? request.folder : dirname(resolve(first)))) || 'default';
   const named = (name: string) => {
     const environment = { ...request.environment, COMPOSE_PROJECT_NAME: name };
     return { name, request: { ...request, environment } };
   };
-  if (given !== undefined || first === '-') return named(given ?? folder);
+  if (chosenName !== undefined || first === '-') return named(chosenName ?? folder);
   // Errors are reported when everything is read.
-  const { content } = await readWanted(context, (contents) => {
+  const { content } = await readStackFiles(context, (contents) => {
     const answer = readComposed(named(folder).request, contents);
     return { ...answer, findings: answer.findings.filter(({ severity }) => severity === 'error') };
   });
@@ -376,10 +375,10 @@ async function namedRequest(
   return named(nameInFile === undefined ? folder : projectName(nameInFile));
 }
 
-/** Reads the project. Throws INVALID_ARGUMENT when its files have errors. */
+/** Throws INVALID_ARGUMENT when the files of the project have errors. */
 async function openProject(context: Context, flags: Flags): Promise<DesiredProject> {
   const { name, request } = await namedRequest(context, flags);
-  return readWanted(context, (contents) => readProject(name, request, contents));
+  return readStackFiles(context, (contents) => readProject(name, request, contents));
 }
 
 /** Returns only the name; with `--project-name` the files may be missing. */
@@ -387,12 +386,12 @@ async function projectNameOf(context: Context, flags: Flags): Promise<string> {
   const { environment } = textFlag(flags, 'projectName')
     ? context.terminal
     : await environmentOf(context, flags);
-  return givenName(flags, environment) ?? (await namedRequest(context, flags)).name;
+  return requestedName(flags, environment) ?? (await namedRequest(context, flags)).name;
 }
 
 async function printProject(context: Context, flags: Flags): Promise<void> {
   const { name, request } = await namedRequest(context, flags);
-  const stack = await readWanted(context, (contents) => readComposed(request, contents));
+  const stack = await readStackFiles(context, (contents) => readComposed(request, contents));
   const text = formatStack(stack);
   context.terminal.writeOut(text.startsWith('name:') ? text : `name: ${name}\n${text}`);
 }

@@ -1,10 +1,8 @@
 import { SkepError } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
-import type { Context } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { type ExistingContainer, LABELS, stopOrder } from './core/plan-up.ts';
-
-export const NO_BOUND = { timeoutMs: Number.POSITIVE_INFINITY };
 
 function labelOf({ spec }: LocalContainerMessage, label: string): string {
   return ownEntry(spec.container.labels, label) ?? '';
@@ -31,11 +29,13 @@ export async function containersOf(
     .sort((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
 }
 
-/** Converts a container for the planner. */
 export function existingContainer(container: LocalContainerMessage): ExistingContainer {
   return {
-    ...{ id: container.id, name: container.name, service: labelOf(container, LABELS.service) },
-    ...{ hash: labelOf(container, LABELS.hash), imageId: labelOf(container, LABELS.image) },
+    id: container.id,
+    name: container.name,
+    service: labelOf(container, LABELS.service),
+    hash: labelOf(container, LABELS.hash),
+    imageId: labelOf(container, LABELS.image),
     isRunning: ['running', 'restarting', 'paused'].includes(container.state),
     dependsOn: labelOf(container, LABELS.dependsOn)
       .split(',')
@@ -43,7 +43,17 @@ export function existingContainer(container: LocalContainerMessage): ExistingCon
   };
 }
 
-/** Calls `act` for containers, starting with those that no other one depends on; concurrently within a service. */
+/** Stops a container if it is running, then removes it with its anonymous volumes. */
+export async function stopAndRemove(
+  context: Context,
+  { id, isRunning }: ExistingContainer,
+  grace: { readonly signal: string; readonly graceMs?: number } = { signal: '' },
+): Promise<void> {
+  if (isRunning) await context.containers().stop({ ...grace, reference: id }, NO_TIMEOUT);
+  await context.containers().remove({ reference: id, force: true, volumes: true }, NO_TIMEOUT);
+}
+
+/** Calls `act` for containers, dependents first; concurrently for the containers of a service. */
 export async function inStopOrder(
   context: Context,
   containers: readonly ExistingContainer[],

@@ -35,24 +35,23 @@ async function* linesOf(
   signal: AbortSignal,
 ): AsyncGenerator<readonly NamedLine[]> {
   let request = { reference: id, ...choices };
-  let [seen, newest] = ['', ''];
+  let lastSeen = '';
+  let newest = '';
   for (;;) {
     for await (const { lines } of context.containers().logs(request, { signal })) {
-      const fresh = lines.filter(({ time }) => time > seen);
+      const fresh = lines.filter(({ time }) => time > lastSeen);
       for (const { time } of fresh) if (time > newest) newest = time;
       yield fresh.map((line) => ({ ...line, name }));
     }
     if (!choices.follow || signal.aborted || !(await isLive(context, id))) return;
     // Requests have a resolution of milliseconds, lines of nanoseconds: skip repeated lines.
-    seen = newest;
+    lastSeen = newest;
     if (newest !== '') request = { ...request, tail: -1, sinceMs: Date.parse(newest) - 1 };
     await pause(systemClock, POLL_MS, signal);
   }
 }
 
-/**
- * Prints the output of containers sorted by time, until there is no more; returns false when the user interrupted it.
- */
+/** Prints the output of containers, sorted by time, until it ends. Returns false when the user interrupted it. */
 export async function printLogs(
   context: Context,
   containers: readonly LocalContainerMessage[],
@@ -69,9 +68,9 @@ export async function printLogs(
           const text = Buffer.from(data)
             .toString('utf8')
             .replace(/\r?\n$/, '');
-          const before = `${isPrefixed ? `${name.padEnd(width)}  | ` : ''}${withTime ? `${time} ` : ''}`;
-          if (stream === 'stderr') terminal.writeError(`${before}${text}\n`);
-          else terminal.writeOut(`${before}${text}\n`);
+          const prefix = `${isPrefixed ? `${name.padEnd(width)}  | ` : ''}${withTime ? `${time} ` : ''}`;
+          if (stream === 'stderr') terminal.writeError(`${prefix}${text}\n`);
+          else terminal.writeOut(`${prefix}${text}\n`);
         }
       }
       signal.throwIfAborted();

@@ -1,19 +1,20 @@
 import { createHash } from 'node:crypto';
-import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredProject, PlacedFile, ProjectService } from '../../../stack/desired/project-objects.ts';
 import { formatPlace } from '../../../stack/text/place.ts';
 import type { Context } from '../../context.ts';
+import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { INTERRUPTED_EXIT_CODE, UsageError } from '../../usage.ts';
+import { makeBindSource } from '../container/create.ts';
 import { withImage } from '../container/missing-image.ts';
-import { buildImages } from '../stack/build-images.ts';
-import { containersOf, existingContainer, inStopOrder, NO_BOUND } from './containers.ts';
+import { buildImages, localImageId } from '../stack/build-images.ts';
+import { containersOf, existingContainer, inStopOrder, stopAndRemove } from './containers.ts';
 import { LABELS, planUp, type ServicePlan, withDependencies } from './core/plan-up.ts';
 import { printLogs } from './logs.ts';
 
@@ -41,7 +42,11 @@ function scaled(project: DesiredProject, flags: Flags): DesiredProject {
   return { ...project, services };
 }
 
-function chosen(project: DesiredProject, names: readonly string[], flags: Flags): readonly ProjectService[] {
+function selectedServices(
+  project: DesiredProject,
+  names: readonly string[],
+  flags: Flags,
+): readonly ProjectService[] {
   const unknown = names.find((name) => !project.services.some((service) => service.name === name));
   if (unknown !== undefined) {
     const help = `available services: ${project.services.map(({ name }) => name).join(', ')}`;
@@ -51,11 +56,12 @@ function chosen(project: DesiredProject, names: readonly string[], flags: Flags)
   }
   if (names.length === 0) return project.services;
   if (flags.deps === false) return project.services.filter(({ name }) => names.includes(name));
-  const waiting = project.services.map((service) => ({
-    ...{ service: service.name, whole: service },
+  const dependents = project.services.map((service) => ({
+    service: service.name,
+    projectService: service,
     dependsOn: [...service.dependsOn.map((one) => one.service), ...service.joins],
   }));
-  return withDependencies(waiting, names).map(({ whole }) => whole);
+  return withDependencies(dependents, names).map(({ projectService }) => projectService);
 }
 
 /** Waits until a service satisfies the condition of a dependency. Throws when it cannot. */
@@ -92,7 +98,7 @@ function failed(name: string, why: string): SkepError {
   return new SkepError('FAILED_PRECONDITION', `container ${name} ${why}`, { help: `skep logs ${name}` });
 }
 
-async function carryOut(
+async function applyPlan(
   context: Context,
   project: DesiredProject,
   service: ProjectService,
@@ -101,12 +107,11 @@ async function carryOut(
   isStarted: boolean,
 ): Promise<void> {
   const containers = context.containers();
-  const tell = (name: string, word: string) => context.terminal.writeError(`Container ${name}  ${word}\n`);
+  const report = (name: string, word: string) => context.terminal.writeError(`Container ${name}  ${word}\n`);
   await Promise.all(
-    remove.map(async ({ id, name, isRunning }) => {
-      if (isRunning) await containers.stop({ reference: id, signal: '' }, NO_BOUND);
-      await containers.remove({ reference: id, force: true, volumes: true }, NO_BOUND);
-      tell(name, 'Removed');
+    remove.map(async (container) => {
+      await stopAndRemove(context, container);
+      report(container.name, 'Removed');
     }),
   );
   if (isStarted && create.length + start.length > 0) {
@@ -114,16 +119,16 @@ async function carryOut(
       if (project.services.some(({ name, containerNames }) => name === other && containerNames.length > 0))
         await awaitCondition(context, project.name, other, condition);
   }
-  const made: { id: string; name: string }[] = [];
+  const created: { id: string; name: string }[] = [];
   for (const name of create) {
     const spec = containerSpecOf(project.name, service, name, imageId);
-    made.push({ id: await makeContainer(context, spec, service.files), name });
-    if (!isStarted) tell(name, 'Created');
+    created.push({ id: await makeContainer(context, spec, service.files), name });
+    if (!isStarted) report(name, 'Created');
   }
   if (!isStarted) return;
-  for (const { id, name } of [...made, ...start]) {
-    await containers.start({ reference: id }, NO_BOUND);
-    tell(name, 'Started');
+  for (const { id, name } of [...created, ...start]) {
+    await containers.start({ reference: id }, NO_TIMEOUT);
+    report(name, 'Started');
   }
 }
 
@@ -134,24 +139,28 @@ async function bringUp(
   names: readonly string[],
   flags: Flags,
 ): Promise<readonly ProjectService[]> {
-  const services = chosen(project, names, flags);
+  const services = selectedServices(project, names, flags);
   const images = await makeImages(context, project, services, flags);
   await makeNetworks(context, project);
   await makeVolumes(context, project);
   const existing = (await containersOf(context, project.name)).map(existingContainer);
   const wanted = services.map((service) => ({
-    ...{ service: service.name, names: service.containerNames, hash: hashOf(service), joins: service.joins },
+    service: service.name,
+    names: service.containerNames,
+    hash: hashOf(service),
+    joins: service.joins,
     imageId: images.get(service.name) ?? '',
     dependsOn: service.dependsOn.map((one) => one.service),
   }));
   const known = project.services.map(({ name }) => name);
-  const recreate = flags.forceRecreate === true ? 'always' : flags.recreate === false ? 'never' : 'changed';
+  let recreate: 'always' | 'never' | 'changed' = flags.recreate === false ? 'never' : 'changed';
+  if (flags.forceRecreate === true) recreate = 'always';
   const plan = planUp(wanted, existing, known, { recreate });
   await removeOrphans(context, plan.orphans, flags);
   for (const step of plan.services) {
     const service = services.find(({ name }) => name === step.service);
     if (service === undefined) continue;
-    await carryOut(context, project, service, images.get(service.name) ?? '', step, flags.start !== false);
+    await applyPlan(context, project, service, images.get(service.name) ?? '', step, flags.start !== false);
   }
   return services;
 }
@@ -169,10 +178,7 @@ export async function removeOrphans(
     context.terminal.writeError(`Warning: ${what}\n`);
     return;
   }
-  await inStopOrder(context, orphans, 'Removed', async ({ id, isRunning }) => {
-    if (isRunning) await context.containers().stop({ reference: id, signal: '' }, NO_BOUND);
-    await context.containers().remove({ reference: id, force: true, volumes: true }, NO_BOUND);
-  });
+  await inStopOrder(context, orphans, 'Removed', (container) => stopAndRemove(context, container));
 }
 
 export async function up(
@@ -197,11 +203,11 @@ export async function up(
     project.name,
     services.filter(({ containerNames }) => containerNames.length > 0).map(({ name }) => name),
   );
-  const isWhole = await printLogs(context, own, { follow: true, tail: -1, sinceMs }, { isPrefixed: true });
-  if (isWhole) return;
+  const hasEnded = await printLogs(context, own, { follow: true, tail: -1, sinceMs }, { isPrefixed: true });
+  if (hasEnded) return;
   context.terminal.writeError('Stopping the containers; press Ctrl-C again to leave them running\n');
   await inStopOrder(context, own.map(existingContainer), 'Stopped', ({ id }) =>
-    context.containers().stop({ reference: id, signal: '' }, NO_BOUND),
+    context.containers().stop({ reference: id, signal: '' }, NO_TIMEOUT),
   );
   context.exitWith(INTERRUPTED_EXIT_CODE);
 }
@@ -258,13 +264,15 @@ async function makeVolumes(context: Context, { volumes }: DesiredProject): Promi
   }
 }
 
-async function presentImage(context: Context, reference: string): Promise<string | undefined> {
-  try {
-    return (await context.local().inspectImage({ reference })).id;
-  } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return undefined;
-    throw thrown;
+/** Returns the builds of services, with those of the services whose images they use. */
+export function buildsOf({ builds }: DesiredProject, services: Iterable<string>): DesiredProject['builds'] {
+  const names = new Set(services);
+  // Builds are sorted by dependency.
+  for (const { service, contexts } of [...builds].reverse()) {
+    if (!names.has(service)) continue;
+    for (const { kind, value } of contexts) if (kind === 'service') names.add(value);
   }
+  return builds.filter(({ service }) => names.has(service));
 }
 
 /** Builds and pulls images by Docker Compose's rules; returns the image IDs by service. */
@@ -274,57 +282,49 @@ async function makeImages(
   services: readonly ProjectService[],
   flags: Flags,
 ): Promise<ReadonlyMap<string, string>> {
-  const isAsked = booleanFlag(flags, 'build');
+  const isBuildRequested = booleanFlag(flags, 'build');
   const images = new Map<string, string>();
   const toBuild = new Set<string>();
   for (const { name, spec, pullPolicy } of services) {
     const isBuilt = project.builds.some(({ service }) => service === name);
-    if (!isBuilt || isAsked === false) continue;
-    const isMissing = (await presentImage(context, spec.container.image)) === undefined;
-    if (isAsked === true || isMissing || pullPolicy === 'build') toBuild.add(name);
-  }
-  // Includes the builds that other builds start from.
-  for (const build of [...project.builds].reverse()) {
-    if (!toBuild.has(build.service)) continue;
-    for (const { kind, value } of build.contexts) if (kind === 'service') toBuild.add(value);
+    if (!isBuilt || isBuildRequested === false) continue;
+    const isMissing = (await localImageId(context, spec.container.image)) === undefined;
+    if (isBuildRequested === true || isMissing || pullPolicy === 'build') toBuild.add(name);
   }
   const isQuiet = booleanFlag(flags, 'quietBuild') === true;
-  const built = await buildImages(
-    context,
-    project.builds.filter(({ service }) => toBuild.has(service)),
-    { isQuiet },
-  );
+  const built = await buildImages(context, buildsOf(project, toBuild), { isQuiet });
   for (const { name, spec, pullPolicy, platform } of services) {
+    const builtId = built.get(name);
+    if (builtId !== undefined) {
+      images.set(name, builtId);
+      continue;
+    }
     const { image } = spec.container;
-    const id = built.get(name);
-    const isOwn = project.builds.some(({ service }) => service === name);
-    const pull = isOwn
-      ? 'never'
-      : (textFlag(flags, 'pull') ?? (pullPolicy === 'build' ? 'missing' : pullPolicy));
-    const asked = { pull, ...(platform === '' ? {} : { platform }) };
-    images.set(
-      name,
-      id ??
-        (await withImage(context, image, asked, () => context.local().inspectImage({ reference: image }))).id,
+    const isBuilt = project.builds.some(({ service }) => service === name);
+    const policy = textFlag(flags, 'pull') ?? (pullPolicy === 'build' ? 'missing' : pullPolicy);
+    const options = { pull: isBuilt ? 'never' : policy, ...(platform === '' ? {} : { platform }) };
+    const { id } = await withImage(context, image, options, () =>
+      context.local().inspectImage({ reference: image }),
     );
+    images.set(name, id);
   }
   return images;
 }
 
 const NOTHING = new Uint8Array();
 
-function sorted(value: unknown): unknown {
+function canonical(value: unknown): unknown {
   if (value instanceof Uint8Array) return createHash('sha256').update(value).digest('hex');
-  if (Array.isArray(value)) return value.map(sorted);
+  if (Array.isArray(value)) return value.map(canonical);
   if (typeof value !== 'object' || value === null) return value;
   const pairs = Object.entries(value).filter(([, own]) => own !== undefined);
-  return pairs.sort(([left], [right]) => (left < right ? -1 : 1)).map(([key, own]) => [key, sorted(own)]);
+  return pairs.sort(([left], [right]) => (left < right ? -1 : 1)).map(([key, own]) => [key, canonical(own)]);
 }
 
 /** Hashes the configuration of a service's containers, without their names and the content of the image. */
 function hashOf({ spec, files }: ProjectService): string {
   return createHash('sha256')
-    .update(JSON.stringify(sorted({ spec, files })))
+    .update(JSON.stringify(canonical({ spec, files })))
     .digest('hex');
 }
 
@@ -350,20 +350,6 @@ function containerSpecOf(
   return { ...spec, name, container: { ...spec.container, labels } };
 }
 
-/** Creates missing directories for bind mounts, as Docker Compose does. */
-async function makeSources({ container }: LocalContainerSpec): Promise<void> {
-  for (const mount of container.mounts) {
-    if (mount.kind !== 'bind') continue;
-    try {
-      await mkdir(mount.source, { recursive: true });
-    } catch (cause) {
-      // An existing file, device or socket is mounted as it is.
-      if (systemCodeOf(cause) === 'EEXIST') continue;
-      throw new SkepError('FAILED_PRECONDITION', `cannot create the directory ${mount.source}`, { cause });
-    }
-  }
-}
-
 async function isInside(context: Context, reference: string, path: string): Promise<boolean> {
   try {
     await context.containers().statPath({ reference, path });
@@ -386,23 +372,18 @@ async function missingFolders(context: Context, reference: string, path: string)
 
 async function putFile(context: Context, reference: string, file: PlacedFile): Promise<void> {
   const folders = await missingFolders(context, reference, file.path);
-  const common = { linkName: '', modifiedAtMs: Date.now() };
+  const common = { linkName: '', modifiedAtMs: Date.now(), sizeBytes: 0, uid: 0, gid: 0 };
   const member = (path: string) => toByteString(path.slice(1));
   const archive = Buffer.concat([
-    ...folders.map((path) =>
-      encodeHeader({
-        ...common,
-        name: `${member(path)}/`,
-        type: '5',
-        sizeBytes: 0,
-        mode: 0o755,
-        uid: 0,
-        gid: 0,
-      }),
-    ),
+    ...folders.map((path) => encodeHeader({ ...common, name: `${member(path)}/`, type: '5', mode: 0o755 })),
     encodeHeader({
-      ...{ ...common, name: member(file.path), type: '0', sizeBytes: file.content.length },
-      ...{ mode: file.mode, uid: file.uid, gid: file.gid },
+      ...common,
+      name: member(file.path),
+      type: '0',
+      sizeBytes: file.content.length,
+      mode: file.mode,
+      uid: file.uid,
+      gid: file.gid,
     }),
     file.content,
     paddingFor(file.content.length),
@@ -412,7 +393,7 @@ async function putFile(context: Context, reference: string, file: PlacedFile): P
     yield { header: { reference, path: '/', keepOwner: true }, data: NOTHING };
     yield { data: archive };
   };
-  await context.containers().copyTo(requests(), NO_BOUND);
+  await context.containers().copyTo(requests(), NO_TIMEOUT);
 }
 
 /** Creates a container with its files, without starting it. */
@@ -421,8 +402,9 @@ async function makeContainer(
   spec: LocalContainerSpec,
   files: readonly PlacedFile[],
 ): Promise<string> {
-  await makeSources(spec);
-  const { id, warnings } = await context.containers().create({ spec }, NO_BOUND);
+  // As in Docker Compose, missing directories are created.
+  for (const mount of spec.container.mounts) if (mount.kind === 'bind') await makeBindSource(mount.source);
+  const { id, warnings } = await context.containers().create({ spec }, NO_TIMEOUT);
   for (const warning of warnings) context.terminal.writeError(`WARNING: ${warning}\n`);
   for (const file of files) await putFile(context, id, file);
   return id;

@@ -9,15 +9,15 @@ const SHARED_PARTS: readonly CommandPart[] = [
     names: ['stop', 'restart', 'kill', 'pause', 'unpause', 'rm', 'remove', 'rename', 'wait'],
     load: async () => (await import('./lifecycle.ts')).addLifecycle,
   },
-  { names: ['logs'], load: async () => (await import('./logs.ts')).addLogs },
+  { names: ['logs'], load: async () => (await import('./inspect.ts')).addLogs },
   { names: ['exec'], load: async () => (await import('./exec.ts')).addExec },
   { names: ['attach'], load: async () => (await import('./run.ts')).addAttach },
   { names: ['cp'], load: async () => (await import('./copy.ts')).addCopy },
   { names: ['export'], load: async () => (await import('./copy.ts')).addExport },
-  { names: ['stats'], load: async () => (await import('./stats.ts')).addStats },
+  { names: ['stats'], load: async () => (await import('./inspect.ts')).addStats },
   {
     names: ['top', 'diff', 'commit', 'inspect', 'port'],
-    load: async () => (await import('./look.ts')).addLook,
+    load: async () => (await import('./inspect.ts')).addReadCommands,
   },
   { names: ['update'], load: async () => (await import('./lifecycle.ts')).addUpdate },
 ];
@@ -31,7 +31,7 @@ const PARTS: readonly CommandPart[] = [
       return (container, context) => addList(container.command('ls').aliases(['list', 'ps']), context);
     },
   },
-  { names: ['prune'], load: async () => (await import('./prune.ts')).addPrune },
+  { names: ['prune'], load: async () => (await import('./lifecycle.ts')).addPrune },
 ];
 
 export const CONTAINER_PARTS: readonly CommandPart[] = [

@@ -10,10 +10,11 @@ import type { CopyToRequest, PathStat } from '../../../proto/messages.ts';
 import { packTree } from '../../archive/pack-tree.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
 import type { Context } from '../../context.ts';
+import { NO_TIMEOUT } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
-import { checkOutput, writeArchive } from '../image/archives.ts';
+import { checkOutput, dataOf, writeArchive } from '../image/archives.ts';
 import {
   type CopyDestination,
   type CopySide,
@@ -23,7 +24,6 @@ import {
   renameRoot,
 } from './core/copy-plan.ts';
 
-const NO_BOUND = { timeoutMs: Number.POSITIVE_INFINITY };
 /** The kernel's limit for following links. */
 const MAX_LINKS = 40;
 const NOTHING = new Uint8Array();
@@ -67,7 +67,7 @@ async function statInContainer(
   throw new SkepError('FAILED_PRECONDITION', `too many links at ${reference}:${path}`);
 }
 
-/** Returns the status of a local destination; a dangling link means its target. */
+/** A dangling link stands for its missing target. */
 async function statLocal(written: string): Promise<CopyDestination> {
   let path = resolve(written);
   for (let links = 0; links < MAX_LINKS; links++) {
@@ -100,11 +100,7 @@ async function* counted<Piece extends Uint8Array>(
   }
 }
 
-async function* archiveOf(context: Context, reference: string, path: string): AsyncGenerator<Uint8Array> {
-  for await (const { data } of context.containers().copyFrom({ reference, path })) yield data;
-}
-
-function skipSpeaker(context: Context): (name: string) => void {
+function reportSkipped(context: Context): (name: string) => void {
   return (name) => {
     context.terminal.writeError(`Warning: skipped ${name}: it is a device, pipe or socket\n`);
     context.exitWith(FAILURE_EXIT_CODE);
@@ -127,7 +123,10 @@ async function copyOut(
   const count = (more: number) => {
     bytes += more;
   };
-  const archive = counted(archiveOf(context, source.reference, found.path), count);
+  const archive = counted(
+    dataOf(context.containers().copyFrom({ reference: source.reference, path: found.path })),
+    count,
+  );
   if (target.kind !== 'local') {
     if (context.terminal.outputIsTerminal) {
       throw new UsageError('refusing to write an archive to a terminal', 'use a pipe or a file');
@@ -147,7 +146,7 @@ async function copyOut(
     folder: toByteString(plan.folder),
     rename: renameRoot(toByteString(plan.rootName)),
     keepOwner: flags.archive === true,
-    onSkip: skipSpeaker(context),
+    onSkip: reportSkipped(context),
   });
   return bytes;
 }
@@ -168,7 +167,7 @@ async function localSource(
     { written, name: lastName(path), isFolder: status.isDirectory() },
     destination,
   );
-  const archive = packTree(toByteString(path), toByteString(rootName), follow, skipSpeaker(context));
+  const archive = packTree(toByteString(path), toByteString(rootName), follow, reportSkipped(context));
   return { folder, archive };
 }
 
@@ -187,7 +186,8 @@ async function copyIn(
   flags: CopyFlags,
 ): Promise<number> {
   const found = await statInContainer(context, target, true);
-  const kind = found.status === undefined ? 'missing' : isFolder(found.status) ? 'folder' : 'other';
+  let kind: CopyDestination['kind'] = 'missing';
+  if (found.status !== undefined) kind = isFolder(found.status) ? 'folder' : 'other';
   const destination: CopyDestination = { written: target.path, path: found.path, kind };
   if (source.kind !== 'local' && kind !== 'folder') {
     throw new SkepError('FAILED_PRECONDITION', `${target.path} in ${target.reference} is not a directory`, {
@@ -206,7 +206,7 @@ async function copyIn(
     bytes += more;
   });
   const header = { reference: target.reference, path: folder, keepOwner: flags.archive === true };
-  await context.containers().copyTo(uploadOf(header, pieces), NO_BOUND);
+  await context.containers().copyTo(uploadOf(header, pieces), NO_TIMEOUT);
   return bytes;
 }
 
@@ -238,10 +238,6 @@ export function addCopy(parent: SkepCommand, context: Context): void {
     .option('-L, --follow-link', 'Follow symbolic links in the source path')
     .option('-q, --quiet', 'Suppress the result message')
     .action((from: string, to: string, flags: CopyFlags) => copy(context, from, to, flags));
-}
-
-async function* dataOf(messages: AsyncIterable<{ readonly data: Uint8Array }>): AsyncGenerator<Uint8Array> {
-  for await (const { data } of messages) yield data;
 }
 
 async function exportContainer(context: Context, reference: string, flags: Flags): Promise<void> {

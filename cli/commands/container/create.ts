@@ -1,8 +1,9 @@
 import { mkdir, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
+import { NO_TIMEOUT } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { ownPlatform } from '../../own-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -27,19 +28,23 @@ export async function readContainerSpec(
   return spec.container.openStdin === true && flags.detach !== true ? { ...spec, stdinOnce: true } : spec;
 }
 
+/** Creates the directory for a bind mount if it is missing. */
+export async function makeBindSource(path: string): Promise<void> {
+  try {
+    await mkdir(path, { recursive: true });
+  } catch (cause) {
+    // An existing file, device or socket is mounted as it is.
+    if (systemCodeOf(cause) === 'EEXIST') return;
+    throw new SkepError('FAILED_PRECONDITION', `cannot create the directory ${path}`, { cause });
+  }
+}
+
 /** Creates missing directories for `--volume`, as Docker does; `--mount` rejects them. */
 async function makeVolumeSources(spec: LocalContainerSpec, flags: Flags): Promise<void> {
   const short = listFlag(flags, 'volume');
   for (const mount of spec.container.mounts) {
     const isShort = short.some((text) => text.split(':')[1] === mount.target);
-    if (mount.kind !== 'bind' || !isShort) continue;
-    try {
-      await mkdir(mount.source, { recursive: true });
-    } catch (cause) {
-      // An existing file, device or socket is mounted as it is.
-      if ((cause as NodeJS.ErrnoException).code === 'EEXIST') continue;
-      throw new SkepError('FAILED_PRECONDITION', `cannot create the directory ${mount.source}`, { cause });
-    }
+    if (mount.kind === 'bind' && isShort) await makeBindSource(mount.source);
   }
 }
 
@@ -81,7 +86,7 @@ export async function createContainer(
   try {
     await makeVolumeSources(spec, flags);
     const { id, warnings } = await withImage(context, spec.container.image, flags, () =>
-      context.containers().create({ spec }, { timeoutMs: Number.POSITIVE_INFINITY }),
+      context.containers().create({ spec }, NO_TIMEOUT),
     );
     await idFile.write(id);
     for (const warning of warnings) context.terminal.writeError(`WARNING: ${warning}\n`);

@@ -9,7 +9,6 @@ import { readInputs } from '../read-inputs.ts';
 import { programFailureExitCode, signalExitCode } from './exit-codes.ts';
 import { checkInputDevice, runStream } from './stream-session.ts';
 
-/** Runs a command in a container and returns its exit code. */
 export async function execIn(
   context: Context,
   reference: string,

@@ -4,9 +4,7 @@ import { describeError, exitCodeOfError } from '../../../lib/errors.ts';
 
 /** Docker's exit code when the daemon or the command line fails. */
 export const REFUSED_EXIT_CODE = 125;
-/** The program cannot be invoked. */
 export const NOT_INVOKED_EXIT_CODE = 126;
-/** The program was not found. */
 export const NOT_FOUND_EXIT_CODE = 127;
 const SIGNAL_EXIT_BASE = 128;
 
@@ -14,8 +12,8 @@ const NOT_FOUND = /executable file not found|exec[^()]*no such file or directory
 const NOT_INVOKED =
   /exec[^()]*(?:permission denied|exec format error|is a directory)|\bexec [^()]*, (?:EACCES|ENOEXEC|EISDIR|EPERM|ENOTDIR|ELOOP|ETXTBSY|ELIBBAD)\)/i;
 
-/** Derives the code from the message of a node that sends no exit code yet. */
-function exitCodeOfWords(text: string): number | undefined {
+/** Derives the exit code from the message of an older node, which sends no code. */
+function exitCodeOfMessage(text: string): number | undefined {
   if (NOT_FOUND.test(text)) return NOT_FOUND_EXIT_CODE;
   return NOT_INVOKED.test(text) ? NOT_INVOKED_EXIT_CODE : undefined;
 }
@@ -24,7 +22,7 @@ function exitCodeOfWords(text: string): number | undefined {
  * Returns 126 or 127, as Docker does, when a program could not be invoked or was not found; undefined for other errors.
  */
 export function programFailureExitCode(thrown: unknown): number | undefined {
-  const exitCode = exitCodeOfError(thrown) ?? exitCodeOfWords(describeError(thrown));
+  const exitCode = exitCodeOfError(thrown) ?? exitCodeOfMessage(describeError(thrown));
   return exitCode === REFUSED_EXIT_CODE ? undefined : exitCode;
 }
 

@@ -1,18 +1,20 @@
-import { describeError, SkepError } from '../../../lib/errors.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { createSlots } from '../../../platform/slots.ts';
+import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { ContainersClient, Context } from '../../context.ts';
-import { type Flags, integerFlag, textFlag } from '../../flag-values.ts';
+import { NO_TIMEOUT } from '../../context.ts';
+import { type Flags, integerFlag, listFlag, textFlag } from '../../flag-values.ts';
+import { filterRows } from '../../format/list.ts';
 import { applyFlags } from '../../specification/flag.ts';
-import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
-import { forEachReference } from '../each.ts';
-import { addFlags, addRefusedOptions } from '../options.ts';
+import { type SkepCommand, UsageError } from '../../usage.ts';
+import { confirmRemoval } from '../confirm.ts';
+import { actOnEach, forEachReference } from '../each.ts';
+import { addFlags, addListOption, addRefusedOptions } from '../options.ts';
+import { type Pruned, printPruned, pruneTests } from '../pruned.ts';
 import { UPDATE_FLAGS } from './core/run-flags.ts';
 import { NO_SUCH_LIMITS } from './run-options.ts';
 
-/** The maximum number of containers to change concurrently. */
 const MAX_AT_ONCE = 50;
-const NO_BOUND = { timeoutMs: Number.POSITIVE_INFINITY };
-
-type Outcome = { readonly text: string } | { readonly thrown: unknown };
 
 /**
  * Calls `act` for up to {@link MAX_AT_ONCE} containers concurrently, as stopping takes seconds. Prints the results in
@@ -23,28 +25,14 @@ async function forAll(
   references: readonly string[],
   act: (reference: string) => Promise<string>,
 ): Promise<void> {
-  const outcomes = new Map<number, Promise<Outcome>>();
-  let next = 0;
-  const settle = (index: number): Promise<Outcome> =>
-    act(references[index] ?? '').then(
-      (text) => ({ text }),
-      (thrown: unknown) => ({ thrown }),
-    );
-  const startMore = () => {
-    for (; next < references.length && next < MAX_AT_ONCE; next++) outcomes.set(next, settle(next));
-  };
-  startMore();
-  for (let index = 0; index < references.length; index++) {
-    const outcome = await outcomes.get(index);
-    if (next < references.length) outcomes.set(next, settle(next++));
-    if (outcome === undefined) continue;
-    if ('text' in outcome) context.terminal.writeOut(`${outcome.text}\n`);
-    else {
-      if (references.length === 1) throw outcome.thrown;
-      context.terminal.writeError(`Error: ${describeError(outcome.thrown)}\n`);
-      context.exitWith(FAILURE_EXIT_CODE);
-    }
-  }
+  const slots = createSlots(MAX_AT_ONCE, references.length);
+  const results = references.map((reference) => slots.run(() => act(reference)));
+  // The results are awaited in order. Until then, a failure must not count as an unhandled rejection.
+  for (const result of results) result.catch(() => undefined);
+  let index = 0;
+  await forEachReference(context, references, async () => {
+    context.terminal.writeOut(`${await results[index++]}\n`);
+  });
 }
 
 function addStopping(
@@ -66,26 +54,21 @@ function addStopping(
       ...(seconds === undefined ? {} : { graceMs: seconds < 0 ? -1 : seconds * 1_000 }),
     };
     await forAll(context, references, async (reference) => {
-      await context.containers()[name]({ ...request, reference }, NO_BOUND);
+      await context.containers()[name]({ ...request, reference }, NO_TIMEOUT);
       return reference;
     });
   });
 }
 
-/** Adds a command without flags. */
-function addPlain(
-  parent: SkepCommand,
-  context: Context,
-  name: 'pause' | 'unpause',
-  description: string,
-): void {
-  const command = parent.command(name).description(description);
-  command.argument('<container...>').action(async (references: string[]) => {
-    await forEachReference(context, references, async (reference) => {
-      await context.containers()[name]({ reference });
-      context.terminal.writeOut(`${reference}\n`);
-    });
-  });
+function addPause(parent: SkepCommand, context: Context): void {
+  const pauseCommand = parent.command('pause').description('Pause all processes within containers');
+  actOnEach(pauseCommand.argument('<container...>'), context, (reference) =>
+    context.containers().pause({ reference }),
+  );
+  const unpauseCommand = parent.command('unpause').description('Unpause all processes within containers');
+  actOnEach(unpauseCommand.argument('<container...>'), context, (reference) =>
+    context.containers().unpause({ reference }),
+  );
 }
 
 function addKill(parent: SkepCommand, context: Context): void {
@@ -93,12 +76,9 @@ function addKill(parent: SkepCommand, context: Context): void {
   command
     .argument('<container...>')
     .option('-s, --signal <signal>', 'Signal to send to the container (default KILL)');
-  command.action(async (references: string[], flags: Flags) => {
-    await forEachReference(context, references, async (reference) => {
-      await context.containers().kill({ reference, signal: textFlag(flags, 'signal') ?? '' });
-      context.terminal.writeOut(`${reference}\n`);
-    });
-  });
+  actOnEach(command, context, (reference, flags) =>
+    context.containers().kill({ reference, signal: textFlag(flags, 'signal') ?? '' }),
+  );
 }
 
 function addRemove(parent: SkepCommand, context: Context): void {
@@ -111,7 +91,7 @@ function addRemove(parent: SkepCommand, context: Context): void {
     const request = { force: flags.force === true, volumes: flags.volumes === true };
     await forAll(context, references, async (reference) => {
       try {
-        await context.containers().remove({ ...request, reference }, NO_BOUND);
+        await context.containers().remove({ ...request, reference }, NO_TIMEOUT);
       } catch (thrown) {
         if (!request.force || !(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
       }
@@ -129,7 +109,7 @@ function addRename(parent: SkepCommand, context: Context): void {
 }
 
 async function exitCodeAfter(containers: ContainersClient, reference: string): Promise<string> {
-  const { exitCode } = await containers.wait({ reference, condition: '' }, NO_BOUND);
+  const { exitCode } = await containers.wait({ reference, condition: '' }, NO_TIMEOUT);
   return String(exitCode);
 }
 
@@ -147,8 +127,7 @@ export function addLifecycle(parent: SkepCommand, context: Context): void {
   addStopping(parent, context, 'stop', 'Stop containers');
   addStopping(parent, context, 'restart', 'Restart containers');
   addKill(parent, context);
-  addPlain(parent, context, 'pause', 'Pause all processes within containers');
-  addPlain(parent, context, 'unpause', 'Unpause all processes within containers');
+  addPause(parent, context);
   addRemove(parent, context);
   addRename(parent, context);
   addWait(parent, context);
@@ -180,4 +159,40 @@ export function addUpdate(parent: SkepCommand, context: Context): void {
       context.terminal.writeOut(`${await update(context, reference, flags)}\n`);
     });
   });
+}
+
+const ENDED: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
+
+export async function pruneContainers(context: Context, filters: readonly string[]): Promise<Pruned> {
+  const { containers } = await context.containers().list({ all: true, size: true });
+  // The containers of tasks belong to their service, which keeps them as history.
+  const ended = containers.filter(({ state, taskId }) => ENDED.includes(state) && taskId === '');
+  const tests = pruneTests(context.terminal.nowMs(), ({ createdAtMs, spec }: LocalContainerMessage) => ({
+    createdAtMs,
+    labels: spec.container.labels,
+  }));
+  const chosen = filterRows(ended, filters, tests);
+  const sizes = new Map(chosen.map(({ id, writableBytes = 0 }) => [id, writableBytes]));
+  const removed = await forEachReference(
+    context,
+    chosen.map(({ id }) => id),
+    async (reference) => {
+      await context.containers().remove({ reference, force: false, volumes: false });
+      return reference;
+    },
+  );
+  const reclaimedBytes = removed.reduce((sum, id) => sum + (sizes.get(id) ?? 0), 0);
+  return { heading: 'Deleted Containers', lines: removed, reclaimedBytes };
+}
+
+async function prune(context: Context, flags: Flags): Promise<void> {
+  if (!(await confirmRemoval(context.terminal, flags, 'This will remove all stopped containers.'))) return;
+  printPruned(context, [await pruneContainers(context, listFlag(flags, 'filter'))]);
+}
+
+export function addPrune(parent: SkepCommand, context: Context): void {
+  const command = parent.command('prune').description('Remove all stopped containers');
+  command.option('-f, --force', 'Do not prompt for confirmation');
+  addListOption(command, '--filter <key=value>', 'Provide filter values: label=, label!= or until=');
+  command.action((flags: Flags) => prune(context, flags));
 }

@@ -5,7 +5,7 @@ import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { ownPlatform } from '../../own-platform.ts';
 import { untilInterrupted } from '../../terminal.ts';
-import { parsePlatform } from '../image/core/platform.ts';
+import { platformFlag } from '../image/core/platform.ts';
 
 function isMissingImage(thrown: unknown): boolean {
   return (
@@ -13,8 +13,8 @@ function isMissingImage(thrown: unknown): boolean {
   );
 }
 
-/** Returns undefined for references that only the node can resolve, such as IDs. */
-function nameToFetch(image: string): string | undefined {
+/** Returns the full name of an image; undefined for references that only the node can resolve, such as IDs. */
+function nameToPull(image: string): string | undefined {
   try {
     return formatReference(parseReference(image));
   } catch {
@@ -22,7 +22,7 @@ function nameToFetch(image: string): string | undefined {
   }
 }
 
-function explained(thrown: unknown, image: string): unknown {
+function withHelp(thrown: unknown, image: string): unknown {
   if (!(thrown instanceof SkepError) || thrown.help !== '') return thrown;
   return new SkepError(thrown.code, thrown.message, {
     cause: thrown.cause,
@@ -30,35 +30,34 @@ function explained(thrown: unknown, image: string): unknown {
   });
 }
 
-async function fetchImage(context: Context, image: string, flags: Flags): Promise<void> {
+async function pullMissing(context: Context, image: string, flags: Flags): Promise<void> {
   // Loads the code for pulling only when it is needed.
-  const { pullImage } = await import('../image/transfer.ts');
-  const { progressOnError } = await import('../image/transfer.ts');
-  const platform = textFlag(flags, 'platform');
+  const { progressOnError, pullImage } = await import('../image/transfer.ts');
   const choices = {
     allTags: false,
     quiet: flags.quiet === true,
-    platform: platform === undefined ? undefined : parsePlatform(platform, ownPlatform()),
+    platform: platformFlag(flags, ownPlatform()),
   };
   const output = progressOnError(context.terminal);
   await untilInterrupted(context.terminal, async (signal) => {
     try {
       await pullImage(context, image, choices, output, signal);
     } catch (thrown) {
-      throw explained(thrown, image);
+      throw withHelp(thrown, image);
     }
   });
 }
 
 /** Returns the platform of the local image when it differs from the requested one. */
 async function otherPlatform(context: Context, image: string, flags: Flags): Promise<string | undefined> {
-  const asked = textFlag(flags, 'platform');
-  if (asked === undefined) return undefined;
-  const wanted = parsePlatform(asked, ownPlatform());
+  const requested = platformFlag(flags, ownPlatform());
+  if (requested === undefined) return undefined;
   try {
     const { os, architecture, variant } = await context.local().inspectImage({ reference: image });
-    const own = { os, architecture, variant: variant || wanted.variant };
-    return architecture === '' || platformRank(wanted, own) !== undefined ? undefined : formatPlatform(own);
+    const own = { os, architecture, variant: variant || requested.variant };
+    return architecture === '' || platformRank(requested, own) !== undefined
+      ? undefined
+      : formatPlatform(own);
   } catch (thrown) {
     if (isMissingImage(thrown)) return undefined;
     throw thrown;
@@ -66,35 +65,35 @@ async function otherPlatform(context: Context, image: string, flags: Flags): Pro
 }
 
 /**
- * Calls `make` and pulls the image first when `--pull` requires it, or when it is missing and `--pull never` is not
+ * Calls `create` and pulls the image first when `--pull` requires it, or when it is missing and `--pull never` is not
  * set.
  */
 export async function withImage<Result>(
   context: Context,
   image: string,
   flags: Flags,
-  make: () => Promise<Result>,
+  create: () => Promise<Result>,
 ): Promise<Result> {
   const policy = textFlag(flags, 'pull') ?? 'missing';
-  const other = await otherPlatform(context, image, flags);
-  if (other !== undefined && policy === 'never') {
-    const asked = textFlag(flags, 'platform') ?? '';
-    throw new SkepError('NOT_FOUND', `the image ${image} on this node is for ${other}, not for ${asked}`, {
+  const local = await otherPlatform(context, image, flags);
+  if (local !== undefined && policy === 'never') {
+    const platform = textFlag(flags, 'platform') ?? '';
+    throw new SkepError('NOT_FOUND', `the image ${image} on this node is for ${local}, not for ${platform}`, {
       help: 'omit --pull never to pull it for that platform',
     });
   }
-  if (policy === 'always' || other !== undefined) {
-    await fetchImage(context, image, flags);
-    return make();
+  if (policy === 'always' || local !== undefined) {
+    await pullMissing(context, image, flags);
+    return create();
   }
   try {
-    return await make();
+    return await create();
   } catch (thrown) {
     if (!isMissingImage(thrown)) throw thrown;
-    const name = nameToFetch(image);
-    if (policy === 'never' || name === undefined) throw explained(thrown, image);
+    const name = nameToPull(image);
+    if (policy === 'never' || name === undefined) throw withHelp(thrown, image);
     if (flags.quiet !== true) context.terminal.writeError(`Unable to find image '${name}' locally\n`);
-    await fetchImage(context, image, flags);
+    await pullMissing(context, image, flags);
   }
-  return make();
+  return create();
 }

@@ -2,6 +2,7 @@ import { parseDetachKeys } from '../../../lib/containers/detach-keys.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
+import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
@@ -25,20 +26,12 @@ function attachedStreams(flags: Flags): readonly Stream[] {
     return stream;
   });
   if (named.length === 0) return isInteractive ? STREAMS : ['stdout', 'stderr'];
-  // Without an open input in the container, input is useless.
+  // Without --interactive, the container does not read input.
   return named.filter((stream) => stream !== 'stdin' || isInteractive);
 }
 
-function isGone(thrown: unknown): boolean {
+function isNotFound(thrown: unknown): boolean {
   return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
-}
-
-/** Removes a container that never ran for `--rm`; the daemon may have removed it already. */
-async function discard(context: Context, id: string): Promise<void> {
-  await context
-    .containers()
-    .remove({ reference: id, force: true, volumes: true })
-    .catch(() => undefined);
 }
 
 /** Waits until a container is removed and its name is free. */
@@ -46,9 +39,9 @@ async function awaitRemoval(context: Context, id: string): Promise<void> {
   const request = { reference: id, condition: 'removed' };
   await context
     .containers()
-    .wait(request, { timeoutMs: Number.POSITIVE_INFINITY })
+    .wait(request, NO_TIMEOUT)
     .catch((thrown: unknown) => {
-      if (!isGone(thrown)) throw thrown;
+      if (!isNotFound(thrown)) throw thrown;
     });
 }
 
@@ -62,7 +55,7 @@ async function runAttached(context: Context, id: string, flags: Flags, autoRemov
     stdout: streams.includes('stdout'),
     stderr: streams.includes('stderr'),
     detachKeys: parseDetachKeys(textFlag(flags, 'detachKeys')),
-    passSignals: booleanFlag(flags, 'sigProxy') !== false,
+    forwardsSignals: booleanFlag(flags, 'sigProxy') !== false,
   });
   await finishAttached(context, id, end);
   if (autoRemove && (end.kind === 'exited' || end.kind === 'closed')) await awaitRemoval(context, id);
@@ -80,12 +73,17 @@ async function run(context: Context, image: string, args: readonly string[], fla
   const id = await createContainer(context, spec, flags);
   try {
     if (!isDetached) return await runAttached(context, id, flags, spec.autoRemove);
-    await context.containers().start({ reference: id }, { timeoutMs: Number.POSITIVE_INFINITY });
+    await context.containers().start({ reference: id }, NO_TIMEOUT);
     context.terminal.writeOut(`${id}\n`);
   } catch (thrown) {
     // Only for containers that did not start; the daemon removes the others.
     if (spec.autoRemove && thrown instanceof SkepError && thrown.code === 'FAILED_PRECONDITION') {
-      await discard(context, id);
+      const request = { reference: id, force: true, volumes: true };
+      // The daemon may have removed the container already.
+      await context
+        .containers()
+        .remove(request)
+        .catch(() => undefined);
     }
     throw thrown;
   }
@@ -97,7 +95,7 @@ export function addRun(parent: SkepCommand, context: Context): void {
     .argument('<image>')
     .argument('[command...]', 'command of the container and its arguments')
     .option('-d, --detach', 'Run the container in the background and print its ID');
-  addJoiningOptions(command);
+  addAttachOptions(command);
   addContainerOptions(command);
   command.endFlagsAtOperand().failWith(runFailureExitCode);
   command.action((image: string, args: string[], flags: Flags) => run(context, image, args, flags));
@@ -121,10 +119,10 @@ export function addAttach(parent: SkepCommand, context: Context): void {
     .command('attach')
     .description('Attach local standard input, output, and error streams to a running container');
   command.argument('<container>').option('--no-stdin', 'Do not attach standard input');
-  addJoiningOptions(command);
+  addAttachOptions(command);
   // Commander turns `--no-stdin` into `stdin: false`.
   command.action((reference: string, flags: Flags) =>
-    joinContainer(context, reference, flags, {
+    attachContainer(context, reference, flags, {
       start: false,
       wantsInput: booleanFlag(flags, 'stdin') !== false,
       check: checkRunning,
@@ -134,13 +132,16 @@ export function addAttach(parent: SkepCommand, context: Context): void {
 
 async function start(context: Context, references: readonly string[], flags: Flags): Promise<void> {
   if (flags.attach === true || flags.interactive === true) {
-    const [reference = '', ...more] = references;
-    if (more.length > 0) throw new UsageError('you cannot start and attach multiple containers at once');
+    const [reference = '', ...others] = references;
+    if (others.length > 0) throw new UsageError('you cannot start and attach multiple containers at once');
     // In Docker, -i attaches the output too.
-    return joinContainer(context, reference, flags, { start: true, wantsInput: flags.interactive === true });
+    return attachContainer(context, reference, flags, {
+      start: true,
+      wantsInput: flags.interactive === true,
+    });
   }
   await forEachReference(context, references, async (reference) => {
-    await context.containers().start({ reference }, { timeoutMs: Number.POSITIVE_INFINITY });
+    await context.containers().start({ reference }, NO_TIMEOUT);
     context.terminal.writeOut(`${reference}\n`);
   });
 }
@@ -151,7 +152,7 @@ export function addStart(parent: SkepCommand, context: Context): void {
     .argument('<container...>')
     .option('-a, --attach', 'Attach to the output, forward signals and return the exit code')
     .option('-i, --interactive', 'Attach to standard input');
-  addJoiningOptions(command);
+  addAttachOptions(command);
   command.failWith(programFailureExitCode);
   command.action((references: string[], flags: Flags) => start(context, references, flags));
 }
@@ -159,8 +160,7 @@ export function addStart(parent: SkepCommand, context: Context): void {
 /** The timeout for forwarding a signal. */
 const KILL_TIMEOUT_MS = 15_000;
 
-/** Adds the options of all commands that attach the terminal. */
-function addJoiningOptions(command: SkepCommand): void {
+function addAttachOptions(command: SkepCommand): void {
   command.option('--detach-keys <keys>', 'Key sequence for detaching (default ctrl-p,ctrl-q)');
   const help = 'Proxy received signals to the process (=false to disable; never with a terminal)';
   addDefaultOnOption(command, '--sig-proxy', help);
@@ -175,23 +175,22 @@ interface AttachRequest {
   readonly stderr: boolean;
   readonly detachKeys: readonly number[];
   /** Forwards signals to the container, unless a terminal sends them as keys. */
-  readonly passSignals: boolean;
+  readonly forwardsSignals: boolean;
 }
 
 /** Forwards a signal and ignores that the container may have ended. */
-async function passSignal(context: Context, reference: string, name: NodeJS.Signals): Promise<void> {
+async function forwardSignal(context: Context, reference: string, name: NodeJS.Signals): Promise<void> {
   const request = { reference, signal: name.replace(/^SIG/, '') };
   await context
     .containers()
     .kill(request, { timeoutMs: KILL_TIMEOUT_MS })
     .catch((thrown: unknown) => {
-      const isOver =
+      const hasEnded =
         thrown instanceof SkepError && ['NOT_FOUND', 'FAILED_PRECONDITION'].includes(thrown.code);
-      if (!isOver) context.terminal.writeError(`Error: cannot send ${name} to the container\n`);
+      if (!hasEnded) context.terminal.writeError(`Error: cannot send ${name} to the container\n`);
     });
 }
 
-/** Attaches the terminal to a container and starts it if requested. */
 function attachTo(context: Context, request: AttachRequest): Promise<StreamEnd> {
   const { reference, start, tty, stdin, stdout, stderr, detachKeys } = request;
   const stream: StreamRequest = {
@@ -203,15 +202,14 @@ function attachTo(context: Context, request: AttachRequest): Promise<StreamEnd> 
     stderr,
     detachKeys,
     redraw: !start,
-    ...(request.passSignals && !tty
-      ? { forward: (name: NodeJS.Signals) => passSignal(context, reference, name) }
+    ...(request.forwardsSignals && !tty
+      ? { forward: (name: NodeJS.Signals) => forwardSignal(context, reference, name) }
       : {}),
   };
   return runStream(context.terminal, stream);
 }
 
-/** Options for attaching to an existing container. */
-interface Joining {
+interface AttachOptions {
   readonly start: boolean;
   readonly wantsInput: boolean;
   /** Throws when the container cannot be attached. */
@@ -219,11 +217,11 @@ interface Joining {
 }
 
 /** Attaches the terminal to a container until its output ends; returns its exit code. */
-async function joinContainer(
+async function attachContainer(
   context: Context,
   reference: string,
   flags: Flags,
-  { start, wantsInput, check }: Joining,
+  { start, wantsInput, check }: AttachOptions,
 ): Promise<void> {
   const detachKeys = parseDetachKeys(textFlag(flags, 'detachKeys'));
   const container = await context.containers().inspect({ reference, size: false });
@@ -231,16 +229,13 @@ async function joinContainer(
   const { tty, openStdin } = container.spec.container;
   const stdin = wantsInput && openStdin === true;
   checkInputDevice(context.terminal, stdin, tty);
-  const passSignals = booleanFlag(flags, 'sigProxy') !== false;
+  const forwardsSignals = booleanFlag(flags, 'sigProxy') !== false;
   const output = { stdout: true, stderr: true };
-  const request = { reference: container.id, start, tty, stdin, ...output, detachKeys, passSignals };
+  const request = { reference: container.id, start, tty, stdin, ...output, detachKeys, forwardsSignals };
   await finishAttached(context, container.id, await attachTo(context, request));
 }
 
-/**
- * Returns the exit code after a stream has ended. If the stream ended without one, asks for the container's state, as
- * it may have just exited.
- */
+/** If the stream ended without an exit code, asks for the container's state, as it may have just exited. */
 async function finishAttached(context: Context, reference: string, end: StreamEnd): Promise<void> {
   if (end.kind === 'exited') return context.exitWith(end.exitCode);
   if (end.kind === 'interrupted') return context.exitWith(signalExitCode(end.signal));
@@ -253,8 +248,6 @@ async function finishAttached(context: Context, reference: string, end: StreamEn
   throw new SkepError(
     'UNAVAILABLE',
     `lost the connection to ${container.name}; the container is still running`,
-    {
-      help: `skep attach ${container.name}`,
-    },
+    { help: `skep attach ${container.name}` },
   );
 }

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { type DetachMatch, NO_MATCH, scanForDetach } from '../../../lib/containers/detach-keys.ts';
+import { scanForDetach } from '../../../lib/containers/detach-keys.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { StreamInput, StreamOutput } from '../../../proto/messages.ts';
 import type { CallSettings } from '../../../proto/rpc.ts';
@@ -76,10 +76,10 @@ async function pumpInput(
   onDetach: () => void,
 ): Promise<void> {
   const keys = request.tty ? request.detachKeys : [];
-  let match: DetachMatch = NO_MATCH;
+  let matched = 0;
   for await (const typed of terminal.readInput()) {
-    const scan = scanForDetach(keys, match, typed);
-    match = scan.match;
+    const scan = scanForDetach(keys, matched, typed);
+    matched = scan.matched;
     if (scan.passed.length > 0) await outbox.put(streamInput({ data: scan.passed }));
     if (scan.detached) {
       await setTimeout(DETACH_DELAY_MS);
@@ -99,17 +99,18 @@ function listenForSignals(
   const { forward } = request;
   if (forward === undefined) return terminal.onSignals(ENDING, onEnd);
   let isOpen = false;
-  let asked = 0;
+  let earlySignals = 0;
   let waiting = 0;
-  let earlier = opened.then(() => {
+  let previous = opened.then(() => {
     isOpen = true;
   });
   return terminal.onSignals(PROXIED, (name) => {
-    // Without a container that could react, a second signal ends the command.
-    if (!isOpen && ++asked > 1 && ENDING.includes(name)) return onEnd(name);
+    if (!isOpen) earlySignals++;
+    // Before the container has started, a second signal ends the command.
+    if (!isOpen && earlySignals > 1 && ENDING.includes(name)) return onEnd(name);
     if (waiting >= MAX_WAITING_SIGNALS) return;
     waiting++;
-    earlier = earlier.then(async () => {
+    previous = previous.then(async () => {
       await forward(name);
       waiting--;
     });
@@ -118,12 +119,12 @@ function listenForSignals(
 
 function watchSize(terminal: Terminal, request: StreamRequest, outbox: StreamOutbox): () => void {
   if (!request.tty) return () => undefined;
-  const tell = () => {
+  const sendSize = () => {
     const size = terminal.size();
     if (size !== undefined) outbox.resize(size);
   };
-  if (request.redraw === true) tell();
-  return terminal.onResize(tell);
+  if (request.redraw === true) sendSize();
+  return terminal.onResize(sendSize);
 }
 
 /**
@@ -136,17 +137,18 @@ export async function runStream(terminal: Terminal, request: StreamRequest): Pro
   const outbox = createOutbox(withSize(terminal, request));
   let ownEnd: StreamEnd | undefined;
   let onOpened: () => void = () => undefined;
-  const undo: (() => void)[] = [];
+  const cleanups: (() => void)[] = [];
   const endWith = (end: StreamEnd) => {
     ownEnd = end;
     abort.abort();
   };
   const onOpen = () => {
     onOpened();
-    if (request.stdin && request.tty) undo.unshift(terminal.enterRawMode());
-    undo.push(watchSize(terminal, request, outbox));
+    // The terminal is restored first, so that later output is shown normally.
+    if (request.stdin && request.tty) cleanups.unshift(terminal.enterRawMode());
+    cleanups.push(watchSize(terminal, request, outbox));
     if (!request.stdin) return;
-    undo.push(terminal.releaseInput);
+    cleanups.push(terminal.releaseInput);
     // An error on the input counts as its end; the container continues.
     pumpInput(terminal, request, outbox, () => endWith({ kind: 'detached' })).catch(() =>
       outbox.put(streamInput({ end: true })),
@@ -155,7 +157,7 @@ export async function runStream(terminal: Terminal, request: StreamRequest): Pro
   const opened = new Promise<void>((resolve) => {
     onOpened = resolve;
   });
-  undo.push(
+  cleanups.push(
     listenForSignals(terminal, request, opened, (signal) => endWith({ kind: 'interrupted', signal })),
   );
   try {
@@ -176,6 +178,6 @@ export async function runStream(terminal: Terminal, request: StreamRequest): Pro
     return ownEnd;
   } finally {
     outbox.close();
-    for (const step of undo) step();
+    for (const cleanup of cleanups) cleanup();
   }
 }

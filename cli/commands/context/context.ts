@@ -1,18 +1,22 @@
+import { Readable } from 'node:stream';
+import type { DockerContext } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { formatAge, formatAgo } from '../../../lib/text/units.ts';
+import { encodeHeader, paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
+import type { ExportedContext } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
-import { contextArchive, contextColumns, contextFilters } from '../../format/docker-context.ts';
-import { filterRows, formatList } from '../../format/list.ts';
+import { type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { forEachReference } from '../each.ts';
-import { addListOptions, type ListOptions } from '../options.ts';
-import { requireFree, writeWhole } from '../swarm/whole-file.ts';
+import { actOnEach } from '../each.ts';
+import { addListCommand, type ListOptions } from '../options.ts';
+import { requireNewFile, writeFileAtomically } from '../swarm/whole-file.ts';
 
 const DEFAULT_NAME = 'skep';
 const DEFAULT_PORT = 2376;
 const DEFAULT_EXPIRY_MS = 365 * 24 * 3_600_000;
 
-/** Returns the address of a manager for clients: the given one, or this node's. */
+/** Returns the address of a manager for clients: that of `--address`, or of this node. */
 async function addressFor(context: Context, flags: Flags): Promise<string> {
   const address = textFlag(flags, 'address');
   if (address !== undefined) return /:\d+$/.test(address) ? address : `${address}:${DEFAULT_PORT}`;
@@ -38,22 +42,15 @@ async function exportContext(context: Context, name: string, path: string, flags
     throw new UsageError('refusing to write a context to a terminal', 'specify a file or use a pipe');
   }
   const overwrite = booleanFlag(flags, 'force') === true;
-  if (path !== '-' && !overwrite) await requireFree(path);
+  if (path !== '-' && !overwrite) await requireNewFile(path);
   const address = await addressFor(context, flags);
   const expiryMs = durationFlag(flags, 'certExpiry') ?? DEFAULT_EXPIRY_MS;
   const archive = contextArchive(await context.control().exportContext({ name, address, expiryMs }));
   try {
     if (path === '-') await terminal.writeBytes(archive);
-    else
-      await writeWhole(
-        path,
-        (async function* all() {
-          yield archive;
-        })(),
-        { overwrite },
-      );
+    else await writeFileAtomically(path, Readable.from([archive]), { overwrite });
   } catch (thrown) {
-    // Nobody has the key of this context.
+    // Remove the context, because its key was not saved.
     await context.control().removeContext({ reference: name });
     throw thrown;
   }
@@ -73,8 +70,9 @@ async function list(context: Context, options: ListOptions): Promise<void> {
 
 export function addContext(program: SkepCommand, context: Context): void {
   const parent = program.command('context').description('Manage the access of remote Docker clients');
-  const exporting = parent.command('export').description('Export a context for docker context import');
-  exporting
+  parent
+    .command('export')
+    .description('Export a context for docker context import')
     .argument('[context]', `name of the context (default ${DEFAULT_NAME})`)
     .argument('[file|-]', 'file, or - for standard output (default CONTEXT.dockercontext)')
     .option('--address <host[:port]>', 'Address of a manager for clients (default this node)')
@@ -84,16 +82,68 @@ export function addContext(program: SkepCommand, context: Context): void {
       exportContext(context, name ?? DEFAULT_NAME, path ?? `${name ?? DEFAULT_NAME}.dockercontext`, flags),
     );
 
-  const listing = addListOptions(
-    parent.command('ls').alias('list').description('List the contexts with access'),
-  );
-  listing.action((options: ListOptions) => list(context, options));
+  addListCommand(parent, 'List the contexts with access', (options) => list(context, options));
 
-  const removing = parent.command('rm').alias('remove').description('Revoke the access of a context');
-  removing.argument('<context...>').action(async (names: string[]) => {
-    await forEachReference(context, names, async (reference) => {
-      await context.control().removeContext({ reference });
-      context.terminal.writeOut(`${reference}\n`);
-    });
+  const removeCommand = parent.command('rm').alias('remove').description('Revoke the access of a context');
+  actOnEach(removeCommand.argument('<context...>'), context, (reference) =>
+    context.control().removeContext({ reference }),
+  );
+}
+
+function contextColumns(nowMs: number): readonly Column<DockerContext>[] {
+  return [
+    { title: 'NAME', field: 'Name', cell: ({ name }) => name },
+    { title: 'DOCKER ENDPOINT', field: 'DockerEndpoint', cell: ({ address }) => `tcp://${address}` },
+    { title: 'CREATED', field: 'CreatedAt', cell: ({ createdAtMs }) => formatAgo(createdAtMs, nowMs) },
+    {
+      title: 'EXPIRES',
+      field: 'Expires',
+      cell: ({ expiresAtMs }) =>
+        expiresAtMs > nowMs
+          ? `in ${formatAge(expiresAtMs - nowMs).toLowerCase()}`
+          : formatAgo(expiresAtMs, nowMs),
+    },
+  ];
+}
+
+const contextFilters: FilterTests<DockerContext> = {
+  name: ({ name }, value) => name.includes(value),
+};
+
+const DIRECTORY_MODE = 0o700;
+const FILE_MODE = 0o600;
+
+/** Returns the archive for `docker context import` (docker/cli, cli/context/store/store.go). */
+function contextArchive(exported: ExportedContext): Uint8Array {
+  const { context, authorityPem, certificatePem, keyPem } = exported;
+  const meta = {
+    Name: context.name,
+    Metadata: { Description: 'Skep swarm' },
+    Endpoints: { docker: { Host: `tcp://${context.address}`, SkipTLSVerify: false } },
+  };
+  const files = {
+    'meta.json': JSON.stringify(meta),
+    'tls/': null,
+    'tls/docker/': null,
+    'tls/docker/ca.pem': authorityPem,
+    'tls/docker/cert.pem': certificatePem,
+    'tls/docker/key.pem': keyPem,
+  };
+  const parts = Object.entries(files).flatMap(([name, text]) => {
+    const data = Buffer.from(text ?? '');
+    const shared = {
+      name,
+      linkName: '',
+      uid: 0,
+      gid: 0,
+      modifiedAtMs: context.createdAtMs,
+      sizeBytes: data.length,
+    };
+    const header =
+      text === null
+        ? { ...shared, type: '5', mode: DIRECTORY_MODE }
+        : { ...shared, type: '0', mode: FILE_MODE };
+    return [encodeHeader(header), data, paddingFor(data.length)];
   });
+  return Buffer.concat([...parts, TAR_END]);
 }

@@ -8,13 +8,14 @@ import type { Context, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, type FilterTests, filterRows, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { readUserText } from '../../user-file.ts';
-import { forEachReference } from '../each.ts';
-import { addListOptions, type ListOptions } from '../options.ts';
+import { readPasswordInput } from '../../user-file.ts';
+import { actOnEach } from '../each.ts';
+import { addListCommand, type ListOptions } from '../options.ts';
 
 async function open(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const { url } = await context.local().openDashboard({ readOnly: booleanFlag(flags, 'readOnly') === true });
+  const answer = await context.local().openDashboard({ readOnly: booleanFlag(flags, 'readOnly') === true });
+  const url = await context.localUrl(answer.url);
   terminal.writeOut(`${url}\n`);
   if (terminal.outputIsTerminal && hasDesktop(terminal)) await openBrowser(url);
 }
@@ -42,7 +43,6 @@ export function addDashboard(program: SkepCommand, context: Context): void {
 /** Browsers need some time to start and read the file. */
 const READ_MS = 5_000;
 
-/** Reports whether a desktop is available. */
 function hasDesktop({ environment }: Pick<Terminal, 'environment'>): boolean {
   return (environment.DISPLAY ?? '') !== '' || (environment.WAYLAND_DISPLAY ?? '') !== '';
 }
@@ -55,9 +55,9 @@ function show(file: string): Promise<boolean> {
   return new Promise((resolve) => {
     const child = spawn('xdg-open', [file], { stdio: 'ignore', detached: true });
     child.unref();
-    const reading = setTimeout(() => resolve(true), READ_MS);
+    const timer = setTimeout(() => resolve(true), READ_MS);
     const fail = () => {
-      clearTimeout(reading);
+      clearTimeout(timer);
       resolve(false);
     };
     child.once('error', fail);
@@ -84,7 +84,6 @@ export async function openBrowser(url: string): Promise<boolean> {
   }
 }
 
-const MAX_PASSWORD_BYTES = 4_096;
 /** Hashing a password takes the leader a moment, longer on a busy machine. */
 const ADD_TIMEOUT_MS = 60_000;
 
@@ -102,14 +101,7 @@ const userFilters: FilterTests<DashboardUserSummary> = {
 };
 
 async function readPassword({ terminal }: Context): Promise<string> {
-  if (!terminal.inputIsTerminal) {
-    const typed = await readUserText(
-      terminal.readInput(),
-      'the password on standard input',
-      MAX_PASSWORD_BYTES,
-    );
-    return typed.replace(/\r?\n$/, '');
-  }
+  if (!terminal.inputIsTerminal) return readPasswordInput(terminal);
   const password = await terminal.readSecret('Password: ');
   if ((await terminal.readSecret('Retype password: ')) !== password)
     throw new UsageError('the passwords do not match', 'try again');
@@ -141,14 +133,10 @@ function addDashboardUser(program: SkepCommand, context: Context): void {
     .option('--role <role>', 'viewer can read, operator can also make changes (default viewer)')
     .action((name: string, flags: Flags) => add(context, name, flags));
 
-  const listing = addListOptions(parent.command('ls').alias('list').description('List dashboard users'));
-  listing.action((options: ListOptions) => list(context, options));
+  addListCommand(parent, 'List dashboard users', (options) => list(context, options));
 
-  const removing = parent.command('rm').alias('remove').description('Remove a dashboard user');
-  removing.argument('<name...>').action(async (names: string[]) => {
-    await forEachReference(context, names, async (reference) => {
-      await context.control().removeDashboardUser({ reference });
-      context.terminal.writeOut(`${reference}\n`);
-    });
-  });
+  const removeCommand = parent.command('rm').alias('remove').description('Remove a dashboard user');
+  actOnEach(removeCommand.argument('<name...>'), context, (reference) =>
+    context.control().removeDashboardUser({ reference }),
+  );
 }

@@ -7,14 +7,20 @@ import { byteShare, progressBar } from '../../format/image-progress.ts';
 import { createLivePicture, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
-import { writeWhole } from '../swarm/whole-file.ts';
+import { writeFileAtomically } from '../swarm/whole-file.ts';
 
 /** Throws unless the path is a regular file or new: devices and pipes are never replaced. */
-export async function requireFileName(path: string): Promise<void> {
+export async function requireRegularFile(path: string): Promise<void> {
   const status = await stat(path).catch(() => undefined);
   if (status !== undefined && !status.isFile()) {
     throw new UsageError(`${path} is not a file`, 'specify a file, or omit --output and use a pipe');
   }
+}
+
+export async function* dataOf(
+  messages: AsyncIterable<{ readonly data: Uint8Array }>,
+): AsyncGenerator<Uint8Array> {
+  for await (const { data } of messages) yield data;
 }
 
 /** Writes an archive to a file, which appears when complete, or to standard output. */
@@ -27,15 +33,12 @@ export async function writeArchive(
     for await (const { data } of archive) await context.terminal.writeBytes(data);
     return;
   }
-  const pieces = async function* () {
-    for await (const { data } of archive) yield data;
-  };
-  await writeWhole(output, pieces(), { overwrite: true });
+  await writeFileAtomically(output, dataOf(archive), { overwrite: true });
 }
 
 /** Throws early when the archive cannot be written. */
 export async function checkOutput(context: Context, output: string | undefined): Promise<void> {
-  if (output !== undefined) await requireFileName(output);
+  if (output !== undefined) await requireRegularFile(output);
   else if (context.terminal.outputIsTerminal) {
     throw new UsageError('refusing to write an archive to a terminal', 'use --output FILE or a pipe');
   }
@@ -71,8 +74,7 @@ function loadedNames({ images }: ImageList): readonly string[] {
   );
 }
 
-/** Shows the progress of an upload on a terminal. */
-function sendingBar(context: Context, totalBytes: number) {
+function uploadBar(context: Context, totalBytes: number) {
   const { terminal } = context;
   const picture = createLivePicture((text) => terminal.writeError(text), terminal.nowMs);
   const line = (sentBytes: number) => {
@@ -91,7 +93,7 @@ async function load(context: Context, flags: Flags): Promise<void> {
   const input = await openUpload(context, textFlag(flags, 'input') ?? '-');
   const header = { reference: '', changes: [], message: '' };
   const bar =
-    flags.quiet === true || !terminal.errorIsInteractive ? undefined : sendingBar(context, input.sizeBytes);
+    flags.quiet === true || !terminal.errorIsInteractive ? undefined : uploadBar(context, input.sizeBytes);
   await untilInterrupted(context.terminal, async (signal) => {
     try {
       const upload = uploadOf(input, header, bar?.move);

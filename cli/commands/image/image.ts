@@ -4,11 +4,11 @@ import { type AddCommands, addCalledCommands, type CommandPart } from '../../com
 const SHARED_PARTS: readonly CommandPart[] = [
   { names: ['pull'], load: async () => (await import('./transfer.ts')).addPull },
   { names: ['push'], load: async () => (await import('./transfer.ts')).addPush },
-  { names: ['tag'], load: async () => (await import('./tag.ts')).addTag },
+  { names: ['tag'], load: async () => (await import('./transfer.ts')).addTag },
   { names: ['save'], load: async () => (await import('./archives.ts')).addSave },
   { names: ['load'], load: async () => (await import('./archives.ts')).addLoad },
   { names: ['import'], load: async () => (await import('./archives.ts')).addImport },
-  { names: ['history'], load: async () => (await import('./look.ts')).addHistory },
+  { names: ['history'], load: async () => (await import('./inspect.ts')).addHistory },
 ];
 
 const PARTS: readonly CommandPart[] = [
@@ -17,11 +17,11 @@ const PARTS: readonly CommandPart[] = [
   {
     names: ['ls', 'list'],
     load: async () => {
-      const { addList } = await import('./look.ts');
+      const { addList } = await import('./inspect.ts');
       return (image, context) => addList(image.command('ls').alias('list'), context);
     },
   },
-  { names: ['inspect'], load: async () => (await import('./look.ts')).addInspect },
+  { names: ['inspect'], load: async () => (await import('./inspect.ts')).addInspect },
   {
     names: ['rm', 'remove'],
     load: async () => {
@@ -29,8 +29,8 @@ const PARTS: readonly CommandPart[] = [
       return (image, context) => addRemove(image, context, 'rm', ['remove']);
     },
   },
-  { names: ['prune'], load: async () => (await import('./prune.ts')).addPrune },
-  { names: ['verify'], load: async () => (await import('./verify.ts')).addVerify },
+  { names: ['prune'], load: async () => (await import('./remove.ts')).addPrune },
+  { names: ['verify'], load: async () => (await import('./inspect.ts')).addVerify },
 ];
 
 const addImage: AddCommands = (program, context, words) =>
@@ -42,7 +42,7 @@ export const IMAGE_PARTS: readonly CommandPart[] = [
   {
     names: ['images'],
     load: async () => {
-      const { addList } = await import('./look.ts');
+      const { addList } = await import('./inspect.ts');
       return (program, context) => addList(program.command('images'), context);
     },
   },

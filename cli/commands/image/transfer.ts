@@ -8,9 +8,9 @@ import {
 } from '../../../lib/images/image-reference.ts';
 import type { PullImageMessage } from '../../../proto/messages.ts';
 import type { Context, Terminal } from '../../context.ts';
-import { type Flags, textFlag } from '../../flag-values.ts';
+import type { Flags } from '../../flag-values.ts';
 import {
-  afterProgress,
+  applyProgress,
   drawTransfer,
   NO_TRANSFER,
   progressMessages,
@@ -20,7 +20,7 @@ import { ownPlatform } from '../../own-platform.ts';
 import { loginFor } from '../../registry/credentials.ts';
 import { createLivePicture, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { parsePlatform } from './core/platform.ts';
+import { platformFlag } from './core/platform.ts';
 
 /** For terminals of unknown size. */
 const DEFAULT_ROWS = 24;
@@ -32,9 +32,8 @@ export interface ProgressOutput {
   readonly redraws: boolean;
 }
 
-/** Shows the layers of one image transfer after another. */
 export interface TransferProgress {
-  show(news: readonly ImageProgress[]): void;
+  show(updates: readonly ImageProgress[]): void;
   /** Draws the final state; the next progress belongs to another image. */
   finish(): void;
 }
@@ -63,12 +62,12 @@ export function createTransferProgress(
     });
   const writeLines = (lines: readonly string[]) => write(lines.map((line) => `${line}\n`).join(''));
   return {
-    show: (news) => {
+    show: (updates) => {
       const before = state;
-      state = afterProgress(state, news);
-      const messages = progressMessages(news);
+      state = applyProgress(state, updates);
+      const messages = progressMessages(updates);
       if (redraws) {
-        picture.say(messages);
+        picture.print(messages);
         picture.show(draw);
       } else writeLines([...messages, ...transferLines(transfer, before, state)]);
     },
@@ -81,7 +80,7 @@ export function createTransferProgress(
 }
 
 /** Formats a reference including the registry: `docker.io/library/web:1`. */
-export function fullReference({ domain, path, tag, digest }: ImageReference): string {
+export function formatFullReference({ domain, path, tag, digest }: ImageReference): string {
   return `${domain}/${path}${tag === null ? '' : `:${tag}`}${digest === null ? '' : `@${digest}`}`;
 }
 
@@ -90,7 +89,7 @@ export function isBareName(text: string): boolean {
   return !text.includes('@') && text.lastIndexOf(':') <= text.lastIndexOf('/');
 }
 
-function sayResult(write: (text: string) => void, result: NonNullable<PullImageMessage['result']>): void {
+function writeResult(write: (text: string) => void, result: NonNullable<PullImageMessage['result']>): void {
   const name = formatReference(parseReference(result.reference));
   const status = result.isNew ? `Downloaded newer image for ${name}` : `Image is up to date for ${name}`;
   write(`Digest: ${result.digest}\nStatus: ${status}\n`);
@@ -124,29 +123,28 @@ export async function pullImage(
     ...(choices.platform === undefined ? {} : { platform: choices.platform }),
   };
   const progress = createTransferProgress('pull', { ...output, write });
-  for await (const { progress: news, result } of context.images().pull(request, { signal })) {
-    progress.show(news);
+  for await (const { progress: updates, result } of context.images().pull(request, { signal })) {
+    progress.show(updates);
     if (result === undefined) continue;
     progress.finish();
-    sayResult(write, result);
+    writeResult(write, result);
   }
 }
 
+/** Throws UsageError when the name also has a tag. */
+function allTagsFlag(text: string, flags: Flags): boolean {
+  if (flags.allTags !== true) return false;
+  if (isBareName(text)) return true;
+  throw new UsageError("tag can't be used with --all-tags/-a", 'specify only the repository');
+}
+
 async function pull(context: Context, text: string, flags: Flags): Promise<void> {
-  const allTags = flags.allTags === true;
-  if (allTags && !isBareName(text)) {
-    throw new UsageError("tag can't be used with --all-tags/-a", 'specify only the repository');
-  }
-  const platform = textFlag(flags, 'platform');
-  const choices = {
-    allTags,
-    quiet: flags.quiet === true,
-    platform: platform === undefined ? undefined : parsePlatform(platform, ownPlatform()),
-  };
+  const allTags = allTagsFlag(text, flags);
+  const choices = { allTags, quiet: flags.quiet === true, platform: platformFlag(flags, ownPlatform()) };
   await untilInterrupted(context.terminal, async (signal) => {
     await pullImage(context, text, choices, progressOnOutput(context.terminal), signal);
     const reference = parseReference(text);
-    const full = fullReference(allTags ? { ...reference, tag: null } : reference);
+    const full = formatFullReference(allTags ? { ...reference, tag: null } : reference);
     context.terminal.writeOut(`${full}\n`);
   });
 }
@@ -163,13 +161,10 @@ export function addPull(parent: SkepCommand, context: Context): void {
 
 async function push(context: Context, text: string, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const allTags = flags.allTags === true;
-  if (allTags && !isBareName(text)) {
-    throw new UsageError("tag can't be used with --all-tags/-a", 'specify only the repository');
-  }
+  const allTags = allTagsFlag(text, flags);
   const reference = parseReference(text);
   if (reference.digest !== null) {
-    throw new UsageError('cannot push a digest reference', 'name a tag');
+    throw new UsageError('cannot push a digest reference', 'specify a tag');
   }
   const login = await loginFor(reference.domain, terminal.environment);
   const write = flags.quiet === true ? () => undefined : (out: string) => terminal.writeOut(out);
@@ -182,15 +177,15 @@ async function push(context: Context, text: string, flags: Flags): Promise<void>
   await untilInterrupted(context.terminal, async (signal) => {
     if (!allTags && isBareName(text)) write('Using default tag: latest\n');
     write(`The push refers to repository [${reference.domain}/${reference.path}]\n`);
-    for await (const { progress: news, result } of context.images().push(request, { signal })) {
-      progress.show(news);
+    for await (const { progress: updates, result } of context.images().push(request, { signal })) {
+      progress.show(updates);
       if (result === undefined) continue;
       progress.finish();
       const { tag } = parseReference(result.reference);
       write(`${tag ?? 'latest'}: digest: ${result.digest} size: ${result.sizeBytes}\n`);
     }
     if (flags.quiet === true) {
-      terminal.writeOut(`${fullReference(allTags ? { ...reference, tag: null } : reference)}\n`);
+      terminal.writeOut(`${formatFullReference(allTags ? { ...reference, tag: null } : reference)}\n`);
     }
   });
 }
@@ -202,4 +197,12 @@ export function addPush(parent: SkepCommand, context: Context): void {
     .option('-a, --all-tags', 'Push all tags of an image to the repository')
     .option('-q, --quiet', 'Suppress verbose output');
   command.action((text: string, flags: Flags) => push(context, text, flags));
+}
+
+export function addTag(parent: SkepCommand, context: Context): void {
+  const command = parent.command('tag').description('Create a tag TARGET_IMAGE that refers to SOURCE_IMAGE');
+  command.argument('<image>').argument('<name[:tag]>');
+  command.action(async (source: string, target: string) => {
+    await context.images().tag({ source, target });
+  });
 }

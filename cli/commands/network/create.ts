@@ -14,12 +14,13 @@ function isIpv6(text: string): boolean {
   return text.includes(':');
 }
 
-/** Returns the value of an IPv4 flag; `why` explains the equivalent for IPv6. */
+/** Returns the value of a flag for IPv4 addresses; `why` is the reason why IPv6 is not supported. */
 function ipv4Flag(flags: Flags, key: string, name: string, why: string): string | undefined {
   const values = listFlag(flags, key);
-  const six = values.find(isIpv6);
-  if (six !== undefined) throw new UsageError(`--${name} ${six} is not supported: ${why}`);
-  if (values.length > 1) throw new UsageError(`a network can have only one --${name}`, `give --${name} once`);
+  const ipv6Value = values.find(isIpv6);
+  if (ipv6Value !== undefined) throw new UsageError(`--${name} ${ipv6Value} is not supported: ${why}`);
+  if (values.length > 1)
+    throw new UsageError(`a network can have only one --${name}`, `use --${name} only once`);
   return values[0];
 }
 
@@ -65,36 +66,37 @@ export function driverOf(flags: Flags, isInSwarm: boolean): NetworkDriver {
   if (scope !== undefined && scope !== 'swarm' && scope !== 'local') {
     throw new UsageError(`invalid value "${scope}" for --scope`, 'use swarm or local');
   }
-  const asked = textFlag(flags, 'driver');
-  if (asked === undefined)
+  const name = textFlag(flags, 'driver');
+  if (name === undefined)
     return (scope ?? (isInSwarm ? 'swarm' : 'local')) === 'swarm' ? 'overlay' : 'bridge';
-  const driver = DRIVERS.find((known) => known === asked);
+  const driver = DRIVERS.find((known) => known === name);
   if (driver === undefined) {
     throw new UsageError(
-      `cannot create networks with the driver "${asked}"`,
+      `cannot create networks with the driver "${name}"`,
       'use overlay, bridge or macvlan',
     );
   }
   if (driver === 'host' || driver === 'none') {
     throw new UsageError(`the network ${driver} already exists on every node, and there can be only one`);
   }
-  const own = driver === 'overlay' ? 'swarm' : 'local';
-  if (scope !== undefined && scope !== own) {
+  const driverScope = driver === 'overlay' ? 'swarm' : 'local';
+  if (scope !== undefined && scope !== driverScope) {
     throw new UsageError(
-      `--scope ${scope} conflicts with the driver ${driver}, whose networks have the scope ${own}`,
+      `--scope ${scope} conflicts with the driver ${driver}, whose networks have the scope ${driverScope}`,
     );
   }
   return driver;
 }
 
-/** Returns the specification of a `network create` command. Throws UsageError. */
+/** Throws UsageError. */
 export function networkSpecOf(name: string, driver: NetworkDriver, flags: Flags): NetworkSpec {
   const gateway = ipv4Flag(flags, 'gateway', 'gateway', 'the IPv6 gateway is always fe80::1');
   const noRange = 'an IPv6 address always ends with the IPv4 address of its container';
   const ipRange = ipv4Flag(flags, 'ipRange', 'ip-range', noRange);
   const auxAddresses = parseLabels('aux-address', listFlag(flags, 'auxAddress'));
-  const six = Object.entries(auxAddresses).find(([, address]) => isIpv6(address));
-  if (six !== undefined) throw new UsageError(`--aux-address ${six.join('=')} is not supported: ${noRange}`);
+  const ipv6Value = Object.entries(auxAddresses).find(([, address]) => isIpv6(address));
+  if (ipv6Value !== undefined)
+    throw new UsageError(`--aux-address ${ipv6Value.join('=')} is not supported: ${noRange}`);
   return {
     name,
     labels: parseLabels('label', listFlag(flags, 'label')),
@@ -111,8 +113,8 @@ export function networkSpecOf(name: string, driver: NetworkDriver, flags: Flags)
 }
 
 async function create(context: Context, name: string, flags: Flags): Promise<void> {
-  const isChosen = flags.driver !== undefined || flags.scope !== undefined;
-  const isInSwarm = isChosen || (await context.local().info({})).swarmState !== 'inactive';
+  const hasDriverOrScope = flags.driver !== undefined || flags.scope !== undefined;
+  const isInSwarm = hasDriverOrScope || (await context.local().info({})).swarmState !== 'inactive';
   const spec = networkSpecOf(name, driverOf(flags, isInSwarm), flags);
   const { id } =
     spec.driver === 'overlay'
@@ -122,8 +124,10 @@ async function create(context: Context, name: string, flags: Flags): Promise<voi
 }
 
 export function addCreate(parent: SkepCommand, context: Context): void {
-  const creating = parent.command('create').description('Create a network for the swarm or for this node');
-  creating
+  const createCommand = parent
+    .command('create')
+    .description('Create a network for the swarm or for this node');
+  createCommand
     .argument('<name>')
     .option(
       '-d, --driver <driver>',
@@ -133,19 +137,23 @@ export function addCreate(parent: SkepCommand, context: Context): void {
     .option('--internal', 'Restrict external access to the network')
     .option('--attachable', 'Enable manual container attachment')
     .option('--ingress', 'Create the swarm routing-mesh network');
-  addSwitchOption(creating, '--ipv6', 'Enable IPv6 networking');
+  addSwitchOption(createCommand, '--ipv6', 'Enable IPv6 networking');
   addListOption(
-    creating,
+    createCommand,
     '--subnet <cidr>',
     'Subnet in CIDR format, IPv4 or IPv6 (default the next free one)',
   );
-  addListOption(creating, '--gateway <address>', 'IPv4 gateway for the subnet');
-  addListOption(creating, '--ip-range <cidr>', 'Allocate container IPs from a sub-range');
-  addListOption(creating, '--aux-address <name=address>', 'Reserve an auxiliary address: NAME=ADDRESS');
-  addListOption(creating, '--label <key=value>', 'Add a label');
-  addListOption(creating, '-o, --opt <key=value>', 'Set driver options: encrypted, parent=, macvlan_mode=');
-  addUnsupportedOptions(creating, UNSUPPORTED);
-  creating.action((name: string, flags: Flags) => create(context, name, flags));
+  addListOption(createCommand, '--gateway <address>', 'IPv4 gateway for the subnet');
+  addListOption(createCommand, '--ip-range <cidr>', 'Allocate container IPs from a sub-range');
+  addListOption(createCommand, '--aux-address <name=address>', 'Reserve an auxiliary address: NAME=ADDRESS');
+  addListOption(createCommand, '--label <key=value>', 'Add a label');
+  addListOption(
+    createCommand,
+    '-o, --opt <key=value>',
+    'Set driver options: encrypted, parent=, macvlan_mode=',
+  );
+  addUnsupportedOptions(createCommand, UNSUPPORTED);
+  createCommand.action((name: string, flags: Flags) => create(context, name, flags));
 }
 
 function refuseLink(): never {
@@ -159,7 +167,8 @@ async function connect(context: Context, network: string, container: string, fla
   const [option] = listFlag(flags, 'driverOpt');
   if (option !== undefined)
     throw new UsageError(`unknown --driver-opt ${option}: no driver has options for containers`);
-  const [address, address6] = [textFlag(flags, 'ip'), textFlag(flags, 'ip6')];
+  const address = textFlag(flags, 'ip');
+  const address6 = textFlag(flags, 'ip6');
   await context.networks().connect({
     network,
     container,
@@ -170,26 +179,26 @@ async function connect(context: Context, network: string, container: string, fla
 }
 
 export function addConnect(parent: SkepCommand, context: Context): void {
-  const connecting = parent.command('connect').description('Connect a container to a network');
-  connecting
+  const connectCommand = parent.command('connect').description('Connect a container to a network');
+  connectCommand
     .argument('<network>')
     .argument('<container>')
     .option('--ip <address>', 'IPv4 address of the container (e.g., 172.30.100.104)')
     .option('--ip6 <address>', 'IPv6 address of the container (e.g., 2001:db8::33)');
-  addListOption(connecting, '--alias <name>', 'Add a network-scoped alias for the container');
-  addListOption(connecting, '--driver-opt <key=value>', 'Driver options for the network');
-  connecting.addOption(new Option('--link <container>').hideHelp().argParser(refuseLink));
-  addUnsupportedOptions(connecting, ['link-local-ip', 'gw-priority']);
-  connecting.action((network: string, container: string, flags: Flags) =>
+  addListOption(connectCommand, '--alias <name>', 'Add a network-scoped alias for the container');
+  addListOption(connectCommand, '--driver-opt <key=value>', 'Driver options for the network');
+  connectCommand.addOption(new Option('--link <container>').hideHelp().argParser(refuseLink));
+  addUnsupportedOptions(connectCommand, ['link-local-ip', 'gw-priority']);
+  connectCommand.action((network: string, container: string, flags: Flags) =>
     connect(context, network, container, flags),
   );
 
-  const leaving = parent.command('disconnect').description('Disconnect a container from a network');
-  leaving
+  const disconnectCommand = parent.command('disconnect').description('Disconnect a container from a network');
+  disconnectCommand
     .argument('<network>')
     .argument('<container>')
     .option('-f, --force', 'Ignore containers that are not connected');
-  leaving.action(async (network: string, container: string, flags: Flags) => {
+  disconnectCommand.action(async (network: string, container: string, flags: Flags) => {
     await context.networks().disconnect({ network, container, force: flags.force === true });
   });
 }

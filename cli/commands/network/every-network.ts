@@ -11,7 +11,7 @@ export interface ListedNetwork {
   readonly network: Network;
   readonly scope: NetworkScope;
   readonly members: readonly NetworkMember[];
-  /** False for a swarm network on a worker, which does not know the labels. */
+  /** False for a swarm network on a worker, which does not know all properties, such as labels. */
   readonly isWhole: boolean;
 }
 

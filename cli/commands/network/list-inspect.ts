@@ -31,9 +31,9 @@ async function list(context: Context, options: NetworkListOptions): Promise<void
   if (asksForLabels && all.some(({ isWhole }) => !isWhole)) {
     context.terminal.writeError('Only managers know the labels of swarm networks.\n');
   }
-  const whole = !options.trunc;
-  const idOf = ({ network }: ListedNetwork) => (whole ? network.id : shortId(network.id));
-  const columns = isTable(options) ? networkColumns(whole) : networkFields(whole);
+  const isFull = !options.trunc;
+  const idOf = ({ network }: ListedNetwork) => (isFull ? network.id : shortId(network.id));
+  const columns = isTable(options) ? networkColumns(isFull) : networkFields(isFull);
   const kept = filterRows(all, filters, networkFilters);
   context.terminal.writeOut(formatList(columns, kept, options, idOf, RAW_NETWORK));
 }
@@ -73,15 +73,17 @@ async function inspectOne(
 }
 
 export function addListAndInspect(parent: SkepCommand, context: Context): void {
-  const listing = addListOptions(parent.command('ls').alias('list').description('List networks'));
-  listing.option('--no-trunc', 'Do not truncate output');
-  listing.action((options: NetworkListOptions) => list(context, options));
+  const listCommand = addListOptions(parent.command('ls').alias('list').description('List networks'));
+  listCommand.option('--no-trunc', 'Do not truncate output');
+  listCommand.action((options: NetworkListOptions) => list(context, options));
 
-  const inspecting = addInspectOptions(
+  const inspectCommand = addInspectOptions(
     parent.command('inspect').description('Display detailed information on networks'),
   );
-  inspecting.argument('<network...>').option('-v, --verbose', 'Include services and the tasks on all nodes');
-  inspecting.action(async (references: string[], options: NetworkInspectOptions) => {
+  inspectCommand
+    .argument('<network...>')
+    .option('-v, --verbose', 'Include services and the tasks on all nodes');
+  inspectCommand.action(async (references: string[], options: NetworkInspectOptions) => {
     const all = await everyNetwork(context);
     const found = await forEachReference(context, references, (reference) =>
       inspectOne(context, all, reference, options.verbose === true),

@@ -1,13 +1,13 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { matchesLabel } from '../../../lib/text/labels.ts';
-import { removeUnused } from '../../../platform/files.ts';
+import { removeUnused } from '../../../platform/unused-networks.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag } from '../../flag-values.ts';
-import { type FilterTests, filterRows } from '../../format/list.ts';
+import { filterRows } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { confirm } from '../confirm.ts';
+import { confirmRemoval } from '../confirm.ts';
 import { forEachReference } from '../each.ts';
 import { addListOption, parseSince } from '../options.ts';
+import { pruneTests } from '../pruned.ts';
 import { everyNetwork, findListed, type ListedNetwork } from './every-network.ts';
 
 /** The managers wait until the last tasks of the network have ended. */
@@ -16,7 +16,7 @@ const REMOVAL_CALL = { timeoutMs: 75_000 };
 async function removeOne(context: Context, all: readonly ListedNetwork[], reference: string): Promise<void> {
   const listed = findListed(all, reference);
   if (listed?.scope === 'swarm')
-    await await context.control().removeNetwork({ reference: listed.network.id }, REMOVAL_CALL);
+    await context.control().removeNetwork({ reference: listed.network.id }, REMOVAL_CALL);
   // The node reports the error for an unknown network.
   else await context.networks().remove({ reference: listed?.network.id ?? reference });
 }
@@ -54,20 +54,16 @@ function pruneFilters(filters: readonly string[], nowMs: number): PruneFilters {
   return { labels, ...(untilMs === undefined ? {} : { untilMs }) };
 }
 
-function swarmTests(nowMs: number): FilterTests<ListedNetwork> {
-  return {
-    until: ({ network }, value) => network.createdAtMs < parseSince(value, nowMs),
-    label: ({ network }, value) => matchesLabel(network.spec.labels, value),
-    'label!': ({ network }, value) => !matchesLabel(network.spec.labels, value),
-  };
-}
-
 async function pruneSwarm(context: Context, filters: readonly string[]): Promise<readonly string[]> {
   const all = await everyNetwork(context);
   const candidates = all.filter(
     ({ scope, isWhole, network }) => scope === 'swarm' && isWhole && !network.spec.ingress,
   );
-  const wanted = filterRows(candidates, filters, swarmTests(context.terminal.nowMs()));
+  const tests = pruneTests(context.terminal.nowMs(), ({ network }: ListedNetwork) => ({
+    createdAtMs: network.createdAtMs,
+    labels: network.spec.labels,
+  }));
+  const wanted = filterRows(candidates, filters, tests);
   return removeUnused(
     wanted.map(({ network }) => network),
     (reference) => context.control().removeNetwork({ reference }, REMOVAL_CALL),
@@ -87,21 +83,20 @@ async function prune(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
   const filters = listFlag(flags, 'filter');
   pruneFilters(filters, terminal.nowMs());
-  const warning = 'WARNING! This will remove all custom networks not used by at least one container.\n';
-  const question = `${warning}Are you sure you want to continue? [y/N] `;
-  if (flags.force !== true && !(await confirm(terminal, question))) return;
+  const warning = 'This will remove all custom networks not used by at least one container.';
+  if (!(await confirmRemoval(terminal, flags, warning))) return;
   const removed = await pruneNetworks(context, filters);
   if (removed.length > 0)
     terminal.writeOut(`Deleted Networks:\n${removed.map((name) => `${name}\n`).join('')}\n`);
 }
 
 export function addRemove(parent: SkepCommand, context: Context): void {
-  const removing = parent.command('rm').alias('remove').description('Remove networks');
-  removing.argument('<network...>').option('-f, --force', 'Ignore networks that do not exist');
-  removing.action((references: string[], flags: Flags) => remove(context, references, flags));
+  const removeCommand = parent.command('rm').alias('remove').description('Remove networks');
+  removeCommand.argument('<network...>').option('-f, --force', 'Ignore networks that do not exist');
+  removeCommand.action((references: string[], flags: Flags) => remove(context, references, flags));
 
-  const pruning = parent.command('prune').description('Remove all unused networks');
-  pruning.option('-f, --force', 'Do not prompt for confirmation');
-  addListOption(pruning, '--filter <key=value>', 'Provide filter values: label=, label!= or until=');
-  pruning.action((flags: Flags) => prune(context, flags));
+  const pruneCommand = parent.command('prune').description('Remove all unused networks');
+  pruneCommand.option('-f, --force', 'Do not prompt for confirmation');
+  addListOption(pruneCommand, '--filter <key=value>', 'Provide filter values: label=, label!= or until=');
+  pruneCommand.action((flags: Flags) => prune(context, flags));
 }

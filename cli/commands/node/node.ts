@@ -1,41 +1,36 @@
 import { nodeJson } from '../../../docker-api/swarm/node-json.ts';
-import { managerCountWarning } from '../../../lib/cluster/node-loss.ts';
-import type {
-  Labels,
-  Node,
-  NodeAvailability,
-  NodeDescription,
-  NodeRole,
-  NodeSpec,
+import { managerCountWarning, nodeName } from '../../../lib/cluster/nodes.ts';
+import {
+  hasReached,
+  isTerminal,
+  type Labels,
+  type Node,
+  type NodeAvailability,
+  type NodeDescription,
+  type NodeRole,
+  type NodeSpec,
+  type Task,
 } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { formatGenericResource } from '../../../lib/services/generic-resource.ts';
 import { formatMemory } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { durationFlag, type Flags, listFlag, parseLabels, wordFlag } from '../../flag-values.ts';
-import { drainLine, tasksLeft } from '../../format/drain-progress.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
-import {
-  capitalize,
-  nodeColumns,
-  nodeFields,
-  nodeFilters,
-  nodeName,
-  RAW_NODE,
-} from '../../format/node-list.ts';
+import { capitalize, nodeColumns, nodeFields, nodeFilters, RAW_NODE } from '../../format/node-list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { awaitDone, type Standing } from '../await-done.ts';
-import { forEachReference, idsOfKnown } from '../each.ts';
+import { awaitDone, type OperationState } from '../await-done.ts';
+import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
 import {
   addInspectOptions,
+  addListCommand,
   addListOption,
-  addListOptions,
   type InspectOptions,
   type ListOptions,
 } from '../options.ts';
 import { planWith, printPlans } from '../print-plan.ts';
-import { addTaskListOptions, printTasks, type TaskListOptions } from '../service/look.ts';
+import { addTaskListOptions, printTasks, type TaskListOptions } from '../service/inspect.ts';
 
 /** Replaces `self` by the ID of this node, as in Docker. */
 async function resolveSelf(context: Context, reference: string): Promise<string> {
@@ -114,8 +109,8 @@ async function inspect(
 ): Promise<void> {
   const nodes = await forEachReference(context, references, (reference) => getNode(context, reference));
   // Only templates show the certificate.
-  const isAsked = options.format !== undefined && /TLSInfo|json/.test(options.format);
-  const certificate = isAsked ? (await context.control().getCluster({})).rootCertificatePem : '';
+  const needsCertificate = options.format !== undefined && /TLSInfo|json/.test(options.format);
+  const certificate = needsCertificate ? (await context.control().getCluster({})).rootCertificatePem : '';
   const view = (node: Node) => inspected('node', node, nodeJson(node, certificate));
   const text =
     options.pretty === true ? nodes.map(pretty).join('\n') : formatInspection(nodes, options.format, view);
@@ -126,7 +121,7 @@ async function inspect(
 const MAX_ATTEMPTS = 5;
 
 /** Updates a node; returns false when `edit` changes nothing. */
-async function change(
+export async function changeNode(
   context: Context,
   reference: string,
   edit: (spec: NodeSpec) => NodeSpec,
@@ -146,23 +141,26 @@ async function change(
   }
 }
 
-/** Returns `existing` without the keys in `removed`, and with `added`. */
 function mergeLabels(existing: Labels, added: Labels, removed: readonly string[]): Labels {
   const kept = Object.entries(existing).filter(([key]) => !removed.includes(key));
   return { ...Object.fromEntries(kept), ...added };
 }
 
-/** Applies the flags of `node update`. Throws UsageError. */
+/** Throws UsageError. */
 export function applyNodeFlags(spec: NodeSpec, flags: Flags): NodeSpec {
-  const wished: NodeAvailability | undefined = wordFlag(flags, 'availability', ['active', 'pause', 'drain']);
+  const requested: NodeAvailability | undefined = wordFlag(flags, 'availability', [
+    'active',
+    'pause',
+    'drain',
+  ]);
   const role: NodeRole | undefined = wordFlag(flags, 'role', ['worker', 'manager']);
-  const availability = wished ?? spec.availability;
-  const given = durationFlag(flags, 'deadline');
-  if (given !== undefined && availability !== 'drain') {
+  const availability = requested ?? spec.availability;
+  const deadlineMs = durationFlag(flags, 'deadline');
+  if (deadlineMs !== undefined && availability !== 'drain') {
     throw new UsageError('--deadline needs a drained node', 'add --availability drain');
   }
   // A new drain gets a new deadline.
-  const drainDeadlineMs = given ?? (wished === undefined ? spec.drainDeadlineMs : undefined);
+  const drainDeadlineMs = deadlineMs ?? (requested === undefined ? spec.drainDeadlineMs : undefined);
   return {
     role: role ?? spec.role,
     availability,
@@ -176,7 +174,7 @@ export function applyNodeFlags(spec: NodeSpec, flags: Flags): NodeSpec {
 }
 
 async function update(context: Context, reference: string, flags: Flags): Promise<void> {
-  await change(context, reference, (spec) => {
+  await changeNode(context, reference, (spec) => {
     const next = applyNodeFlags(spec, flags);
     if (flags.wait === true && next.availability !== 'drain') {
       throw new UsageError('--wait needs a drained node', 'add --availability drain');
@@ -189,7 +187,7 @@ async function update(context: Context, reference: string, flags: Flags): Promis
 
 async function setRole(context: Context, references: readonly string[], role: NodeRole): Promise<void> {
   await forEachReference(context, references, async (reference) => {
-    const changed = await change(context, reference, (spec) =>
+    const changed = await changeNode(context, reference, (spec) =>
       spec.role === role ? spec : { ...spec, role },
     );
     const done =
@@ -207,25 +205,26 @@ async function setRole(context: Context, references: readonly string[], role: No
   if (warning !== undefined) context.terminal.writeError(`Warning: ${warning}\n`);
 }
 
-function addLooks(node: SkepCommand, context: Context): void {
-  const listing = addListOptions(node.command('ls').alias('list').description('List nodes'));
-  listing.action((options: ListOptions) => list(context, options));
+function addReadCommands(node: SkepCommand, context: Context): void {
+  addListCommand(node, 'List nodes', (options) => list(context, options));
 
-  const inspecting = addInspectOptions(
+  const inspectCommand = addInspectOptions(
     node.command('inspect').description('Display detailed information on nodes'),
   );
-  inspecting
+  inspectCommand
     .argument('<node|self...>')
     .option('--pretty', 'Print the information in a human friendly format');
-  inspecting.action((references: string[], options: InspectOptions) => inspect(context, references, options));
+  inspectCommand.action((references: string[], options: InspectOptions) =>
+    inspect(context, references, options),
+  );
 
   const tasks = addTaskListOptions(node.command('ps').description('List tasks running on nodes'));
   tasks.argument('[node...]');
   tasks.action(async (references: string[], options: TaskListOptions) => {
     const named = references.length === 0 ? ['self'] : references;
     const resolved = await Promise.all(named.map((reference) => resolveSelf(context, reference)));
-    const look = (reference: string) => context.control().getNode({ reference });
-    const nodeReferences = await idsOfKnown(context, resolved, look);
+    const find = (reference: string) => context.control().getNode({ reference });
+    const nodeReferences = await idsOfKnown(context, resolved, find);
     // An empty list would mean all.
     if (nodeReferences.length === 0) return;
     await printTasks(context, { serviceReferences: [], nodeReferences }, options);
@@ -248,10 +247,10 @@ function addUpdateOptions(command: SkepCommand): SkepCommand {
 
 function addPlan(node: SkepCommand, context: Context): void {
   const plan = node.command('plan').description('Show the effects of a change without making it');
-  const updating = planWith(
+  const updateCommand = planWith(
     addUpdateOptions(plan.command('update').description('Plan the update of a node')),
   );
-  updating.action(async (reference: string, flags: Flags) => {
+  updateCommand.action(async (reference: string, flags: Flags) => {
     const { id, version, spec: before } = await getNode(context, reference);
     const spec = applyNodeFlags(before, flags);
     const request = { updateNode: { reference: id, version, spec } };
@@ -261,10 +260,10 @@ function addPlan(node: SkepCommand, context: Context): void {
 
 export function addNode(program: SkepCommand, context: Context): void {
   const node = program.command('node').description('Manage swarm nodes');
-  addLooks(node, context);
-  const updating = addUpdateOptions(node.command('update').description('Change a node'));
-  updating.option('--wait', 'Wait until the drained node is empty, and show the remaining tasks');
-  updating.action((reference: string, flags: Flags) => update(context, reference, flags));
+  addReadCommands(node, context);
+  const updateCommand = addUpdateOptions(node.command('update').description('Change a node'));
+  updateCommand.option('--wait', 'Wait until the drained node is empty, and show the remaining tasks');
+  updateCommand.action((reference: string, flags: Flags) => update(context, reference, flags));
 
   addPlan(node, context);
 
@@ -276,18 +275,15 @@ export function addNode(program: SkepCommand, context: Context): void {
     command.action((references: string[]) => setRole(context, references, role));
   }
 
-  const removing = node.command('rm').alias('remove').description('Remove nodes from the swarm');
-  removing.argument('<node...>').option('-f, --force', 'Force the removal of a node that is not down');
-  removing.action(async (references: string[], flags: Flags) => {
-    await forEachReference(context, references, async (reference) => {
-      await context.control().removeNode({ reference, force: flags.force === true });
-      context.terminal.writeOut(`${reference}\n`);
-    });
-  });
+  const removeCommand = node.command('rm').alias('remove').description('Remove nodes from the swarm');
+  removeCommand.argument('<node...>').option('-f, --force', 'Force the removal of a node that is not down');
+  actOnEach(removeCommand, context, (reference, flags) =>
+    context.control().removeNode({ reference, force: flags.force === true }),
+  );
 }
 
 /** Returns the remaining tasks of a drained node. Throws when the drain was canceled. */
-async function look(context: Context, nodeId: string): Promise<Standing> {
+async function check(context: Context, nodeId: string): Promise<OperationState> {
   const control = context.control();
   const node = await control.getNode({ reference: nodeId });
   const name = nodeName(node);
@@ -314,7 +310,41 @@ async function look(context: Context, nodeId: string): Promise<Standing> {
   return { line: drainLine(name, left, all.tasks), isDone: false };
 }
 
-/** Waits until a drained node has no tasks. */
-async function awaitEmptyNode(context: Context, nodeId: string): Promise<void> {
-  await awaitDone(context, { name: 'drain', look: () => look(context, nodeId) });
+export async function awaitEmptyNode(context: Context, nodeId: string): Promise<void> {
+  await awaitDone(context, { name: 'drain', check: () => check(context, nodeId) });
+}
+
+const MAX_NAMED = 5;
+
+function tasksLeft(tasks: readonly Task[]): readonly Task[] {
+  return tasks.filter(({ status }) => hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state));
+}
+
+/** Returns the remaining tasks of a drained node in one line; `all` are the tasks of the same services on any node. */
+export function drainLine(nodeName: string, left: readonly Task[], all: readonly Task[]): string {
+  const sum = left.length === 1 ? '1 task' : `${left.length} tasks`;
+  const named = left.slice(0, MAX_NAMED).map((task) => `${slotName(task)} (${reasonOf(task, all)})`);
+  const more = left.length > MAX_NAMED ? [`and ${left.length - MAX_NAMED} more`] : [];
+  return `${nodeName} still has ${sum}: ${[...named, ...more].join(', ')}`;
+}
+
+function slotName({ serviceName, slot }: Task): string {
+  return slot > 0 ? `${serviceName}.${slot}` : serviceName;
+}
+
+/** Returns why a task is still on the drained node. */
+function reasonOf(task: Task, all: readonly Task[]): string {
+  if (hasReached(task.desiredState, 'COMPLETE')) return 'stopping';
+  if (task.status.waitsFor !== undefined) return task.status.message;
+  const next = all.find(
+    (other) =>
+      other.serviceId === task.serviceId &&
+      other.slot === task.slot &&
+      other.createdAtMs > task.createdAtMs &&
+      !hasReached(other.desiredState, 'COMPLETE'),
+  );
+  if (next === undefined || task.slot === 0) return 'waiting for other tasks';
+  const { error, message, state, waitsFor } = next.status;
+  if (waitsFor !== undefined) return message;
+  return error || `its replacement is ${state.toLowerCase()}`;
 }

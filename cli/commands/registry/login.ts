@@ -5,9 +5,8 @@ import { type Flags, textFlag } from '../../flag-values.ts';
 import { DEFAULT_REGISTRY, registryHost, registryKey } from '../../registry/core/docker-config.ts';
 import { forgetLogin, keepLogin, loginFor } from '../../registry/credentials.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { readUserText } from '../../user-file.ts';
+import { readPasswordInput } from '../../user-file.ts';
 
-const MAX_PASSWORD_BYTES = 64 * 1024;
 /** Registries may be slow to issue a token. */
 const CHECK_TIMEOUT_MS = 60_000;
 
@@ -17,11 +16,6 @@ function serverOf(text: string | undefined): string {
     throw new UsageError(`invalid registry address "${text ?? ''}"`, 'use HOST or HOST:PORT');
   }
   return server;
-}
-
-async function passwordFromInput(context: Context): Promise<string> {
-  const what = 'the password on standard input';
-  return (await readUserText(context.terminal.readInput(), what, MAX_PASSWORD_BYTES)).replace(/\r?\n$/, '');
 }
 
 function checkFlags(flags: Flags): void {
@@ -42,7 +36,7 @@ async function askForLogin(
   const { terminal } = context;
   let username = textFlag(flags, 'username');
   let password = textFlag(flags, 'password');
-  if (flags.passwordStdin === true) password = await passwordFromInput(context);
+  if (flags.passwordStdin === true) password = await readPasswordInput(terminal);
   if ((username === undefined || password === undefined) && !terminal.inputIsTerminal) {
     throw new UsageError(
       'cannot prompt for the password: standard input is not a terminal',
@@ -103,14 +97,14 @@ async function logout(context: Context, text: string | undefined): Promise<void>
 }
 
 export function addLogin(program: SkepCommand, context: Context): void {
-  const entering = program.command('login').description('Log in to a registry');
-  entering
+  const loginCommand = program.command('login').description('Log in to a registry');
+  loginCommand
     .argument('[server]', 'host or host:port of the registry')
     .option('-u, --username <name>', 'Username')
     .option('-p, --password <password>', 'Password or token; --password-stdin is safer')
     .option('--password-stdin', 'Take the password from standard input');
-  entering.action((server: string | undefined, flags: Flags) => login(context, server, flags));
-  const leaving = program.command('logout').description('Log out from a registry');
-  leaving.argument('[server]', 'host or host:port of the registry');
-  leaving.action((server: string | undefined) => logout(context, server));
+  loginCommand.action((server: string | undefined, flags: Flags) => login(context, server, flags));
+  const logoutCommand = program.command('logout').description('Log out from a registry');
+  logoutCommand.argument('[server]', 'host or host:port of the registry');
+  logoutCommand.action((server: string | undefined) => logout(context, server));
 }

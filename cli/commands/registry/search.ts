@@ -52,8 +52,9 @@ async function search(context: Context, text: string, flags: Flags): Promise<voi
   if (limit < 1 || limit > MAX_LIMIT)
     throw new UsageError(`invalid value "${limit}" for --limit: expected 1 to ${MAX_LIMIT}`);
   const filters = listFlag(flags, 'filter');
-  const bad = filters.find((filter) => !/^(?:stars=\d+|is-(?:official|automated)=\w+)$/.test(filter));
-  if (bad !== undefined) throw new UsageError(`invalid filter "${bad}"`, 'use stars=3 or is-official=true');
+  const invalid = filters.find((filter) => !/^(?:stars=\d+|is-(?:official|automated)=\w+)$/.test(filter));
+  if (invalid !== undefined)
+    throw new UsageError(`invalid filter "${invalid}"`, 'use stars=3 or is-official=true');
   const { domain, term } = splitTerm(text);
   if (term === '' && domain === DEFAULT_REGISTRY) throw new UsageError('the search term is empty');
   const login = domain === DEFAULT_REGISTRY ? null : await loginFor(domain, context.terminal.environment);

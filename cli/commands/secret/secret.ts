@@ -2,25 +2,35 @@ import { createReadStream } from 'node:fs';
 import type { FileKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../../lib/services/file-versions.ts';
+import { matchesLabel } from '../../../lib/text/labels.ts';
+import { counted } from '../../../lib/text/units.ts';
+import type {
+  FileFollower,
+  FileUser,
+  FileVersion,
+  StoredFile,
+  UpdateFileResponse,
+} from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../flag-values.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
-import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import {
-  fileColumns,
-  fileFields,
-  fileFilters,
-  fileInspection,
-  formatFilePretty,
-  formatFileUpdate,
-} from '../../format/stored-file.ts';
+  agoColumn,
+  type Column,
+  type FilterTests,
+  filterRows,
+  formatInspection,
+  formatList,
+  isTable,
+  labelsColumn,
+} from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readUserBytes } from '../../user-file.ts';
-import { forEachReference } from '../each.ts';
+import { actOnEach, forEachReference } from '../each.ts';
 import {
   addInspectOptions,
+  addListCommand,
   addListOption,
-  addListOptions,
   addRefusedOptions,
   type InspectOptions,
   type ListOptions,
@@ -33,11 +43,11 @@ const NO_DRIVERS = {
 
 /** Reads a file, a pipe, or standard input for `-`. */
 async function readContent(context: Context, kind: FileKind, path: string): Promise<Uint8Array> {
-  const most = kind === 'secret' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
+  const maxBytes = kind === 'secret' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
   const what = `the content of the ${kind}`;
-  if (path === '-') return readUserBytes(context.terminal.readInput(), what, most);
+  if (path === '-') return readUserBytes(context.terminal.readInput(), what, maxBytes);
   try {
-    return await readUserBytes(createReadStream(path), what, most);
+    return await readUserBytes(createReadStream(path), what, maxBytes);
   } catch (cause) {
     if (cause instanceof SkepError) throw cause;
     throw new SkepError('NOT_FOUND', `cannot read the file ${path}`, { cause });
@@ -47,7 +57,8 @@ async function readContent(context: Context, kind: FileKind, path: string): Prom
 async function create(
   context: Context,
   kind: FileKind,
-  [name, path]: readonly [string, string],
+  name: string,
+  path: string,
   flags: Flags,
 ): Promise<void> {
   const templateDriver = textFlag(flags, 'templateDriver');
@@ -61,7 +72,8 @@ async function create(
 async function update(
   context: Context,
   kind: FileKind,
-  [reference, path]: readonly [string, string | undefined],
+  reference: string,
+  path: string | undefined,
   flags: Flags,
 ): Promise<void> {
   const addLabels = parseLabels('labelAdd', listFlag(flags, 'labelAdd'));
@@ -104,48 +116,149 @@ async function inspect(
 function addKind(program: SkepCommand, context: Context, kind: FileKind): void {
   const parent = program.command(kind).description(`Manage ${kind}s`);
 
-  const creating = parent.command('create').description(`Create a ${kind} from a file or standard input`);
-  creating.argument(`<${kind}>`).argument('<file|->');
-  addListOption(creating, '-l, --label <key=value>', 'Add a label');
-  if (kind === 'secret') addRefusedOptions(creating, NO_DRIVERS);
+  const createCommand = parent
+    .command('create')
+    .description(`Create a ${kind} from a file or standard input`);
+  createCommand.argument(`<${kind}>`).argument('<file|->');
+  addListOption(createCommand, '-l, --label <key=value>', 'Add a label');
+  if (kind === 'secret') addRefusedOptions(createCommand, NO_DRIVERS);
   else
-    creating.option(
+    createCommand.option(
       '--template-driver <driver>',
       'Template driver: golang expands {{.Task.Name}} and the like',
     );
-  creating.action((name: string, path: string, flags: Flags) => create(context, kind, [name, path], flags));
-
-  const updating = parent
-    .command('update')
-    .description(`Update the content of a ${kind} and the services that use it`);
-  updating.argument(`<${kind}>`).argument('[file|-]', 'new content; without it, only labels change');
-  addListOption(updating, '--label-add <key=value>', 'Add or replace a label');
-  addListOption(updating, '--label-rm <key>', 'Remove a label');
-  updating.action((reference: string, path: string | undefined, flags: Flags) =>
-    update(context, kind, [reference, path], flags),
+  createCommand.action((name: string, path: string, flags: Flags) =>
+    create(context, kind, name, path, flags),
   );
 
-  const listing = addListOptions(parent.command('ls').alias('list').description(`List ${kind}s`));
-  listing.action((options: ListOptions) => list(context, kind, options));
+  const updateCommand = parent
+    .command('update')
+    .description(`Update the content of a ${kind} and the services that use it`);
+  updateCommand.argument(`<${kind}>`).argument('[file|-]', 'new content; without it, only labels change');
+  addListOption(updateCommand, '--label-add <key=value>', 'Add or replace a label');
+  addListOption(updateCommand, '--label-rm <key>', 'Remove a label');
+  updateCommand.action((reference: string, path: string | undefined, flags: Flags) =>
+    update(context, kind, reference, path, flags),
+  );
+
+  addListCommand(parent, `List ${kind}s`, (options) => list(context, kind, options));
 
   const shown = kind === 'secret' ? 'without their content' : 'with their content';
-  const inspecting = addInspectOptions(parent.command('inspect').description(`Show ${kind}s, ${shown}`));
-  inspecting.argument(`<${kind}...>`).option('--pretty', 'Print the information in a human friendly format');
-  inspecting.action((references: string[], options: InspectOptions) =>
+  const inspectCommand = addInspectOptions(parent.command('inspect').description(`Show ${kind}s, ${shown}`));
+  inspectCommand
+    .argument(`<${kind}...>`)
+    .option('--pretty', 'Print the information in a human friendly format');
+  inspectCommand.action((references: string[], options: InspectOptions) =>
     inspect(context, kind, references, options),
   );
 
-  const removing = parent.command('rm').alias('remove').description(`Remove ${kind}s that are not in use`);
-  removing.argument(`<${kind}...>`);
-  removing.action(async (references: string[]) => {
-    await forEachReference(context, references, async (reference) => {
-      await context.control().removeFile({ kind, reference });
-      context.terminal.writeOut(`${reference}\n`);
-    });
-  });
+  const removeCommand = parent
+    .command('rm')
+    .alias('remove')
+    .description(`Remove ${kind}s that are not in use`);
+  actOnEach(removeCommand.argument(`<${kind}...>`), context, (reference) =>
+    context.control().removeFile({ kind, reference }),
+  );
 }
 
 export function addSecret(program: SkepCommand, context: Context): void {
   addKind(program, context, 'secret');
   addKind(program, context, 'config');
+}
+
+function fileColumns(kind: FileKind, nowMs: number): readonly Column<StoredFile>[] {
+  return [
+    { title: 'ID', field: 'ID', cell: ({ id }) => id },
+    { title: 'NAME', field: 'Name', cell: ({ spec }) => spec.name },
+    ...(kind === 'secret' ? [{ title: 'DRIVER', field: 'Driver', cell: () => '' }] : []),
+    agoColumn('CREATED', 'CreatedAt', nowMs, ({ createdAtMs }) => createdAtMs),
+    agoColumn('UPDATED', 'UpdatedAt', nowMs, ({ updatedAtMs }) => updatedAtMs),
+    { title: 'VERSION', field: 'Version', cell: ({ number = 1 }) => String(number) },
+  ];
+}
+
+function fileFields(kind: FileKind, nowMs: number): readonly Column<StoredFile>[] {
+  return [...fileColumns(kind, nowMs), labelsColumn(({ spec }) => spec.labels)];
+}
+
+const fileFilters: FilterTests<StoredFile> = {
+  id: ({ id }, value) => id.startsWith(value),
+  label: ({ spec }, value) => matchesLabel(spec.labels, value),
+  name: ({ spec }, value) => spec.name.includes(value),
+};
+
+/** Returns a secret or config with the field names of Docker's `inspect`; a config includes its content. */
+function fileInspection(file: StoredFile): Readonly<Record<string, unknown>> {
+  const { id, version, createdAtMs, updatedAtMs, spec, data, versions = [] } = file;
+  const { name, labels, templateDriver } = spec;
+  return {
+    ID: id,
+    Version: { Index: version },
+    CreatedAt: new Date(createdAtMs).toISOString(),
+    UpdatedAt: new Date(updatedAtMs).toISOString(),
+    Spec: {
+      Name: name,
+      Labels: labels,
+      ...(data === undefined ? {} : { Data: Buffer.from(data).toString('base64') }),
+      ...(templateDriver === undefined ? {} : { Templating: { Name: templateDriver } }),
+    },
+    Versions: versions.map(({ number, createdAtMs: madeAtMs, users }) => ({
+      Number: number,
+      CreatedAt: new Date(madeAtMs).toISOString(),
+      Users: users.map(({ serviceId, serviceName, current, tasks, revisions }) => ({
+        ServiceID: serviceId,
+        ServiceName: serviceName,
+        Current: current,
+        Tasks: tasks,
+        Revisions: revisions,
+      })),
+    })),
+  };
+}
+
+function userText({ serviceId, serviceName, current, tasks, revisions }: FileUser): string {
+  const uses = [
+    ...(current || tasks > 0 ? [counted(tasks, 'task')] : []),
+    ...(revisions.length === 0
+      ? []
+      : [`revision${revisions.length === 1 ? '' : 's'} ${revisions.join(', ')}`]),
+  ];
+  return `${serviceName || serviceId} (${uses.join('; ')})`;
+}
+
+function versionText({ number, createdAtMs, users }: FileVersion): string {
+  const who = users.length === 0 ? 'no service' : users.map(userText).join(', ');
+  return ` - ${number}, created ${new Date(createdAtMs).toISOString()}: ${who}`;
+}
+
+const ACTIONS: Readonly<Record<FileFollower['action'], (follower: FileFollower) => string>> = {
+  restart: () => 'its tasks are replaced according to its update policy',
+  signal: ({ signal }) => `its running tasks get the content and the signal ${signal}`,
+  none: () => 'only new tasks get the content',
+  fixed: () => 'it is pinned to its version',
+};
+
+function formatFileUpdate(kind: FileKind, { file, isNewContent, followers }: UpdateFileResponse): string {
+  const { spec, number = 1 } = file;
+  if (!isNewContent)
+    return `The ${kind} ${spec.name} already has this content and stays at version ${number}\n`;
+  const lines = followers.map(
+    (follower) => `${follower.serviceName}: ${ACTIONS[follower.action](follower)}\n`,
+  );
+  return `The ${kind} ${spec.name} is now at version ${number}\n${lines.join('')}`;
+}
+
+function formatFilePretty({ id, createdAtMs, updatedAtMs, spec, data, versions = [] }: StoredFile): string {
+  const labels = Object.entries(spec.labels).map(([key, value]) => ` - ${key}${value && `=${value}`}`);
+  const lines = [
+    `ID:\t\t\t${id}`,
+    `Name:\t\t\t${spec.name}`,
+    ...(labels.length === 0 ? [] : ['Labels:', ...labels]),
+    ...(spec.templateDriver === undefined ? [] : [`Template driver:\t${spec.templateDriver}`]),
+    `Created at:\t\t${new Date(createdAtMs).toISOString()}`,
+    `Updated at:\t\t${new Date(updatedAtMs).toISOString()}`,
+    ...(versions.length === 0 ? [] : ['Versions:', ...versions.map(versionText)]),
+    ...(data === undefined ? [] : ['Data:', Buffer.from(data).toString('utf8')]),
+  ];
+  return `${lines.join('\n')}\n`;
 }

@@ -1,7 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { ProgressQuestion, ServiceProgress } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
-import { type Patience, quietWayOut, stepPatience, wayOut } from '../../format/patience.ts';
 import {
   countProgress,
   type ProgressState,
@@ -11,6 +10,7 @@ import {
 } from '../../format/progress.ts';
 import { drawProgress, progressChanges } from '../../format/progress-view.ts';
 import { INTERRUPTED_EXIT_CODE } from '../../usage.ts';
+import { reportFailedCommands } from './deploy-output.ts';
 
 /** The polling interval when the watch stays silent. */
 export const POLL_MS = 1_000;
@@ -19,12 +19,14 @@ const MIN_PAUSE_MS = 100;
 /** The time to wait for a silent daemon, which is enough for a restart. */
 export const MAX_SILENCE_MS = 30_000;
 
-export interface Awaited extends ProgressQuestion {
+export interface ServiceWait extends ProgressQuestion {
   readonly serviceName: string;
   readonly quiet: boolean;
+  /** Called after each poll; can throw to end the wait. */
+  readonly check?: () => Promise<void>;
 }
 
-/** A signal with one waiter; a ring is kept until the next wait. */
+/** Wakes up one waiting caller. A ring before the wait ends it immediately. */
 interface Bell {
   ring(): void;
   wait(timeoutMs: number): Promise<void>;
@@ -54,12 +56,12 @@ function createBell(): Bell {
 }
 
 /** Tolerates a silent daemon for a while, because it may be restarting. */
-export function outlast(thrown: unknown, silentMs: number): undefined {
+export function tolerateSilence(thrown: unknown, silentMs: number): undefined {
   const code = thrown instanceof SkepError ? thrown.code : undefined;
   if (code !== 'UNAVAILABLE' || silentMs > MAX_SILENCE_MS) throw thrown;
 }
 
-/** Rings on every change reported by the daemon. A broken stream is reopened, and polling continues meanwhile. */
+/** Rings when the daemon reports a change. Reopens a broken stream. */
 async function ringOnChanges(
   control: ControlClient,
   serviceId: string,
@@ -77,7 +79,7 @@ async function ringOnChanges(
 }
 
 /** Redraws on a terminal, or prints one line per change. */
-function createPainter(context: Context, { quiet, serviceName }: Awaited) {
+function createPainter(context: Context, { quiet, serviceName }: ServiceWait) {
   const { terminal } = context;
   let before: ServiceProgress | undefined;
   let drawnLines = 0;
@@ -86,12 +88,12 @@ function createPainter(context: Context, { quiet, serviceName }: Awaited) {
   /** The notes printed since the number of running tasks changed, so that a failing task does not repeat itself. */
   let shown = new Set<string>();
   return {
-    /** `advice` tells how to stop a wait without progress. */
+    /** `advice` explains how to stop a wait without progress; empty to print nothing. */
     paint: (view: ServiceProgress, verifying: boolean, advice: string) => {
-      const isNew = advice !== '' && !isAdvised;
-      isAdvised ||= isNew;
+      const showsAdvice = advice !== '' && !isAdvised;
+      isAdvised ||= showsAdvice;
       if (quiet) {
-        if (isNew) terminal.writeError(`${quietWayOut(serviceName, view)}\n`);
+        if (showsAdvice) terminal.writeError(`${quietWaitingHint(serviceName, view)}\n`);
         return;
       }
       if (!terminal.interactive) {
@@ -99,7 +101,7 @@ function createPainter(context: Context, { quiet, serviceName }: Awaited) {
         const news = progressChanges(before, view).filter((line) => !shown.has(line));
         for (const line of news) terminal.writeOut(`${line}\n`);
         shown = new Set([...shown, ...news]);
-        if (isNew) terminal.writeOut(`${advice}\n`);
+        if (showsAdvice) terminal.writeOut(`${advice}\n`);
         before = view;
         return;
       }
@@ -122,7 +124,7 @@ function createPainter(context: Context, { quiet, serviceName }: Awaited) {
   };
 }
 
-/** Asks the managers about the progress of services. Removed ones are omitted. */
+/** Removed services are omitted. */
 export async function askProgress(
   control: ControlClient,
   questions: readonly ProgressQuestion[],
@@ -143,8 +145,8 @@ export async function askProgress(
   });
 }
 
-async function observe(context: Context, awaited: Awaited): Promise<ServiceProgress> {
-  const { serviceName, quiet: _, ...question } = awaited;
+async function observe(context: Context, wait: ServiceWait): Promise<ServiceProgress> {
+  const { serviceName, quiet: _, check: _check, ...question } = wait;
   const [progress] = await askProgress(context.control(), [question]);
   if (progress !== undefined) return progress;
   throw new SkepError('NOT_FOUND', `service ${serviceName} was removed while waiting for its tasks`);
@@ -155,22 +157,26 @@ async function observe(context: Context, awaited: Awaited): Promise<ServiceProgr
  * happen: the update was paused or rolled back, a task failed permanently, or the service was removed. Ctrl-C only
  * stops waiting, and the result is false.
  */
-export async function awaitConvergence(context: Context, awaited: Awaited): Promise<boolean> {
+export async function awaitConvergence(context: Context, wait: ServiceWait): Promise<boolean> {
   const abort = new AbortController();
   const bell = createBell();
-  const painter = createPainter(context, awaited);
+  const painter = createPainter(context, wait);
   const stopListening = context.terminal.onInterrupt(() => {
     abort.abort();
     bell.ring();
   });
-  void ringOnChanges(context.control(), awaited.serviceId, bell, abort.signal);
-  let state: ProgressState = { settledSinceMs: undefined };
+  void ringOnChanges(context.control(), wait.serviceId, bell, abort.signal);
+  let state: ProgressState = { stableSinceMs: undefined };
   let patience: Patience | undefined;
   let answeredAtMs = context.terminal.nowMs();
+  const reportCommands = async () => {
+    const service = await context.control().getService({ reference: wait.serviceId });
+    await reportFailedCommands(context, [service]);
+  };
   try {
     for (;;) {
-      const progress = await observe(context, awaited).catch((thrown: unknown) =>
-        outlast(thrown, context.terminal.nowMs() - answeredAtMs),
+      const progress = await observe(context, wait).catch((thrown: unknown) =>
+        tolerateSilence(thrown, context.terminal.nowMs() - answeredAtMs),
       );
       if (progress !== undefined) {
         answeredAtMs = context.terminal.nowMs();
@@ -178,20 +184,23 @@ export async function awaitConvergence(context: Context, awaited: Awaited): Prom
         state = step.state;
         patience = stepPatience(patience, progress, answeredAtMs);
         const isVerifying = step.verdict === 'verifying' || step.verdict === 'converged';
-        painter.paint(progress, isVerifying, isVerifying ? '' : wayOut(patience, answeredAtMs));
+        painter.paint(progress, isVerifying, isVerifying ? '' : waitingHint(patience, answeredAtMs));
         if (step.verdict === 'converged') {
-          painter.finish(`verify: Service ${awaited.serviceName} converged`);
+          painter.finish(`verify: Service ${wait.serviceName} converged`);
+          await reportCommands();
           return true;
         }
         if (progress.outcome === 'failed') {
+          await reportCommands();
           throw new SkepError('FAILED_PRECONDITION', progress.message, { help: progress.help });
         }
+        await wait.check?.();
       }
       const stableInMs = untilStableMs(state, context.terminal.nowMs());
       if (!abort.signal.aborted) await bell.wait(Math.max(0, Math.min(POLL_MS, stableInMs)));
       if (abort.signal.aborted) {
         painter.finish('Operation continuing in background.');
-        painter.finish(`Use \`skep service ps ${awaited.serviceName}\` to check progress.`);
+        painter.finish(`Use \`skep service ps ${wait.serviceName}\` to check progress.`);
         context.exitWith(INTERRUPTED_EXIT_CODE);
         return false;
       }
@@ -201,4 +210,32 @@ export async function awaitConvergence(context: Context, awaited: Awaited): Prom
     stopListening();
     abort.abort();
   }
+}
+
+/** The time without a new running replica before the user is told how to stop waiting. */
+export const PATIENCE_MS = 30_000;
+
+const STOP_HINT = 'press Ctrl-C to stop waiting, and the service continues';
+
+/** The time since which the number of running tasks has not changed. */
+interface Patience {
+  readonly running: number;
+  readonly sinceMs: number;
+}
+
+export function stepPatience(before: Patience | undefined, view: ServiceProgress, nowMs: number): Patience {
+  return before?.running === view.running ? before : { running: view.running, sinceMs: nowMs };
+}
+
+/** Returns the hint after PATIENCE_MS without progress; empty before. */
+export function waitingHint({ sinceMs }: Patience, nowMs: number): string {
+  return nowMs - sinceMs < PATIENCE_MS ? '' : `still waiting; ${STOP_HINT}`;
+}
+
+/** Returns the hint with the current state, for `--quiet`. */
+export function quietWaitingHint(serviceName: string, view: ServiceProgress): string {
+  const slot = view.slots.find(({ done, reason }) => !done && reason !== '');
+  const reason = view.note !== '' || slot === undefined ? view.note : `${slot.label}: ${slot.reason}`;
+  const sum = `${view.running} out of ${view.desired} tasks`;
+  return `still waiting for service ${serviceName}: ${sum}${reason === '' ? '' : `; ${reason}`} (${STOP_HINT})`;
 }

@@ -1,3 +1,4 @@
+import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import type { CreateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
@@ -5,7 +6,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addCreateOptions, specOfCreate } from './core/service-flags.ts';
-import { registryExtras, SERVICE_CALL, whileAsking } from './registry-flags.ts';
+import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 /** Returns the specification of a `service create` command, after reading its inputs. Throws UsageError. */
 export async function wantedService(
@@ -15,21 +16,33 @@ export async function wantedService(
   flags: Flags,
 ): Promise<CreateServiceRequest> {
   const spec = specOfCreate(image, args, flags, await readInputs(context, flags));
-  return { spec, ...(await registryExtras(context, flags, spec)) };
+  return { spec, ...(await registryOptions(context, flags, spec)) };
 }
 
-async function create(context: Context, image: string, args: readonly string[], flags: Flags): Promise<void> {
+/** Creates a service, and waits until it runs. */
+export async function createService(
+  context: Context,
+  image: string,
+  args: readonly string[],
+  flags: Flags,
+): Promise<void> {
   const request = await wantedService(context, image, args, flags);
   const answer = context.control().createService(request, SERVICE_CALL);
-  const { service, warnings } = await whileAsking(context, request, answer);
+  const { service, warnings } = await withRegistryNotice(context, request, answer);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${service.id}\n`);
+  const isQuiet = booleanFlag(flags, 'quiet') === true;
   if (booleanFlag(flags, 'detach') === true) return;
+  const plan = scheduleSentence(service, context.terminal.nowMs());
+  if (plan !== undefined) {
+    if (!isQuiet) context.terminal.writeOut(`${plan}\n`);
+    return;
+  }
   await awaitConvergence(context, {
     serviceId: service.id,
     serviceName: service.spec.name,
     operation: 'create',
-    quiet: booleanFlag(flags, 'quiet') === true,
+    quiet: isQuiet,
   });
 }
 
@@ -38,16 +51,16 @@ Examples:
   skep service create --name web --replicas 3 --publish 8080:80 nginx
   skep service create --name shop --domain shop.example.com:8080 shop:1
   skep service create --name api --env LOG=debug --secret db-password --network backend api:1.4
+  skep service create --name backup --schedule "0 3 * * *" --time-zone Europe/Berlin backup:1
   skep service create --name db --mount source=data,target=/data --constraint node.hostname==h1 postgres
   skep service create --name agent --mode global --mount type=bind,source=/proc,target=/host/proc,readonly agent:2
 `;
 
 export function addCreate(parent: SkepCommand, context: Context): void {
-  const command = parent.createCommand('create').description('Create a service');
+  const command = parent.command('create').description('Create a service');
   command.argument('<image>', 'image of the service').argument('[command...]', 'arguments of the container');
   addCreateOptions(command);
   command.addHelpText('after', EXAMPLES);
   command.endFlagsAtOperand();
-  command.action((image: string, args: string[], flags: Flags) => create(context, image, args, flags));
-  parent.addCommand(command);
+  command.action((image: string, args: string[], flags: Flags) => createService(context, image, args, flags));
 }

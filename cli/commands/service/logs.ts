@@ -1,14 +1,13 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import type { LogLine, LogsRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { nodeName } from '../../format/node-list.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { addLogOptions, addUnsupportedOptions, type LogFlags, logOptions } from '../options.ts';
 
-/** Flags that select and format the log lines of tasks. */
 export interface ServiceLogFlags extends LogFlags {
   readonly raw?: boolean;
   readonly trunc: boolean;
@@ -56,7 +55,6 @@ function createNames(context: Context, flags: ServiceLogFlags) {
   };
 }
 
-/** Formats a line with its time and name. */
 function shownLine(line: LogLine, name: string | undefined, withTime: boolean): string {
   const text = Buffer.from(line.data)
     .toString('utf8')
@@ -108,10 +106,9 @@ async function logs(context: Context, reference: string, flags: ServiceLogFlags)
 }
 
 export function addLogs(parent: SkepCommand, context: Context): void {
-  const command = parent.createCommand('logs').description('Fetch the logs of a service or task');
+  const command = parent.command('logs').description('Fetch the logs of a service or task');
   addTaskLogOptions(command.argument('<service|task>')).action((reference: string, flags: ServiceLogFlags) =>
     logs(context, reference, flags),
   );
   addUnsupportedOptions(command, ['details']);
-  parent.addCommand(command);
 }

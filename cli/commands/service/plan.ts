@@ -1,3 +1,7 @@
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import { nextTimeMs } from '../../../lib/schedules/cron.ts';
+import { localTimeText } from '../../../lib/schedules/run-text.ts';
+import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import type { PlanResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
@@ -15,63 +19,77 @@ import {
   wantedUpdate,
 } from './update.ts';
 
-const ofService = ({ before, request }: WantedChange, to?: number): PlannedChange => ({
+function nextRunOf(spec: ServiceSpec, nowMs: number): { readonly nextRun?: string } {
+  const schedule = scheduleOf(spec);
+  const nextAtMs = schedule && nextTimeMs(schedule.times, nowMs);
+  if (schedule === undefined || nextAtMs === undefined) return {};
+  const { timeZone } = schedule.times;
+  return { nextRun: `${localTimeText(nextAtMs, timeZone)} ${timeZone}` };
+}
+
+const plannedUpdate = ({ before, request }: WantedChange, nowMs: number, to?: number): PlannedChange => ({
   request:
     to === undefined
       ? { updateService: request }
       : { rollBackService: { reference: before.id, version: before.version, number: to } },
-  before: before.spec,
-  after: ({ service }) => service?.spec,
+  before: { ...before.spec, ...nextRunOf(before.spec, nowMs) },
+  after: ({ service }) => service && { ...service.spec, ...nextRunOf(service.spec, nowMs) },
+  service: before,
 });
 
-/** Returns the main properties of a new service, as everything in it is new. */
-function whatIsNew({ service }: PlanResponse): unknown {
+/** Returns the properties to show for a new service; a list of all would be long. */
+function mainProperties({ service }: PlanResponse, nowMs: number): unknown {
   if (service === undefined) return {};
-  const { name, mode, task } = service.spec;
-  return { name, mode, image: task.container.image };
+  const { name, mode, task, schedule } = service.spec;
+  const shown = { name, mode, image: task.container.image };
+  return schedule === undefined
+    ? shown
+    : { ...shown, schedule: schedule.cron, ...nextRunOf(service.spec, nowMs) };
 }
 
 export function addPlans(parent: SkepCommand, context: Context): void {
-  const plan = parent.createCommand('plan').description('Show the effects of a change without making it');
+  const { nowMs } = context.terminal;
+  const plan = parent.command('plan').description('Show the effects of a change without making it');
   plan.enablePositionalOptions();
 
-  const creating = planWith(plan.createCommand('create').description('Plan a new service'));
-  creating.argument('<image>', 'image of the service').argument('[command...]', 'arguments of the container');
-  addCreateOptions(creating);
-  creating.endFlagsAtOperand();
-  creating.action(async (image: string, args: string[], flags: Flags) => {
+  const createCommand = planWith(plan.command('create').description('Plan a new service'));
+  createCommand
+    .argument('<image>', 'image of the service')
+    .argument('[command...]', 'arguments of the container');
+  addCreateOptions(createCommand);
+  createCommand.endFlagsAtOperand();
+  createCommand.action(async (image: string, args: string[], flags: Flags) => {
     const createService = await wantedService(context, image, args, flags);
-    await printPlans(context, [{ request: { createService }, before: {}, after: whatIsNew }], flags);
-  });
-  plan.addCommand(creating);
-
-  const updating = planWith(plan.createCommand('update').description('Plan the update of a service'));
-  addUpdateOptions(updating.argument('<service>'));
-  updating.action(async (reference: string, flags: Flags) =>
-    printPlans(context, [ofService(await wantedUpdate(context, reference, flags))], flags),
-  );
-  plan.addCommand(updating);
-
-  const scaling = planWith(plan.createCommand('scale').description('Plan a new number of replicas'));
-  scaling.argument('<service=replicas...>');
-  scaling.action(async (words: string[], flags: Flags) => {
-    const wanted = await Promise.all(words.map((word) => wantedScale(context, parseScale(word))));
     await printPlans(
       context,
-      wanted.map((one) => ofService(one)),
+      [{ request: { createService }, before: {}, after: (answer) => mainProperties(answer, nowMs()) }],
       flags,
     );
   });
-  plan.addCommand(scaling);
 
-  const rolling = planWith(
-    plan.createCommand('rollback').description('Plan a rollback to an earlier specification'),
+  const updateCommand = planWith(plan.command('update').description('Plan the update of a service'));
+  addUpdateOptions(updateCommand.argument('<service>'));
+  updateCommand.action(async (reference: string, flags: Flags) =>
+    printPlans(context, [plannedUpdate(await wantedUpdate(context, reference, flags), nowMs())], flags),
   );
-  addRevisionOption(rolling.argument('<service>'));
-  rolling.action(async (reference: string, flags: Flags) => {
-    const to = revisionFlag(flags);
-    await printPlans(context, [ofService(await wantedRollback(context, reference), to)], flags);
+
+  const scaleCommand = planWith(plan.command('scale').description('Plan a new number of replicas'));
+  scaleCommand.argument('<service=replicas...>');
+  scaleCommand.action(async (words: string[], flags: Flags) => {
+    const wanted = await Promise.all(words.map((word) => wantedScale(context, parseScale(word))));
+    await printPlans(
+      context,
+      wanted.map((change) => plannedUpdate(change, nowMs())),
+      flags,
+    );
   });
-  plan.addCommand(rolling);
-  parent.addCommand(plan);
+
+  const rollbackCommand = planWith(
+    plan.command('rollback').description('Plan a rollback to an earlier specification'),
+  );
+  addRevisionOption(rollbackCommand.argument('<service>'));
+  rollbackCommand.action(async (reference: string, flags: Flags) => {
+    const to = revisionFlag(flags);
+    await printPlans(context, [plannedUpdate(await wantedRollback(context, reference), nowMs(), to)], flags);
+  });
 }

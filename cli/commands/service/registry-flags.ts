@@ -13,7 +13,7 @@ export const SERVICE_CALL: CallSettings = { timeoutMs: 60_000 };
 const SILENT_MS = 700;
 
 /** Sends a request that may query a registry, and prints a message when this takes long. */
-export async function whileAsking<Answer>(
+export async function withRegistryNotice<Answer>(
   { terminal }: Context,
   { spec, noResolveImage }: { readonly spec?: ServiceSpec; readonly noResolveImage?: boolean },
   request: Promise<Answer>,
@@ -28,7 +28,7 @@ export async function whileAsking<Answer>(
 }
 
 /** The parts of a service request outside its specification. */
-export interface RegistryExtras {
+export interface RegistryOptions {
   readonly registryLogin?: RegistryLogin;
   readonly noResolveImage?: boolean;
 }
@@ -37,11 +37,11 @@ export interface RegistryExtras {
  * Returns the options for `--with-registry-auth` and `--no-resolve-image`. Warns a user without a login for the image's
  * registry.
  */
-export async function registryExtras(
+export async function registryOptions(
   context: Context,
   flags: Flags,
   spec: ServiceSpec,
-): Promise<RegistryExtras> {
+): Promise<RegistryOptions> {
   const noResolveImage = booleanFlag(flags, 'resolveImage') === false ? { noResolveImage: true } : {};
   const { image } = spec.task.container;
   if (booleanFlag(flags, 'withRegistryAuth') !== true || isDigest(image)) return noResolveImage;

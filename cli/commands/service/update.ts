@@ -1,31 +1,37 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { dataDifferences } from '../../../lib/same-data.ts';
+import { isReleasing, releaseText } from '../../../lib/services/release.ts';
+import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
+import { serviceFields } from '../../../lib/specification/service-fields.ts';
 import type { ProgressQuestion, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
+import { formatRevisionDifference } from '../../format/service-list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { forEachReference } from '../each.ts';
+import { awaitDone, type OperationState } from '../await-done.ts';
+import { actOnEach, forEachReference } from '../each.ts';
+import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addUpdateOptions, applyUpdateFlags } from './core/service-flags.ts';
-import { parseRevision } from './diff.ts';
-import { registryExtras, SERVICE_CALL, whileAsking } from './registry-flags.ts';
+import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
-interface Waiting {
+interface WaitOptions {
   readonly detach: boolean;
   readonly quiet: boolean;
 }
 
-function waitingOf(flags: Flags): Waiting {
+function waitOptions(flags: Flags): WaitOptions {
   return { detach: booleanFlag(flags, 'detach') === true, quiet: booleanFlag(flags, 'quiet') === true };
 }
 
-async function follow(
+async function awaitUpdate(
   context: Context,
   before: Service,
   operation: ProgressQuestion['operation'],
-  { detach, quiet }: Waiting,
+  { detach, quiet }: WaitOptions,
 ): Promise<boolean> {
   if (detach) return true;
   const { id: serviceId, spec, updateStatus: earlierStatus } = before;
@@ -39,13 +45,11 @@ async function networkIds(context: Context, flags: Flags): Promise<NetworkIds> {
   return Object.fromEntries(networks.map((network) => [network.spec.name, network.id]));
 }
 
-/** A requested change of a service, with its current state. */
 export interface WantedChange {
   readonly before: Service;
   readonly request: UpdateServiceRequest;
 }
 
-/** Returns a rollback to the previous specification. */
 export async function wantedRollback(context: Context, reference: string): Promise<WantedChange> {
   const before = await context.control().getService({ reference });
   return { before, request: { reference: before.id, version: before.version, rollback: true } };
@@ -70,16 +74,16 @@ async function rollBack(context: Context, reference: string, flags: Flags): Prom
     : context.control().rollBackService({ reference: id, version, number }));
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await follow(context, before, 'rollback', waitingOf(flags));
+  await awaitUpdate(context, before, 'rollback', waitOptions(flags));
 }
 
-/** Display flags, which can be combined with `--rollback`. */
-const BESIDE_ROLLBACK: readonly string[] = ['rollback', 'detach', 'quiet', 'format'];
+/** The flags that can be combined with `--rollback`, because they do not change the service. */
+const FLAGS_WITH_ROLLBACK: readonly string[] = ['rollback', 'detach', 'quiet', 'format'];
 
-/** Applies the flags of `service update` to a service. Throws UsageError. */
+/** Throws UsageError. */
 export async function wantedUpdate(context: Context, reference: string, flags: Flags): Promise<WantedChange> {
   if (booleanFlag(flags, 'rollback') === true) {
-    if (Object.keys(flags).some((key) => !BESIDE_ROLLBACK.includes(key) && flags[key] !== undefined))
+    if (Object.keys(flags).some((key) => !FLAGS_WITH_ROLLBACK.includes(key) && flags[key] !== undefined))
       throw new UsageError('--rollback cannot be combined with flags that change the service');
     return wantedRollback(context, reference);
   }
@@ -89,20 +93,20 @@ export async function wantedUpdate(context: Context, reference: string, flags: F
     ...inputs,
     networkIds: await networkIds(context, flags),
   });
-  const extras = await registryExtras(context, flags, spec);
+  const extras = await registryOptions(context, flags, spec);
   const request = { reference: before.id, version: before.version, spec, rollback: false, ...extras };
   return { before, request };
 }
 
-async function update(context: Context, reference: string, flags: Flags): Promise<void> {
+export async function updateService(context: Context, reference: string, flags: Flags): Promise<void> {
   const { before, request } = await wantedUpdate(context, reference, flags);
   const answer = context.control().updateService(request, SERVICE_CALL);
   // Other changes keep the resolved image.
   const isOtherImage = request.spec?.task.container.image !== before.spec.task.container.image;
-  const { warnings } = await (isOtherImage ? whileAsking(context, request, answer) : answer);
+  const { warnings } = await (isOtherImage ? withRegistryNotice(context, request, answer) : answer);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await follow(context, before, request.rollback ? 'rollback' : 'update', waitingOf(flags));
+  await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags));
 }
 
 interface Scale {
@@ -122,7 +126,9 @@ export async function wantedScale(context: Context, { reference, replicas }: Sca
   const before = await context.control().getService({ reference });
   const { mode } = before.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
-    throw new SkepError('FAILED_PRECONDITION', `${reference}: only a replicated service can be scaled`);
+    throw new SkepError('FAILED_PRECONDITION', `${reference}: only a replicated service can be scaled`, {
+      help: 'a global service runs one task on each node',
+    });
   }
   const spec = { ...before.spec, mode: { ...mode, replicas } };
   return { before, request: { reference: before.id, version: before.version, spec, rollback: false } };
@@ -130,15 +136,22 @@ export async function wantedScale(context: Context, { reference, replicas }: Sca
 
 async function scaleOne(context: Context, wanted: Scale): Promise<Service> {
   const { before, request } = await wantedScale(context, wanted);
-  await context.control().updateService(request);
-  context.terminal.writeOut(`${wanted.reference} scaled to ${wanted.replicas}\n`);
+  const { service } = await context.control().updateService(request);
+  const { mode, autoscale } = service.spec;
+  const replicas = autoscale !== undefined && 'replicas' in mode ? mode.replicas : wanted.replicas;
+  context.terminal.writeOut(`${wanted.reference} scaled to ${replicas}\n`);
+  if (autoscale !== undefined) {
+    const sentence = formatChoice(autoscale, wanted.replicas, replicas);
+    context.terminal.writeError(`${wanted.reference} ${sentence}\n`);
+  }
   return before;
 }
 
 async function scale(context: Context, words: readonly string[], flags: Flags): Promise<void> {
   const scales = words.map(parseScale);
   const byReference = new Map(scales.map((entry) => [entry.reference, entry]));
-  if (byReference.size < scales.length) throw new UsageError('a service is given twice');
+  const repeated = scales.find((entry) => byReference.get(entry.reference) !== entry);
+  if (repeated !== undefined) throw new UsageError(`service "${repeated.reference}" is given twice`);
   const changed = await forEachReference(context, [...byReference.keys()], (reference) =>
     scaleOne(context, byReference.get(reference) ?? { reference, replicas: 0 }),
   );
@@ -149,7 +162,7 @@ async function scale(context: Context, words: readonly string[], flags: Flags): 
     async (id) => {
       const before = changed.find((service) => service.id === id);
       if (before !== undefined && isWaiting)
-        isWaiting = await follow(context, before, 'update', waitingOf(flags));
+        isWaiting = await awaitUpdate(context, before, 'update', waitOptions(flags));
     },
   );
 }
@@ -160,22 +173,156 @@ function addWaitOptions(command: SkepCommand): void {
 }
 
 export function addUpdates(parent: SkepCommand, context: Context): void {
-  const updating = parent.createCommand('update').description('Change a service');
-  updating.argument('<service>');
-  addUpdateOptions(updating);
-  updating.action((reference: string, flags: Flags) => update(context, reference, flags));
-  parent.addCommand(updating);
+  const updateCommand = parent.command('update').description('Change a service');
+  updateCommand.argument('<service>');
+  addUpdateOptions(updateCommand);
+  updateCommand.action((reference: string, flags: Flags) => updateService(context, reference, flags));
 
-  const scaling = parent.createCommand('scale').description('Scale one or multiple replicated services');
-  scaling.argument('<service=replicas...>');
-  addWaitOptions(scaling);
-  scaling.action((words: string[], flags: Flags) => scale(context, words, flags));
-  parent.addCommand(scaling);
+  const scaleCommand = parent.command('scale').description('Scale one or multiple replicated services');
+  scaleCommand.argument('<service=replicas...>');
+  addWaitOptions(scaleCommand);
+  scaleCommand.action((words: string[], flags: Flags) => scale(context, words, flags));
 
-  const rolling = parent.createCommand('rollback').description("Revert changes to a service's configuration");
-  rolling.argument('<service>');
-  addRevisionOption(rolling);
-  addWaitOptions(rolling);
-  rolling.action((reference: string, flags: Flags) => rollBack(context, reference, flags));
-  parent.addCommand(rolling);
+  const rollbackCommand = parent
+    .command('rollback')
+    .description("Revert changes to a service's configuration");
+  rollbackCommand.argument('<service>');
+  addRevisionOption(rollbackCommand);
+  addWaitOptions(rollbackCommand);
+  rollbackCommand.action((reference: string, flags: Flags) => rollBack(context, reference, flags));
+}
+
+async function setMaintenance(context: Context, state: string, references: readonly string[]): Promise<void> {
+  if (state !== 'on' && state !== 'off')
+    throw new UsageError(`invalid value "${state}"`, 'use skep service maintenance on SERVICE, or off');
+  await forEachReference(context, references, async (reference) => {
+    const { id, version, spec: before } = await context.control().getService({ reference });
+    const spec = serviceFields.ingress.maintenance.set(before, state === 'on');
+    const { warnings } = await context
+      .control()
+      .updateService({ reference: id, version, spec, rollback: false });
+    for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
+    context.terminal.writeOut(`${reference}\n`);
+  });
+}
+
+export function addMaintenance(parent: SkepCommand, context: Context): void {
+  const command = parent
+    .command('maintenance')
+    .description('Show a maintenance page on the domains of services; their tasks keep running');
+  command.argument('<on|off>').argument('<service...>');
+  command.action((state: string, references: string[]) => setMaintenance(context, state, references));
+}
+
+function rebalanceLine({ spec, rebalancing }: Service): OperationState {
+  const { state = 'completed', taskIds = [], moved = 0, message = '' } = rebalancing ?? {};
+  const sum = `${moved} ${moved === 1 ? 'task' : 'tasks'} of ${spec.name} moved`;
+  if (state === 'completed') return { line: message === '' ? sum : `${sum}; ${message}`, isDone: true };
+  const next = taskIds.length === 0 ? 'waiting until all tasks are running' : `moving ${taskIds.length}`;
+  return { line: `${sum}, ${next}`, isDone: false };
+}
+
+async function rebalance(context: Context, reference: string, flags: Flags): Promise<void> {
+  const control = context.control();
+  const { id } = await control.rebalanceService({ reference });
+  context.terminal.writeOut(`${reference}\n`);
+  if (flags.detach === true) return;
+  const check = async () => rebalanceLine(await control.getService({ reference: id }));
+  await awaitDone(context, { name: 'rebalancing', check });
+}
+
+export function addRebalance(parent: SkepCommand, context: Context): void {
+  const command = parent
+    .command('rebalance')
+    .description('Move the tasks of a service to the nodes that the scheduler would choose now');
+  command
+    .argument('<service>')
+    .option('-d, --detach', 'Exit immediately instead of waiting until the tasks have moved');
+  command.action((reference: string, flags: Flags) => rebalance(context, reference, flags));
+}
+
+/** Returns how far the latest step of a release is. */
+function releaseLine(service: Service): OperationState {
+  const { updateStatus, release } = service;
+  if (!isReleasing(service)) return { line: updateStatus?.message ?? 'update completed', isDone: true };
+  const isMoving = release?.state === 'starting' || release?.state === 'finishing';
+  return { line: releaseText(service), isDone: !isMoving && release?.state !== 'withdrawing' };
+}
+
+async function promote(context: Context, reference: string, flags: Flags): Promise<void> {
+  const control = context.control();
+  const { id } = await control.promoteService({ reference, full: flags.full === true });
+  context.terminal.writeOut(`${reference}\n`);
+  if (flags.detach === true) return;
+  const check = async () => releaseLine(await control.getService({ reference: id }));
+  await awaitDone(context, { name: 'update', check });
+}
+
+export function addReleases(parent: SkepCommand, context: Context): void {
+  const promoteCommand = parent
+    .command('promote')
+    .description('Give the new version of a canary or blue-green update more traffic');
+  promoteCommand
+    .argument('<service>')
+    .option('--full', 'Give the new version all the traffic, instead of the next step')
+    .option('-d, --detach', 'Exit immediately instead of waiting for the tasks');
+  promoteCommand.action((reference: string, flags: Flags) => promote(context, reference, flags));
+  const abortCommand = parent
+    .command('abort')
+    .description('Withdraw the new version of a canary or blue-green update');
+  actOnEach(abortCommand.argument('<service...>'), context, (reference) =>
+    context.control().abortService({ reference }),
+  );
+}
+
+/** Throws UsageError. */
+function parseRevision(text: string): number {
+  const number = /^\d{1,9}$/.test(text) ? Number(text) : 0;
+  if (number > 0) return number;
+  throw new UsageError(`invalid revision "${text}"`, 'list the revisions with skep service history SERVICE');
+}
+
+/** Returns the current and the previous revision. Throws FAILED_PRECONDITION when there is only one. */
+async function lastTwo(context: Context, reference: string): Promise<readonly [number, number]> {
+  const { revisions } = await context.control().listRevisions({ reference });
+  const [previous, current] = revisions.slice(-2);
+  if (previous !== undefined && current !== undefined) return [previous.number, current.number];
+  throw new SkepError('FAILED_PRECONDITION', `service "${reference}" has only one revision`, {
+    help: 'every update of a service creates a revision',
+  });
+}
+
+async function diff(
+  context: Context,
+  reference: string,
+  revisions: readonly string[],
+  flags: Flags,
+): Promise<void> {
+  let [before, after] = revisions.map(parseRevision);
+  if (before === undefined) [before, after] = await lastTwo(context, reference);
+  if (after === undefined) {
+    const listed = await context.control().listRevisions({ reference });
+    after = listed.revisions.at(-1)?.number ?? before;
+  }
+  const read = (number: number) => context.control().getRevision({ reference, number });
+  const [older, newer] = await Promise.all([read(before), read(after)]);
+  const differences = dataDifferences(older.spec, newer.spec);
+  context.terminal.writeOut(
+    formatRevisionDifference({ before, after, differences }, textFlag(flags, 'format')),
+  );
+  if (differences.length > 0) context.exitWith(CHANGES_EXIT_CODE);
+}
+
+export function addDiff(parent: SkepCommand, context: Context): void {
+  const diffCommand = planWith(
+    parent.command('diff').description('Show the differences between revisions of a service'),
+  );
+  diffCommand
+    .argument('<service>')
+    .argument('[from]', 'revision (default the one before the current revision)')
+    .argument('[to]', 'revision (default the current revision)')
+    .action((reference: string, from: string | undefined, to: string | undefined, flags: Flags) => {
+      const revisions = [from, to].filter((revision) => revision !== undefined);
+      return diff(context, reference, revisions, flags);
+    });
 }

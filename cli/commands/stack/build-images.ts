@@ -8,15 +8,13 @@ import { booleanFlag, type Flags } from '../../flag-values.ts';
 import { ownPlatform } from '../../own-platform.ts';
 import { type BuildSource, openBuildSource } from '../builder/build-context.ts';
 import { parseBuildFlags } from '../builder/core/build-flags.ts';
-import { withNamedContexts } from '../builder/core/named-contexts.ts';
 import { runBuild } from '../builder/run-build.ts';
 
 /** A Dockerfile that turns a directory into an image, for builds that copy from it by name. */
 const FOLDER_AS_IMAGE = 'FROM scratch\nCOPY . /\n';
 
-export interface BuildManner {
+export interface BuildOptions {
   readonly isQuiet?: boolean;
-  /** Disables the cache for all builds. */
   readonly isUncached?: boolean;
   readonly pulls?: boolean;
 }
@@ -29,66 +27,74 @@ async function sourceOf(
     dockerfileText,
   }: Pick<DesiredBuild, 'context' | 'dockerfile' | 'dockerfileText'>,
 ): Promise<BuildSource> {
-  const onSkip = (name: string) =>
-    context.terminal.writeError(`Warning: skipped ${name}: it is a device or pipe\n`);
-  if (dockerfileText === undefined) return openBuildSource(context.terminal, folder, dockerfile, onSkip);
+  if (dockerfileText === undefined) return openBuildSource(context.terminal, folder, dockerfile);
   const readInput = async function* () {
     yield Buffer.from(dockerfileText);
   };
   const terminal = { ...context.terminal, readInput, inputIsTerminal: false };
-  return openBuildSource(terminal, folder, '-', onSkip);
+  return openBuildSource(terminal, folder, '-');
 }
 
-function flagsOf(build: DesiredBuild, manner: BuildManner): Flags {
+function flagsOf(build: DesiredBuild, options: BuildOptions): Flags {
   return {
-    ...{ tag: build.references, buildArg: build.args, label: build.labels, addHost: build.addHosts },
-    ...{ allow: build.entitlements, network: build.network, target: build.target },
+    tag: build.references,
+    buildArg: build.args,
+    label: build.labels,
+    addHost: build.addHosts,
+    allow: build.entitlements,
+    network: build.network,
+    target: build.target,
     ...(build.platform === '' ? {} : { platform: build.platform }),
-    ...(build.isUncached || manner.isUncached === true ? { cache: false } : {}),
-    ...{ pull: build.pulls || manner.pulls === true, quiet: manner.isQuiet === true },
+    ...(build.isUncached || options.isUncached === true ? { cache: false } : {}),
+    pull: build.pulls || options.pulls === true,
+    quiet: options.isQuiet === true,
   };
 }
 
-async function imageOfFolder(context: Context, folder: string, manner: BuildManner): Promise<string> {
+async function imageOfFolder(context: Context, folder: string, options: BuildOptions): Promise<string> {
   const source = await sourceOf(context, { context: folder, dockerfileText: FOLDER_AS_IMAGE });
-  const flags = { quiet: manner.isQuiet === true };
+  const flags = { quiet: options.isQuiet === true };
   const choices = parseBuildFlags(flags, context.terminal.environment, ownPlatform());
   return (await runBuild(context, choices, source, [])).imageId;
 }
 
-/** Returns the images of a build's named contexts; those of directories must be removed afterwards. */
+/** Images made from directories are temporary: remove them after the build. */
 async function contextImages(
   context: Context,
   contexts: readonly NamedContext[],
   built: ReadonlyMap<string, string>,
-  manner: BuildManner,
-): Promise<{ readonly images: ReadonlyMap<string, string>; readonly passing: readonly string[] }> {
+  options: BuildOptions,
+): Promise<{ readonly images: ReadonlyMap<string, string>; readonly temporary: readonly string[] }> {
   const images = new Map<string, string>();
-  const passing: string[] = [];
+  const temporary: string[] = [];
   for (const { kind, name, value } of contexts) {
-    if (kind === 'folder') passing.push(await imageOfFolder(context, value, manner));
-    const image = kind === 'folder' ? passing.at(-1) : kind === 'service' ? built.get(value) : value;
+    let image: string | undefined = value;
+    if (kind === 'service') image = built.get(value);
+    if (kind === 'folder') {
+      image = await imageOfFolder(context, value, options);
+      temporary.push(image);
+    }
     if (image !== undefined) images.set(name, image);
   }
-  return { images, passing };
+  return { images, temporary };
 }
 
 async function buildOne(
   context: Context,
   build: DesiredBuild,
   built: ReadonlyMap<string, string>,
-  manner: BuildManner,
+  options: BuildOptions,
 ): Promise<string> {
-  const choices = parseBuildFlags(flagsOf(build, manner), context.terminal.environment, ownPlatform());
-  const { images, passing } = await contextImages(context, build.contexts, built, manner);
+  const choices = parseBuildFlags(flagsOf(build, options), context.terminal.environment, ownPlatform());
+  const { images, temporary } = await contextImages(context, build.contexts, built, options);
   const source = await sourceOf(context, build);
   try {
     const dockerfile = withNamedContexts(source.dockerfile, images);
     return (await runBuild(context, choices, { ...source, dockerfile }, build.secrets)).imageId;
   } finally {
     await source.discard();
-    // The built image and the cache contain what was copied from them.
-    for (const reference of passing) {
+    // The built image and the cache contain the files that were copied from these images.
+    for (const reference of temporary) {
       await context
         .local()
         .removeImage({ reference, force: false })
@@ -106,24 +112,24 @@ async function isFolder(path: string): Promise<boolean> {
 
 /**
  * Builds images on this node one by one; returns the image IDs by service. Stops at the first failure, naming its
- * service. `isTaken` reports whether an image can be used without its missing build context.
+ * service. With `usesExisting`, an existing image is used when its build context is missing.
  */
 export async function buildImages(
   context: Context,
   builds: readonly DesiredBuild[],
-  manner: BuildManner & { readonly isTaken?: boolean },
+  options: BuildOptions & { readonly usesExisting?: boolean },
 ): Promise<ReadonlyMap<string, string>> {
   const built = new Map<string, string>();
   for (const build of builds) {
     const { service, references, place } = build;
-    if (manner.isTaken === true && build.isNamed && !(await isFolder(build.context))) {
+    if (options.usesExisting === true && build.isNamed && !(await isFolder(build.context))) {
       const what = `using the existing image ${references[0]}: the build context ${build.context} does not exist`;
       context.terminal.writeError(`Warning: ${formatPlace(place)}: ${what}\n`);
       continue;
     }
-    if (manner.isQuiet !== true) context.terminal.writeError(`Building ${service}\n`);
+    if (options.isQuiet !== true) context.terminal.writeError(`Building ${service}\n`);
     try {
-      built.set(service, await buildOne(context, build, built, manner));
+      built.set(service, await buildOne(context, build, built, options));
     } catch (thrown) {
       if (!(thrown instanceof SkepError) || thrown.code === 'CANCELLED') throw thrown;
       const message = `${formatPlace(place)}: cannot build service ${service}: ${thrown.message}`;
@@ -136,26 +142,26 @@ export async function buildImages(
   return built;
 }
 
-/** A node reports a new image within a second. */
-const PATIENCE_MS = 30_000;
+/** A node usually reports a new image to the managers within a second. */
+const REPORT_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
 
-/** Pins services to the images that were built for them, whatever else has the same name. */
-function withImages(stack: DesiredStack, images: ReadonlyMap<string, string>): DesiredStack {
+/** Pins services to the images that were built for them, even if another image gets the same name. */
+export function withImages(stack: DesiredStack, images: ReadonlyMap<string, string>): DesiredStack {
   const services = stack.services.map((service) => {
     const { spec } = service;
     const imageId = images.get(spec.name);
     if (imageId === undefined) return service;
-    // Only this node can resolve the name.
+    // Without the image policy, because other nodes cannot look up the name of an image that was built here.
     const { imagePolicy: _, ...container } = spec.task.container;
     return { ...service, spec: { ...spec, task: { ...spec.task, container: { ...container, imageId } } } };
   });
   return { ...stack, services };
 }
 
-async function idHere(context: Context, { references }: DesiredBuild): Promise<string | undefined> {
+export async function localImageId(context: Context, reference: string): Promise<string | undefined> {
   try {
-    return (await context.local().inspectImage({ reference: references[0] ?? '' })).id;
+    return (await context.local().inspectImage({ reference })).id;
   } catch (thrown) {
     if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return undefined;
     throw thrown;
@@ -163,8 +169,8 @@ async function idHere(context: Context, { references }: DesiredBuild): Promise<s
 }
 
 /** Waits until the managers know the images of this node, so that services can use them. */
-async function awaitKnown(context: Context, imageIds: readonly string[]): Promise<void> {
-  const endMs = systemClock.nowMs() + PATIENCE_MS;
+async function awaitReported(context: Context, imageIds: readonly string[]): Promise<void> {
+  const endMs = systemClock.nowMs() + REPORT_TIMEOUT_MS;
   for (;;) {
     const { nodes } = await context.control().listNodes({});
     const known = new Set(
@@ -182,7 +188,7 @@ async function awaitKnown(context: Context, imageIds: readonly string[]): Promis
 }
 
 /** Returns the local images with the names of the builds. */
-async function presentImages(
+async function localImages(
   context: Context,
   stack: DesiredStack,
   onMissing: (build: DesiredBuild) => void,
@@ -190,7 +196,7 @@ async function presentImages(
   const found = new Map<string, string>();
   for (const build of stack.builds) {
     // An image named in the file may come from a registry.
-    const id = build.isNamed ? undefined : await idHere(context, build);
+    const id = build.isNamed ? undefined : await localImageId(context, build.references[0] ?? '');
     if (id !== undefined) found.set(`${stack.name}_${build.service}`, id);
     else if (!build.isNamed) onMissing(build);
   }
@@ -204,24 +210,27 @@ export async function withBuiltImages(
   stack: DesiredStack,
 ): Promise<DesiredStack> {
   if (stack.builds.length === 0) return stack;
-  const isAsked = booleanFlag(flags, 'build');
+  const isBuildRequested = booleanFlag(flags, 'build');
   let images: ReadonlyMap<string, string>;
-  if (isAsked === false) {
-    images = await presentImages(context, stack, ({ service, references }) => {
+  if (isBuildRequested === false) {
+    images = await localImages(context, stack, ({ service, references }) => {
       throw new SkepError('NOT_FOUND', `service ${service}: image ${references[0]} not found on this node`, {
         help: 'omit --no-build to build it',
       });
     });
   } else {
     const isQuiet = booleanFlag(flags, 'quiet') === true;
-    const built = await buildImages(context, stack.builds, { isQuiet, isTaken: isAsked !== true });
+    const built = await buildImages(context, stack.builds, {
+      isQuiet,
+      usesExisting: isBuildRequested !== true,
+    });
     images = new Map([...built].map(([service, id]) => [`${stack.name}_${service}`, id]));
   }
-  await awaitKnown(context, [...images.values()]);
+  await awaitReported(context, [...images.values()]);
   return withImages(stack, images);
 }
 
-/** Pins the services of a stack to their last built images, with a warning. */
+/** Pins services to the existing images of their builds, and warns that a deploy may build new ones. */
 export async function withLastImages(context: Context, stack: DesiredStack): Promise<DesiredStack> {
   const { terminal } = context;
   if (stack.builds.length === 0) return stack;
@@ -229,6 +238,27 @@ export async function withLastImages(context: Context, stack: DesiredStack): Pro
   terminal.writeError(
     `Warning: images are not built for a comparison: a deploy may change the image of ${names}\n`,
   );
-  const images = await presentImages(context, stack, () => undefined);
+  const images = await localImages(context, stack, () => undefined);
   return withImages(stack, images);
+}
+
+/** A name in a Dockerfile, whose only regular expression character is the dot. */
+const NAME = /^[a-z0-9][a-z0-9._-]*$/i;
+
+/**
+ * Replaces names in `FROM name`, `--from=name` and mounts with `from=name` by their images. Line and stage numbers do
+ * not change.
+ */
+function withNamedContexts(dockerfile: string, images: ReadonlyMap<string, string>): string {
+  let text = dockerfile;
+  for (const [name, image] of images) {
+    if (!NAME.test(name)) continue;
+    const escapedName = name.replaceAll('.', '\\.');
+    const replaceName = (_all: string, before: string) => `${before}${image}`;
+    text = text
+      .replace(new RegExp(`^(\\s*FROM\\s+(?:--\\S+\\s+)*)${escapedName}(?=\\s|$)`, 'gim'), replaceName)
+      .replace(new RegExp(`^(\\s*(?:COPY|ADD)\\s(?:.*\\s)?--from=)${escapedName}(?=\\s)`, 'gim'), replaceName)
+      .replace(new RegExp(`(--mount=(?:\\S*,)?from=)${escapedName}(?=[,\\s])`, 'gim'), replaceName);
+  }
+  return text;
 }

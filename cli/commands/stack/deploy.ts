@@ -1,32 +1,37 @@
+import { relative } from 'node:path';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
+import { type DataDifference, dataDifferences } from '../../../lib/same-data.ts';
 import type { CreateFileRequest, DeployStackRequest, StackPart } from '../../../proto/messages.ts';
+import { formatStack } from '../../../stack/compose/compose-stack.ts';
 import type {
   DesiredService,
   DesiredStack,
   FileReference as StackFileReference,
 } from '../../../stack/desired/objects.ts';
-import { readStack } from '../../../stack/read-stack.ts';
+import { readComposed, readStack } from '../../../stack/read-stack.ts';
 import { formatPlace } from '../../../stack/text/place.ts';
 import type { Context, Terminal } from '../../context.ts';
-import { booleanFlag, type Flags, wordFlag } from '../../flag-values.ts';
+import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
+import { formatInspection } from '../../format/list.ts';
+import { formatDifferences } from '../../format/plan.ts';
 import { loginFor } from '../../registry/credentials.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { SERVICE_CALL } from '../service/registry-flags.ts';
-import { withBuiltImages } from './build-images.ts';
-import { addFileOptions, composeRequest, readWanted } from './read-files.ts';
+import { withBuiltImages, withLastImages } from './build-images.ts';
+import { addFileOptions, composeRequest, readStackFiles } from './read-files.ts';
 import { addWaitOptions, awaitStack, deadlineOf } from './wait.ts';
 
-/** What Docker prints for each outcome. */
+/** Docker's words for the outcomes that are printed. */
 const WORDS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
   created: 'Creating',
   updated: 'Updating',
   removed: 'Removing',
 };
 
-/** Prints the changes to the parts of a stack. */
 export function printParts({ terminal }: Context, parts: readonly StackPart[]): void {
   for (const { kind, id, name, outcome } of parts) {
     const word = WORDS[outcome];
@@ -43,18 +48,20 @@ export function printParts({ terminal }: Context, parts: readonly StackPart[]): 
  * Sends a request about the stack in the files to the managers. Prints all errors in the files and throws
  * INVALID_ARGUMENT. `withImages` prepares the built images.
  */
-export async function askForStack<Answer>(
+export async function sendStack<Answer>(
   context: Context,
   name: string,
   flags: Flags,
   withImages: (stack: DesiredStack) => Promise<DesiredStack>,
-  ask: (request: DeployStackRequest) => Promise<Answer>,
+  send: (request: DeployStackRequest) => Promise<Answer>,
 ): Promise<Answer> {
-  const asked = composeRequest(context, flags);
-  const stack = await withImages(await readWanted(context, (contents) => readStack(name, asked, contents)));
+  const source = composeRequest(context, flags);
+  const stack = await withImages(
+    await readStackFiles(context, (contents) => readStack(name, source, contents)),
+  );
   const request = await stackRequest(context, flags, stack);
   try {
-    return await ask(request);
+    return await send(request);
   } catch (thrown) {
     throw withPlace(thrown, stack);
   }
@@ -71,10 +78,29 @@ export function addDeployOptions(command: SkepCommand): void {
     .option('--with-registry-auth', 'Send registry authentication details to swarm agents');
 }
 
-async function deploy(context: Context, name: string, flags: Flags): Promise<void> {
+/** Throws for folders of the repository that containers would use: they exist only on one node, for a short time. */
+export function requireNoFolders(root: string, { services }: DesiredStack): void {
+  const isInside = (source: string) => source === root || source.startsWith(`${root}/`);
+  for (const { spec } of services) {
+    for (const mount of spec.task.container.mounts) {
+      if (mount.kind !== 'bind' || !isInside(mount.source)) continue;
+      const path = relative(root, mount.source) || 'the top folder';
+      throw new SkepError('INVALID_ARGUMENT', `service ${spec.name} mounts ${path} of the repository`, {
+        help: 'the nodes do not have it; use a config or a volume',
+      });
+    }
+  }
+}
+
+/** Deploys a stack, and waits until it runs. The flag `checkout` names a folder that is deleted after the deploy. */
+export async function deployStack(context: Context, name: string, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const withImages = (stack: DesiredStack) => withBuiltImages(context, flags, stack);
-  const { parts, warnings } = await askForStack(context, name, flags, withImages, (request) =>
+  const checkout = textFlag(flags, 'checkout');
+  const withImages = (stack: DesiredStack) => {
+    if (checkout !== undefined) requireNoFolders(checkout, stack);
+    return withBuiltImages(context, flags, stack);
+  };
+  const { parts, warnings } = await sendStack(context, name, flags, withImages, (request) =>
     context.control().deployStack(request, SERVICE_CALL),
   );
   const checkTime = deadlineOf(context, flags);
@@ -88,7 +114,7 @@ async function deploy(context: Context, name: string, flags: Flags): Promise<voi
 
 export function addDeploy(parent: SkepCommand, context: Context): void {
   const command = parent
-    .createCommand('deploy')
+    .command('deploy')
     .alias('up')
     .description('Deploy a new stack or update an existing stack');
   addDeployOptions(command.argument('<stack>'));
@@ -97,15 +123,13 @@ export function addDeploy(parent: SkepCommand, context: Context): void {
     .option('--no-build', 'Do not build images')
     .option('-q, --quiet', 'Suppress progress output');
   addWaitOptions(command);
-  command.action((name: string, flags: Flags) => deploy(context, name, flags));
-  parent.addCommand(command);
+  command.action((name: string, flags: Flags) => deployStack(context, name, flags));
 }
 
 function references(files: readonly StackFileReference[]): FileReferences {
   return { items: files.map(({ place: _, ...reference }) => reference) };
 }
 
-/** Returns the specification with the secrets and configs from the file. */
 function withFiles({ spec, secrets, configs }: DesiredService): ServiceSpec {
   if (secrets.length + configs.length === 0) return spec;
   const container = {
@@ -129,7 +153,6 @@ function filesToCreate({ secrets, configs }: DesiredStack): readonly CreateFileR
   );
 }
 
-/** The part of the context that the search for logins needs. */
 interface LoginContext {
   readonly terminal: Pick<Terminal, 'environment' | 'writeError'>;
 }
@@ -195,4 +218,84 @@ function withPlace(thrown: unknown, stack: DesiredStack): unknown {
   const place = places.get(thrown.subject ?? '');
   if (place === undefined) return thrown;
   return new SkepError(thrown.code, `${formatPlace(place)}: ${thrown.message}`, { help: thrown.help });
+}
+
+async function printStack(context: Context, flags: Flags): Promise<void> {
+  const request = composeRequest(context, flags);
+  const stack = await readStackFiles(context, (contents) => readComposed(request, contents));
+  context.terminal.writeOut(formatStack(stack));
+}
+
+export function addConfig(parent: SkepCommand, context: Context): void {
+  const command = parent.command('config').description('Print the merged stack file with variables replaced');
+  addFileOptions(command);
+  command.action((flags: Flags) => printStack(context, flags));
+}
+
+/** Returns the properties to show for a new service; a list of all would be long. */
+function mainProperties({ mode, task }: ServiceSpec) {
+  return { mode, image: task.container.image };
+}
+
+export interface StackChange {
+  readonly kind: string;
+  readonly name: string;
+  readonly outcome: StackPart['outcome'];
+  readonly differences: readonly DataDifference[];
+}
+
+/** Returns what a deploy would change. `prepare` selects the images of services with a build section. */
+export async function compareStack(
+  context: Context,
+  name: string,
+  flags: Flags,
+  prepare: (stack: DesiredStack) => Promise<DesiredStack>,
+): Promise<{ readonly changes: readonly StackChange[]; readonly warnings: readonly string[] }> {
+  const { services } = await context.control().listServices({});
+  const {
+    parts,
+    warnings,
+    services: planned,
+  } = await sendStack(context, name, flags, prepare, (request) =>
+    context.control().planStack(request, SERVICE_CALL),
+  );
+  const changed = parts.filter(({ outcome }) => outcome !== 'unchanged');
+  const changes = changed.map(({ kind, id, name: part, outcome }) => {
+    const before = services.find((service) => service.id === id)?.spec;
+    const after = kind === 'service' ? planned.find((spec) => spec.name === part) : undefined;
+    let differences: readonly DataDifference[] = [];
+    if (after !== undefined) {
+      differences =
+        before === undefined ? dataDifferences({}, mainProperties(after)) : dataDifferences(before, after);
+    }
+    return { kind, name: part, outcome, differences };
+  });
+  return { changes, warnings };
+}
+
+export function changesText(changes: readonly StackChange[]): string {
+  const texts = changes.map(({ kind, name, outcome, differences }) => {
+    const fields = differences.length === 0 ? '' : formatDifferences(differences);
+    return `${kind} ${name}: ${outcome === 'left' ? 'orphaned, use --prune to remove it' : outcome}\n${fields}`;
+  });
+  return texts.join('\n');
+}
+
+async function diff(context: Context, name: string, flags: Flags): Promise<void> {
+  const { terminal } = context;
+  const prepare = (stack: DesiredStack) => withLastImages(context, stack);
+  const { changes, warnings } = await compareStack(context, name, flags, prepare);
+  for (const warning of warnings) terminal.writeError(`Warning: ${warning}\n`);
+  const format = textFlag(flags, 'format');
+  if (format !== undefined) terminal.writeOut(formatInspection(changes, format));
+  else terminal.writeOut(changes.length === 0 ? 'No changes.\n' : changesText(changes));
+  if (changes.some(({ outcome }) => outcome !== 'left')) context.exitWith(CHANGES_EXIT_CODE);
+}
+
+export function addDiff(parent: SkepCommand, context: Context): void {
+  const command = planWith(
+    parent.command('diff').description('Show the changes of a deploy without making them'),
+  );
+  addDeployOptions(command.argument('<stack>'));
+  command.action((name: string, flags: Flags) => diff(context, name, flags));
 }

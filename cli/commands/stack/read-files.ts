@@ -11,6 +11,14 @@ import { type Flags, listFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
 
+/** Docker Compose's default file names, in order of preference. */
+export const COMPOSE_FILE_NAMES = [
+  'compose.yaml',
+  'compose.yml',
+  'docker-compose.yaml',
+  'docker-compose.yml',
+];
+
 /** Reads one byte more than allowed, which detects files that are too large or endless. */
 async function readBytes(context: Context, { path, maxBytes }: WantedFile): Promise<Uint8Array | null> {
   const pieces = path === '-' ? context.terminal.readInput() : createReadStream(path, { end: maxBytes });
@@ -68,7 +76,7 @@ export function composeRequest(context: Context, flags: Flags): ComposeRequest {
 }
 
 /** Reads files while `ask` requests more, then prints all findings. Throws INVALID_ARGUMENT for errors. */
-export async function readWanted<Result>(
+export async function readStackFiles<Result>(
   context: Context,
   ask: (contents: Contents) => StackAnswer<Result>,
 ): Promise<Result> {

@@ -8,8 +8,8 @@ import { forEachReference } from '../each.ts';
 import { printParts } from './deploy.ts';
 import { addWaitOptions, deadlineOf } from './wait.ts';
 
-/** Starts the removal of a stack. A missing stack is only a warning, which helps scripts. */
-async function begin(context: Context, name: string): Promise<string | undefined> {
+/** A missing stack is only a warning, which helps scripts. */
+async function startRemoval(context: Context, name: string): Promise<string | undefined> {
   try {
     printParts(context, (await context.control().removeStack({ reference: name })).parts);
     return name;
@@ -22,32 +22,34 @@ async function begin(context: Context, name: string): Promise<string | undefined
 
 async function remove(context: Context, names: readonly string[], flags: Flags): Promise<void> {
   const checkTime = deadlineOf(context, flags);
-  const removed = (await forEachReference(context, names, (name) => begin(context, name))).filter(
+  const removed = (await forEachReference(context, names, (name) => startRemoval(context, name))).filter(
     (name) => name !== undefined,
   );
   if (booleanFlag(flags, 'detach') === true || removed.length === 0) return;
-  const look = async () => {
+  const check = async () => {
     const { stacks } = await context.control().listStacks({});
-    const left = stacks.filter(({ name }) => removed.some((one) => isSameName(one, name)));
+    const left = stacks.filter(({ name }) => removed.some((removedName) => isSameName(removedName, name)));
     const [first] = left;
     if (first === undefined) return { line: `removed ${removed.join(', ')}`, isDone: true };
-    const again = left.find(({ removing }) => !removing);
-    if (again !== undefined)
-      throw new SkepError('FAILED_PRECONDITION', `stack ${again.name} was deployed again during its removal`);
+    const redeployed = left.find(({ removing }) => !removing);
+    if (redeployed !== undefined)
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `stack ${redeployed.name} was deployed again during its removal`,
+      );
     const line = `${first.name}: ${first.waitsFor || 'removing'}`;
     checkTime(first.name, line);
     return { line, isDone: false };
   };
-  await awaitDone(context, { name: 'removal', look });
+  await awaitDone(context, { name: 'removal', check });
 }
 
 export function addRemove(parent: SkepCommand, context: Context): void {
   const command = parent
-    .createCommand('rm')
+    .command('rm')
     .alias('remove')
     .alias('down')
     .description('Remove stacks and wait until they are gone');
   addWaitOptions(command.argument('<stack...>'));
   command.action((names: string[], flags: Flags) => remove(context, names, flags));
-  parent.addCommand(command);
 }

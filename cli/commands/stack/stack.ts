@@ -2,11 +2,14 @@ import { type AddCommands, addCalledCommands, type CommandPart } from '../../com
 
 const PARTS: readonly CommandPart[] = [
   { names: ['deploy', 'up'], load: async () => (await import('./deploy.ts')).addDeploy },
-  { names: ['diff'], load: async () => (await import('./diff.ts')).addDiff },
-  { names: ['ls', 'list', 'ps', 'services'], load: async () => (await import('./look.ts')).addLooks },
-  { names: ['wait', 'logs'], load: async () => (await import('./follow.ts')).addFollowing },
+  { names: ['diff'], load: async () => (await import('./deploy.ts')).addDiff },
+  {
+    names: ['ls', 'list', 'ps', 'services'],
+    load: async () => (await import('./inspect.ts')).addReadCommands,
+  },
+  { names: ['wait', 'logs'], load: async () => (await import('./wait.ts')).addFollowing },
   { names: ['rm', 'remove', 'down'], load: async () => (await import('./remove.ts')).addRemove },
-  { names: ['config'], load: async () => (await import('./config.ts')).addConfig },
+  { names: ['config'], load: async () => (await import('./deploy.ts')).addConfig },
 ];
 
 export const addStack: AddCommands = (program, context, words) => {

@@ -1,22 +1,25 @@
 import { SkepError } from '../../../lib/errors.ts';
-import type { StackPart } from '../../../proto/messages.ts';
+import type { ProgressQuestion, ServiceProgress, StackPart } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { durationFlag, type Flags } from '../../flag-values.ts';
-import { type StackProgress, servicesToAwait, stepStack } from '../../format/stack-progress.ts';
+import { booleanFlag, durationFlag, type Flags } from '../../flag-values.ts';
+import { type ProgressState, STABILITY_MS, stepProgress } from '../../format/progress.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
 import { askProgress } from '../service/convergence.ts';
+import { reportFailedCommands } from '../service/deploy-output.ts';
+import { addTaskLogOptions, printTaskLogs, type ServiceLogFlags } from '../service/logs.ts';
+import { namedServices, servicesOf } from './inspect.ts';
 
-const DEFAULT_PATIENCE_MS = 10 * 60_000;
+const DEFAULT_TIMEOUT_MS = 10 * 60_000;
 /** Exit codes of commands that wait for a stack; all other errors are 1. */
 const EXIT_CODES: Readonly<Record<string, number>> = { INVALID_ARGUMENT: 2, DEADLINE_EXCEEDED: 3 };
 
 export function addWaitOptions(command: SkepCommand): SkepCommand {
-  return addPatienceOptions(command.option('-d, --detach', 'Exit immediately instead of waiting'));
+  return addTimeoutOptions(command.option('-d, --detach', 'Exit immediately instead of waiting'));
 }
 
 /** Adds `--wait-timeout` and the exit codes. */
-export function addPatienceOptions(command: SkepCommand): SkepCommand {
+export function addTimeoutOptions(command: SkepCommand): SkepCommand {
   return command
     .option('--wait-timeout <duration>', 'Maximum duration to wait (default 10m)')
     .failWith((thrown) => (thrown instanceof SkepError ? EXIT_CODES[thrown.code] : undefined));
@@ -24,7 +27,7 @@ export function addPatienceOptions(command: SkepCommand): SkepCommand {
 
 /** Returns a check that throws DEADLINE_EXCEEDED with the current state after the user's timeout. */
 export function deadlineOf({ terminal }: Context, flags: Flags): (stack: string, line: string) => void {
-  const endMs = terminal.nowMs() + (durationFlag(flags, 'waitTimeout') ?? DEFAULT_PATIENCE_MS);
+  const endMs = terminal.nowMs() + (durationFlag(flags, 'waitTimeout') ?? DEFAULT_TIMEOUT_MS);
   return (stack, line) => {
     if (terminal.nowMs() < endMs) return;
     throw new SkepError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
@@ -48,22 +51,133 @@ export async function awaitStack(
   const existing = new Map((await control.listServices({})).services.map((service) => [service.id, service]));
   let progress: StackProgress = {
     open: services.map(({ id, name, outcome }) => {
-      const state = { settledSinceMs: undefined };
+      const state = { stableSinceMs: undefined };
       if (outcome === 'created') return { serviceId: id, name, state, operation: 'create' };
       // The earlier update of an unchanged service does not matter for this deploy.
       const earlierStatus = outcome === 'unchanged' ? existing.get(id)?.updateStatus : undefined;
       const question = { serviceId: id, operation: 'update' } as const;
       return { ...question, name, state, ...(earlierStatus === undefined ? {} : { earlierStatus }) };
     }),
-    ...{ total: services.length, running: 0, line: '', failure: '' },
+    total: services.length,
+    running: 0,
+    line: '',
+    failure: '',
   };
-  const look = async () => {
+  const check = async () => {
     const questions = servicesToAwait(progress).map(({ name: _, state: __, ...question }) => question);
-    progress = stepStack(progress, await askProgress(control, questions), context.terminal.nowMs());
+    progress = updateProgress(progress, await askProgress(control, questions), context.terminal.nowMs());
     const { open, total, running, line, failure } = progress;
     if (failure !== '') throw new SkepError('FAILED_PRECONDITION', failure);
     if (running < total) checkTime(stack, line);
     return { line, isDone: open.length === 0 };
   };
-  await awaitDone(context, { name: 'deploy', look, isQuiet });
+  try {
+    await awaitDone(context, { name: 'deploy', check, isQuiet });
+  } finally {
+    const changed = services.filter(({ outcome }) => outcome !== 'unchanged').map(({ id }) => id);
+    const { services: current } = await control.listServices({});
+    await reportFailedCommands(
+      context,
+      current.filter(({ id }) => changed.includes(id)),
+    );
+  }
+}
+
+export async function waitForStack(context: Context, stack: string, flags: Flags): Promise<void> {
+  const checkTime = deadlineOf(context, flags);
+  const services = await servicesOf(context, stack);
+  // The result of the last update matters here too.
+  const parts = services.map(
+    ({ id, spec }): StackPart => ({ kind: 'service', id, name: spec.name, outcome: 'updated' }),
+  );
+  await awaitStack(context, stack, parts, { checkTime, isQuiet: booleanFlag(flags, 'quiet') === true });
+}
+
+async function logs(
+  context: Context,
+  stack: string,
+  names: readonly string[],
+  flags: ServiceLogFlags,
+): Promise<void> {
+  const services = namedServices(stack, await servicesOf(context, stack), names);
+  const serviceIds = [...new Set(services.map(({ id }) => id))];
+  await printTaskLogs(context, { serviceIds, taskIds: [] }, flags);
+}
+
+export function addFollowing(parent: SkepCommand, context: Context): void {
+  const waitCommand = parent.command('wait').description('Wait until the services of a stack are running');
+  addTimeoutOptions(waitCommand.argument('<stack>')).option('-q, --quiet', 'Suppress progress output');
+  waitCommand.action((stack: string, flags: Flags) => waitForStack(context, stack, flags));
+
+  const logsCommand = parent.command('logs').description('Fetch the logs of a stack');
+  logsCommand.argument('<stack>').argument('[service...]', 'only these services');
+  addTaskLogOptions(logsCommand).action((stack: string, names: string[], flags: ServiceLogFlags) =>
+    logs(context, stack, names, flags),
+  );
+}
+
+/** The maximum number of services observed at a time; others follow when some are running. */
+const MAX_AT_ONCE = 100;
+const MAX_SHOWN = 3;
+
+interface AwaitedService extends ProgressQuestion {
+  readonly name: string;
+  readonly state: ProgressState;
+}
+
+interface StackProgress {
+  /** Services that are not running yet. */
+  readonly open: readonly AwaitedService[];
+  readonly total: number;
+  /** The number of all services that are running, even if only for a moment. */
+  readonly running: number;
+  readonly line: string;
+  /** The reason why a service will not run; empty without one. */
+  readonly failure: string;
+}
+
+function servicesToAwait({ open }: StackProgress): readonly AwaitedService[] {
+  return open.slice(0, MAX_AT_ONCE);
+}
+
+function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
+  const reason = note || slots.find((slot) => !slot.done && slot.reason !== '')?.reason || '';
+  return `${name} ${running}/${desired}${reason === '' ? '' : ` (${reason})`}`;
+}
+
+function updateProgress(
+  before: StackProgress,
+  answers: readonly ServiceProgress[],
+  nowMs: number,
+): StackProgress {
+  const polled = servicesToAwait(before);
+  const open: AwaitedService[] = [];
+  const waiting: string[] = [];
+  const failures: string[] = [];
+  for (const awaited of polled) {
+    const { serviceId, name } = awaited;
+    const progress = answers.find((answer) => answer.serviceId === serviceId);
+    if (progress === undefined) {
+      failures.push(`service ${name} was removed while waiting for its tasks`);
+      continue;
+    }
+    const { state, verdict } = stepProgress(awaited.state, progress, nowMs);
+    if (progress.outcome === 'failed') failures.push(`service ${name}: ${progress.message}`);
+    if (verdict !== 'converged') open.push({ ...awaited, state });
+    if (verdict === 'waiting') waiting.push(serviceLine(name, progress));
+  }
+  const all = [...open, ...before.open.slice(polled.length)];
+  const more = waiting.length > MAX_SHOWN ? ` and ${waiting.length - MAX_SHOWN} more` : '';
+  const shown = waiting.length === 0 ? '' : `; waiting for ${waiting.slice(0, MAX_SHOWN).join(', ')}${more}`;
+  const { total } = before;
+  const running = total - waiting.length - (before.open.length - polled.length);
+  const isVerifying = running === total && all.length > 0;
+  const verification = `; waiting ${STABILITY_MS / 1_000} seconds to verify that tasks are stable`;
+  return {
+    open: all,
+    total,
+    running,
+    failure: failures.join('; '),
+    line: `${running} of ${total} services running${isVerifying ? verification : shown}`,
+  };
 }

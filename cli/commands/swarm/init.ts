@@ -1,6 +1,7 @@
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
-import type { ClusterSpec } from '../../../lib/domain/objects.ts';
-import type { SwarmInitResponse } from '../../../proto/messages.ts';
+import type { AcmeSpec, ClusterSpec } from '../../../lib/domain/objects.ts';
+import { AUTHORITIES } from '../../../lib/ingress/site-certificates.ts';
+import type { AcmeBinding, SwarmInitResponse } from '../../../proto/messages.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import {
   countFlag,
@@ -8,20 +9,21 @@ import {
   type Flags,
   flagName,
   listFlag,
+  refuseValue,
   switchFlag,
   textFlag,
   wordFlag,
 } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
+import { readNamedFile } from '../../user-file.ts';
 import { addListOption, addSwitchOption, addUnsupportedOptions } from '../options.ts';
-import { ACME_FLAGS, addAcmeOptions, applyAcmeFlags } from './acme-flags.ts';
 import { unlockInstructions } from './unlock.ts';
 
 /** Applies the flags of `swarm init` or `swarm update`. Throws UsageError. */
 export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterSpec {
-  const given = listFlag(flags, 'defaultAddrPool').flatMap((text) => text.split(','));
-  const pools = given.filter((text) => !text.includes(':'));
-  const [pool6 = existing.defaultAddressPool6, ...more] = given.filter((text) => text.includes(':'));
+  const addresses = listFlag(flags, 'defaultAddrPool').flatMap((text) => text.split(','));
+  const pools = addresses.filter((text) => !text.includes(':'));
+  const [pool6 = existing.defaultAddressPool6, ...more] = addresses.filter((text) => text.includes(':'));
   if (more.length > 0) {
     throw new UsageError(
       'a swarm can have only one IPv6 address pool',
@@ -45,12 +47,11 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
   };
 }
 
-/** Printed after `--force-new-cluster`: otherwise two clusters would have the same identity. */
+/** Printed after `--force-new-cluster`: the old managers would form a second cluster with the same identity. */
 const OLD_MANAGERS_WARNING =
   'Warning: the other managers must not start with their old data again. Before one of them comes back, ' +
   "remove its data directory or run 'skep swarm leave --force' on it, then join it again.\n";
 
-/** Returns the requested availability; the default is active. */
 export function availabilityFlag(flags: Flags): string {
   return wordFlag(flags, 'availability', ['active', 'pause', 'drain']) ?? 'active';
 }
@@ -62,6 +63,8 @@ export function joinInstructions(role: string, token: string, managerAddress: st
     `    skep swarm join --token ${token} ${managerAddress}\n\n`
   );
 }
+
+const ACME_FLAGS = ['acmeServer', 'acmeEmail', 'acmeSecondServer', 'acmeDnsProvider'];
 
 /** Flags that only apply to a new swarm, which keeps its settings otherwise. */
 const NEW_SWARM_FLAGS = [
@@ -76,11 +79,11 @@ const NEW_SWARM_FLAGS = [
   ...ACME_FLAGS,
 ];
 
-function requireOldSettings(flags: Flags): void {
-  const given = NEW_SWARM_FLAGS.find((key) => flags[key] !== undefined);
-  if (given === undefined) return;
+function refuseNewSettings(flags: Flags): void {
+  const conflict = NEW_SWARM_FLAGS.find((key) => flags[key] !== undefined);
+  if (conflict === undefined) return;
   throw new UsageError(
-    `${flagName(given)} cannot be used with --force-new-cluster, which keeps the settings of the swarm`,
+    `${flagName(conflict)} cannot be used with --force-new-cluster, which keeps the settings of the swarm`,
     'change the settings afterwards with skep swarm update',
   );
 }
@@ -106,7 +109,7 @@ export function firstManagerText(answer: SwarmInitResponse): string {
 
 async function init(context: Context, flags: Flags): Promise<void> {
   const forceNewCluster = flags.forceNewCluster === true;
-  if (forceNewCluster) requireOldSettings(flags);
+  if (forceNewCluster) refuseNewSettings(flags);
   const request = {
     advertiseAddress: textFlag(flags, 'advertiseAddr') ?? '',
     listenAddress: textFlag(flags, 'listenAddr') ?? '',
@@ -154,4 +157,65 @@ export function addInit(parent: SkepCommand, context: Context): void {
   addListOption(command, '--default-addr-pool <cidr>', 'Default address pool in CIDR format, IPv4 or IPv6');
   addClusterOptions(command);
   command.action((flags: Flags) => init(context, flags));
+}
+
+function addressFlag(flags: Flags, key: string): string | undefined {
+  const text = textFlag(flags, key);
+  if (text === undefined || text === 'none') return text;
+  const address = AUTHORITIES.get(text) ?? text;
+  if (URL.canParse(address)) return address;
+  throw refuseValue(key, text)(
+    '',
+    `use ${[...AUTHORITIES.keys()].join(', ')}, the URL of a directory, or none`,
+  );
+}
+
+/** Applies the flags about the authority for web sites. `none` removes a setting. Throws UsageError. */
+export function applyAcmeFlags(existing: AcmeSpec | undefined, flags: Flags): AcmeSpec | undefined {
+  if (ACME_FLAGS.every((key) => flags[key] === undefined)) return existing;
+  const server = addressFlag(flags, 'acmeServer') ?? existing?.server;
+  if (server === 'none') return undefined;
+  if (server === undefined) {
+    throw new UsageError('no authority for certificates is set', 'choose one with --acme-server letsencrypt');
+  }
+  const chosen = (key: string, before: string | undefined): string | undefined => {
+    const value = key === 'acmeSecondServer' ? addressFlag(flags, key) : textFlag(flags, key);
+    return value === 'none' ? undefined : (value ?? before);
+  };
+  const secondServer = chosen('acmeSecondServer', existing?.secondServer);
+  const dnsProvider = chosen('acmeDnsProvider', existing?.dnsProvider);
+  return {
+    server,
+    email: chosen('acmeEmail', existing?.email) ?? '',
+    ...(secondServer === undefined ? {} : { secondServer }),
+    ...(dnsProvider === undefined ? {} : { dnsProvider }),
+  };
+}
+
+/** Reads the credentials for an authority that only serves its customers; undefined without them. */
+export async function readAcmeBinding(flags: Flags): Promise<AcmeBinding | undefined> {
+  const keyId = textFlag(flags, 'acmeKeyId');
+  const path = textFlag(flags, 'acmeKey');
+  if (keyId === undefined && path === undefined) return undefined;
+  if (keyId === undefined || path === undefined) {
+    throw new UsageError(
+      '--acme-key-id and --acme-key belong together',
+      'specify both, as provided by the authority',
+    );
+  }
+  return { keyId, key: (await readNamedFile(path, 'key for the authority')).trim() };
+}
+
+function addAcmeOptions(command: SkepCommand): void {
+  command
+    .option(
+      '--acme-server <authority>',
+      'Order certificates for the domains of services, and accept the terms of the authority: letsencrypt, letsencrypt-staging, zerossl, the URL of a directory, or none',
+    )
+    .option('--acme-email <address>', 'Email address for the authority')
+    .option('--acme-second-server <authority>', 'Authority to use when the first one fails')
+    .option(
+      '--acme-dns-provider <name>',
+      'Prove domains with the executable of this name in /etc/skep/dns-providers; wildcards need it',
+    );
 }

@@ -5,12 +5,11 @@ import { formatByteSize } from '../../../lib/text/units.ts';
 import type { RootRotationStatus, RotateRootRequest, SwarmRestoreRequest } from '../../../proto/messages.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, flagName, textFlag } from '../../flag-values.ts';
-import { drawRotation, rotationChanges, rotationLines } from '../../format/rotation-progress.ts';
+import { ellipsis } from '../../format/table.ts';
 import { createLivePicture } from '../../terminal.ts';
 import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
-import { readAcmeBinding } from './acme-flags.ts';
 import {
   addClusterOptions,
   addInit,
@@ -18,9 +17,10 @@ import {
   availabilityFlag,
   firstManagerText,
   joinInstructions,
+  readAcmeBinding,
 } from './init.ts';
 import { addUnlock, fetchUnlockKey, unlockInstructions } from './unlock.ts';
-import { requireFree, writeWhole } from './whole-file.ts';
+import { requireNewFile, writeFileAtomically } from './whole-file.ts';
 
 async function join(context: Context, remoteAddress: string, flags: Flags): Promise<void> {
   const token = textFlag(flags, 'token');
@@ -96,8 +96,8 @@ async function leave(context: Context, flags: Flags): Promise<void> {
 export function addSwarm(program: SkepCommand, context: Context): void {
   const swarm = program.command('swarm').description('Manage the swarm');
   addInit(swarm, context);
-  const joining = swarm.command('join').description('Join a swarm as a node and/or manager');
-  joining
+  const joinCommand = swarm.command('join').description('Join a swarm as a node and/or manager');
+  joinCommand
     .argument('<host:port>', 'address of a manager')
     .option('--token <token>', 'Token for entry into the swarm')
     .option('--advertise-addr <address[:port]>', 'Advertised address')
@@ -113,17 +113,17 @@ export function addSwarm(program: SkepCommand, context: Context): void {
     .option('-q, --quiet', 'Only display token')
     .action((role: string, flags: Flags) => joinToken(context, role, flags));
 
-  const leaving = swarm.command('leave').description('Leave the swarm');
-  leaving
+  const leaveCommand = swarm.command('leave').description('Leave the swarm');
+  leaveCommand
     .option('-f, --force', 'Force this node to leave the swarm, ignoring warnings')
     .action((flags: Flags) => leave(context, flags));
 
-  const updating = swarm.command('update').description('Update the swarm');
-  addClusterOptions(updating);
-  updating
-    .option('--acme-key-id <id>', 'ID of the key with which an authority knows you as its customer')
-    .option('--acme-key <file>', 'File with this key');
-  updating.action((flags: Flags) => update(context, flags));
+  const updateCommand = swarm.command('update').description('Update the swarm');
+  addClusterOptions(updateCommand);
+  updateCommand
+    .option('--acme-key-id <id>', 'ID of your account key at the authority')
+    .option('--acme-key <file>', 'File with your account key at the authority');
+  updateCommand.action((flags: Flags) => update(context, flags));
   addCa(swarm, context);
   addUnlock(swarm, context);
   addSnapshot(swarm, context);
@@ -133,7 +133,6 @@ const POLL_MS = 300;
 /** The time to wait for a silent daemon, which is enough for a restart. */
 const MAX_SILENCE_MS = 30_000;
 
-/** Flags for the new root. */
 const ROTATION_FLAGS = ['caCert', 'caKey', 'certExpiry'];
 
 async function readRequest(flags: Flags): Promise<RotateRootRequest> {
@@ -184,8 +183,9 @@ async function awaitRotation(context: Context, first: RootRotationStatus, quiet:
         status = await context.control().getRootRotation({});
         answeredAtMs = terminal.nowMs();
       } catch (thrown) {
-        const isPassing = thrown instanceof SkepError && ['UNAVAILABLE', 'NOT_LEADER'].includes(thrown.code);
-        if (!isPassing || terminal.nowMs() - answeredAtMs > MAX_SILENCE_MS) throw thrown;
+        const isTemporary =
+          thrown instanceof SkepError && ['UNAVAILABLE', 'NOT_LEADER'].includes(thrown.code);
+        if (!isTemporary || terminal.nowMs() - answeredAtMs > MAX_SILENCE_MS) throw thrown;
       }
     }
   } finally {
@@ -204,7 +204,7 @@ async function showRoot(context: Context): Promise<void> {
 }
 
 /** Standard output contains only the certificate. */
-async function showPresent(context: Context): Promise<void> {
+async function showCurrentRoot(context: Context): Promise<void> {
   await showRoot(context);
   const status = await context.control().getRootRotation({});
   if (!status.isRunning) return;
@@ -214,10 +214,10 @@ async function showPresent(context: Context): Promise<void> {
 
 async function ca(context: Context, flags: Flags): Promise<void> {
   if (booleanFlag(flags, 'rotate') !== true) {
-    const idle = ROTATION_FLAGS.find((key) => flags[key] !== undefined);
-    if (idle === undefined) return showPresent(context);
+    const unusedFlag = ROTATION_FLAGS.find((key) => flags[key] !== undefined);
+    if (unusedFlag === undefined) return showCurrentRoot(context);
     throw new UsageError(
-      `${flagName(idle)} can only be used with --rotate`,
+      `${flagName(unusedFlag)} can only be used with --rotate`,
       'add --rotate to replace the root CA',
     );
   }
@@ -250,7 +250,7 @@ const BACKUP_TIMEOUT_MS = 30 * 60_000;
 /** Well below the message limit, and large enough for full throughput. */
 const CHUNK_BYTES = 1024 * 1024;
 
-/** Yields the parts of a backup. Throws when the stream breaks. */
+/** Throws when the stream breaks. */
 async function* backupParts(
   context: Context,
   signal: AbortSignal,
@@ -273,12 +273,12 @@ async function saveTo(context: Context, path: string, flags: Flags, signal: Abor
   }
   const overwrite = booleanFlag(flags, 'force') === true;
   // Fails before the managers create a backup that cannot be saved.
-  if (!overwrite) await requireFree(path);
+  if (!overwrite) await requireNewFile(path);
   let size = 0;
   const parts = backupParts(context, signal, (bytes) => {
     size = bytes;
   });
-  await writeWhole(path, parts, { overwrite });
+  await writeFileAtomically(path, parts, { overwrite });
   terminal.writeOut(
     `Saved the state of the swarm to ${path} (${formatByteSize(size)}).\n` +
       'This file gives control over the swarm: store it as safely as a private key.\n',
@@ -291,7 +291,7 @@ async function save(context: Context, path: string, flags: Flags): Promise<void>
     throw new UsageError('refusing to write a backup to a terminal', 'specify a file or use a pipe');
   }
   const abort = new AbortController();
-  const ignoreInterrupts = terminal.onInterrupt(() => abort.abort());
+  const stopListening = terminal.onInterrupt(() => abort.abort());
   try {
     await saveTo(context, path, flags, abort.signal);
   } catch (thrown) {
@@ -299,11 +299,11 @@ async function save(context: Context, path: string, flags: Flags): Promise<void>
     terminal.writeError('Error: interrupted; the backup was not saved\n');
     context.exitWith(INTERRUPTED_EXIT_CODE);
   } finally {
-    ignoreInterrupts();
+    stopListening();
   }
 }
 
-/** Opens a backup. Throws before anything is sent when it is not readable. */
+/** Throws before anything is sent when the backup is not readable. */
 async function openBackup(context: Context, path: string): Promise<AsyncIterable<Uint8Array>> {
   const { terminal } = context;
   if (path === '-' && terminal.inputIsTerminal) {
@@ -344,19 +344,44 @@ async function restore(context: Context, path: string, flags: Flags): Promise<vo
 
 function addSnapshot(parent: SkepCommand, context: Context): void {
   const snapshot = parent.command('snapshot').description('Manage backups of the swarm state');
-  const saving = snapshot.command('save').description('Save the state of the swarm to a file');
-  saving
+  const saveCommand = snapshot.command('save').description('Save the state of the swarm to a file');
+  saveCommand
     .argument('<file|->', 'file, or - for standard output')
     .option('-f, --force', 'Overwrite an existing file')
     .action((path: string, flags: Flags) => save(context, path, flags));
 
-  const restoring = snapshot
+  const restoreCommand = snapshot
     .command('restore')
     .description('Restore a swarm from a backup, with this node as its only manager');
-  restoring
+  restoreCommand
     .argument('<file|->', 'file, or - for standard input')
     .option('--advertise-addr <address[:port]>', 'Advertised address')
     .option('--listen-addr <address[:port]>', 'Listen address (default 0.0.0.0:2377)')
     .option('--data-path-addr <address>', 'Address to use for data path traffic')
     .action((path: string, flags: Flags) => restore(context, path, flags));
+}
+
+/** Returns the progress of the nodes, and the reasons of those that delay it. */
+function rotationLines(status: RootRotationStatus): readonly string[] {
+  const { nodes, trusting, certified, awaited } = status;
+  const total = `of ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`;
+  return [
+    `trusting the new root: ${trusting} ${total}`,
+    `new certificates: ${certified} ${total}`,
+    ...awaited.flatMap(({ name, reason }) => (reason === '' ? [] : [`waiting for ${name}: ${reason}`])),
+  ];
+}
+
+/** Truncates the lines for redrawing: none may reach the last column. */
+function drawRotation(status: RootRotationStatus, columns: number): readonly string[] {
+  return rotationLines(status).map((line) => ellipsis(line, Math.max(1, columns - 1)));
+}
+
+/** Returns the new lines for a log. */
+function rotationChanges(
+  before: RootRotationStatus | undefined,
+  after: RootRotationStatus,
+): readonly string[] {
+  const known = new Set(before === undefined ? [] : rotationLines(before));
+  return rotationLines(after).filter((line) => !known.has(line));
 }

@@ -1,13 +1,12 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { decodeUserText } from '../../../lib/text/user-text.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { readUserText } from '../../user-file.ts';
 
 /** A key has about fifty characters. */
 const MAX_KEY_INPUT_BYTES = 4096;
 
-/** Returns the text that accompanies an unlock key. */
 export function unlockInstructions(unlockKey: string): string {
   return (
     'To unlock a swarm manager after it restarts, run the `skep swarm unlock` command and provide the ' +
@@ -20,16 +19,7 @@ export function unlockInstructions(unlockKey: string): string {
 export async function readKeyInput(context: Context, what: string): Promise<string> {
   const { terminal } = context;
   if (terminal.inputIsTerminal) return terminal.readSecret(`Enter ${what}: `);
-  const parts: Uint8Array[] = [];
-  let size = 0;
-  for await (const part of terminal.readInput()) {
-    parts.push(part);
-    size += part.length;
-    if (size > MAX_KEY_INPUT_BYTES) {
-      throw new SkepError('INVALID_ARGUMENT', `standard input is too long for the ${what}`);
-    }
-  }
-  return decodeUserText(Buffer.concat(parts), `the ${what} on standard input`);
+  return readUserText(terminal.readInput(), `the ${what} on standard input`, MAX_KEY_INPUT_BYTES);
 }
 
 async function unlock(context: Context): Promise<void> {
@@ -45,7 +35,7 @@ async function unlock(context: Context): Promise<void> {
   await context.local().swarmUnlock({ unlockKey }, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
 }
 
-/** Returns the unlock key of this swarm. Throws FAILED_PRECONDITION without one. */
+/** Throws FAILED_PRECONDITION when the swarm has no unlock key. */
 export async function fetchUnlockKey(context: Context): Promise<string> {
   const { unlockKey } = await context.control().getUnlockKey({});
   if (unlockKey !== '') return unlockKey;
@@ -80,10 +70,13 @@ async function unlockKey(context: Context, flags: Flags): Promise<void> {
 }
 
 export function addUnlock(parent: SkepCommand, context: Context): void {
-  const unlocking = parent.command('unlock').description('Unlock swarm');
-  unlocking.action(() => unlock(context));
-  const key = parent.command('unlock-key').description('Manage the unlock key');
-  key
+  parent
+    .command('unlock')
+    .description('Unlock swarm')
+    .action(() => unlock(context));
+  parent
+    .command('unlock-key')
+    .description('Manage the unlock key')
     .option('--rotate', 'Rotate unlock key')
     .option('-q, --quiet', 'Only display key')
     .action((flags: Flags) => unlockKey(context, flags));

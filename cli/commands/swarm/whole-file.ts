@@ -4,7 +4,6 @@ import { dirname } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
 import { syncFolder, writeFully } from '../../../platform/files.ts';
 
-/** Only the owner may read the file. */
 const FILE_MODE = 0o600;
 
 function alreadyExists(path: string): SkepError {
@@ -14,7 +13,7 @@ function alreadyExists(path: string): SkepError {
 }
 
 /** Throws ALREADY_EXISTS when the file exists. */
-export async function requireFree(path: string): Promise<void> {
+export async function requireNewFile(path: string): Promise<void> {
   const found = await lstat(path).then(
     () => true,
     () => false,
@@ -31,7 +30,7 @@ async function writeParts(file: FileHandle, parts: AsyncIterable<Uint8Array>): P
   await file.sync();
 }
 
-/** Renames a finished file. Creating a link fails atomically when the name was taken meanwhile. */
+/** Gives a complete file its final name. Without `overwrite`, this fails when another file has the name. */
 async function publish(temporary: string, path: string, overwrite: boolean): Promise<void> {
   if (overwrite) return rename(temporary, path);
   try {
@@ -39,9 +38,9 @@ async function publish(temporary: string, path: string, overwrite: boolean): Pro
   } catch (thrown) {
     const { code } = thrown as NodeJS.ErrnoException;
     if (code === 'EEXIST') throw alreadyExists(path);
-    // File systems without links, as on USB sticks, are checked again instead.
+    // Without hard links, as on USB sticks, the name is checked again instead.
     if (code !== 'EPERM' && code !== 'EOPNOTSUPP' && code !== 'ENOTSUP') throw thrown;
-    await requireFree(path);
+    await requireNewFile(path);
     return rename(temporary, path);
   }
   await rm(temporary);
@@ -52,7 +51,7 @@ async function publish(temporary: string, path: string, overwrite: boolean): Pro
  * existing file is unchanged and nothing else remains. Passes on errors of `parts`; disk errors are RESOURCE_EXHAUSTED
  * or FAILED_PRECONDITION, an existing file without `overwrite` is ALREADY_EXISTS.
  */
-export async function writeWhole(
+export async function writeFileAtomically(
   path: string,
   parts: AsyncIterable<Uint8Array>,
   options: { readonly overwrite: boolean },

@@ -1,10 +1,11 @@
-import { certificateFindings, type SiteFacts } from '../../../lib/host-check/certificate-findings.ts';
 import { checkHost, NO_SWARM, type SwarmFacts } from '../../../lib/host-check/check-host.ts';
-import { type Finding, fails, fine, worse } from '../../../lib/host-check/finding.ts';
+import { type Finding, type FindingState, fails, fine, worse } from '../../../lib/host-check/finding.ts';
+import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
+import { UnreachableDaemon } from '../../../proto/local-call.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
-import { type Context, isUnreachable } from '../../context.ts';
-import { formatFindings } from '../../format/findings.ts';
+import { type Context, requireOwnMachine } from '../../context.ts';
+import { type Column, formatList } from '../../format/list.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../../usage.ts';
 
 /** skepd's default. */
@@ -15,11 +16,11 @@ const PEERS_TIMEOUT_MS = 120_000;
 const MANAGERS_TIMEOUT_MS = 5_000;
 
 /** Returns the daemon's information; null when it does not answer. */
-async function askDaemon(context: Context): Promise<NodeInfo | null> {
+export async function askDaemon(context: Context): Promise<NodeInfo | null> {
   try {
     return await context.local().info({}, { timeoutMs: MANAGERS_TIMEOUT_MS });
   } catch (thrown) {
-    if (isUnreachable(thrown, context.host())) return null;
+    if (thrown instanceof UnreachableDaemon) return null;
     throw thrown;
   }
 }
@@ -97,6 +98,7 @@ interface CheckFlags {
 }
 
 async function check(context: Context, { format, dataRoot }: CheckFlags): Promise<void> {
+  requireOwnMachine(context, 'skep system check');
   const info = await askDaemon(context);
   const swarm = await readSwarm(context, info);
   const host = await readHostFacts(dataRoot ?? info?.dataRoot ?? DEFAULT_DATA_ROOT, swarm.ports);
@@ -123,4 +125,58 @@ export function addCheck(parent: SkepCommand, context: Context): void {
     'Format output as table, json, or with a Go template such as {{.Check}}',
   );
   command.action((flags: CheckFlags) => check(context, flags));
+}
+
+const COLUMNS: readonly Column<Finding>[] = [
+  { title: 'CHECK', field: 'Check', cell: ({ subject }) => subject },
+  { title: 'STATE', field: 'State', cell: ({ state }) => state },
+  { title: 'FOUND', field: 'Found', cell: ({ text }) => text },
+  { title: 'REMEDY', field: 'Remedy', cell: ({ remedy }) => remedy },
+];
+
+/** Words for the text output; `--format` uses the original states. */
+const WORDS: Readonly<Record<FindingState, string>> = { fine: 'ok', worse: 'warning', fails: 'error' };
+const STATE_WIDTH = 'warning  '.length;
+
+/** Formats findings line by line, with each remedy on its own line for copying, or with `--format`. */
+export function formatFindings(findings: readonly Finding[], format: string | undefined): string {
+  if (format !== undefined) return formatList(COLUMNS, findings, { format }, ({ subject }) => subject);
+  const width = Math.max(...findings.map(({ subject }) => subject.length));
+  const indent = ' '.repeat(STATE_WIDTH);
+  return findings
+    .map(({ subject, state, text, remedy }) => {
+      const line = `${WORDS[state].padEnd(STATE_WIDTH)}${subject.padEnd(width + 2)}${text}\n`;
+      return remedy === '' ? line : `${line}${indent}→ ${remedy}\n`;
+    })
+    .join('');
+}
+
+/** A certificate of a web site, as the managers describe it. */
+export interface SiteFacts {
+  readonly name: string;
+  readonly source: string;
+  readonly state: string;
+  readonly message: string;
+  readonly notBeforeMs: number;
+  readonly notAfterMs: number;
+}
+
+const WEEK_MS = 7 * 86_400_000;
+
+/** Checks whether browsers accept the web sites of the cluster, now and in the next days. */
+export function certificateFindings(sites: readonly SiteFacts[], nowMs: number): readonly Finding[] {
+  if (sites.length === 0) return [];
+  const findings = sites.flatMap(({ name, source, state, message, notBeforeMs, notAfterMs }) => {
+    const subject = `certificate ${name}`;
+    const remedy =
+      source === 'own'
+        ? `skep certificate add ${name} --cert FILE --key FILE`
+        : `skep certificate renew ${name}`;
+    if (state === 'expired') return [worse(subject, 'it has expired: browsers refuse the site', remedy)];
+    if (state === 'failed') return [worse(subject, message, remedy)];
+    const isLate = nowMs > Math.max(renewalMs({ notBeforeMs, notAfterMs }), notAfterMs - WEEK_MS);
+    if (state !== 'issued' || !isLate) return [];
+    return [worse(subject, `it expires at ${new Date(notAfterMs).toISOString()}`, remedy)];
+  });
+  return findings.length > 0 ? findings : [fine('certificates', 'all web sites have a valid one')];
 }

@@ -1,40 +1,35 @@
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { confirm } from '../confirm.ts';
-import { pruneContainers } from '../container/prune.ts';
-import { PRUNE_TIMEOUT_MS, prunedBuilds, prunedImages, pruneRequest } from '../image/prune.ts';
+import { confirmRemoval } from '../confirm.ts';
+import { pruneContainers } from '../container/lifecycle.ts';
+import { PRUNE_TIMEOUT_MS, prunedBuilds, prunedImages, pruneRequest } from '../image/remove.ts';
 import { pruneNetworks } from '../network/remove.ts';
 import { addListOption } from '../options.ts';
 import { type Pruned, printPruned } from '../pruned.ts';
-import { prunedVolumes } from '../volume/volume.ts';
+import { prunedVolumes, volumeLabelTests } from '../volume/volume.ts';
 
-interface Wish {
+interface PruneOptions {
   readonly all: boolean;
   readonly volumes: boolean;
   readonly filters: readonly string[];
 }
 
-function wishOf(flags: Flags, nowMs: number): Wish {
-  const wish = {
-    all: flags.all === true,
-    volumes: flags.volumes === true,
-    filters: listFlag(flags, 'filter'),
-  };
-  const bad = wish.filters.find((filter) => !/^(?:until|label!?)=./s.test(filter));
-  if (bad !== undefined) throw new UsageError(`invalid filter "${bad}"`, 'use until=, label= or label!=');
+function pruneOptions(flags: Flags, nowMs: number): PruneOptions {
+  const all = flags.all === true;
+  const volumes = flags.volumes === true;
+  const filters = listFlag(flags, 'filter');
+  const invalid = filters.find((filter) => !/^(?:until|label!?)=./s.test(filter));
+  if (invalid !== undefined)
+    throw new UsageError(`invalid filter "${invalid}"`, 'use until=, label= or label!=');
   // Validates all filters before anything is removed.
-  pruneRequest(wish.filters, wish.all, { images: true, buildCache: true }, nowMs);
-  const other = wish.volumes ? wish.filters.find((filter) => !filter.startsWith('label=')) : undefined;
-  if (other !== undefined)
-    throw new UsageError(
-      `conflicting options: the filter ${other} cannot be used with --volumes, which supports only label=`,
-    );
-  return wish;
+  pruneRequest(filters, all, { images: true, buildCache: true }, nowMs);
+  if (volumes) volumeLabelTests(filters);
+  return { all, volumes, filters };
 }
 
-/** Returns Docker's question. */
-function question({ all, volumes, filters }: Wish): string {
+/** Returns Docker's description of what is removed. */
+function warningOf({ all, volumes, filters }: PruneOptions): string {
   const kinds = [
     'all stopped containers',
     'all networks not used by at least one container',
@@ -43,20 +38,24 @@ function question({ all, volumes, filters }: Wish): string {
     all ? 'all build cache' : 'unused build cache',
   ];
   const list = (lines: readonly string[]) => lines.map((line) => `  - ${line}\n`).join('');
-  const chosen =
-    filters.length === 0 ? '' : `  Items to be pruned will be filtered with:\n${list(filters)}\n`;
-  return `WARNING! This will remove:\n${list(kinds)}\n${chosen}Are you sure you want to continue? [y/N] `;
+  const filtered =
+    filters.length === 0 ? '' : `\n  Items to be pruned will be filtered with:\n${list(filters)}`;
+  return `This will remove:\n${list(kinds)}${filtered}`;
 }
 
 /** Removes users before what they use. The build cache has no labels, so a filter by label skips it. */
-async function pruneAll(context: Context, { all, volumes, filters }: Wish): Promise<readonly Pruned[]> {
+async function pruneAll(
+  context: Context,
+  { all, volumes, filters }: PruneOptions,
+): Promise<readonly Pruned[]> {
   const settings = { timeoutMs: PRUNE_TIMEOUT_MS };
   const containers = await pruneContainers(context, filters);
   const networks = await pruneNetworks(context, filters);
-  const labels = filters.map((filter) => filter.replace(/^label=/, ''));
   const pruned = [containers, { heading: 'Deleted Networks', lines: networks, reclaimedBytes: 0 }];
-  if (volumes)
-    pruned.push(prunedVolumes(await context.local().pruneVolumes({ all: false, labels }, settings)));
+  if (volumes) {
+    const request = { all: false, labels: volumeLabelTests(filters) };
+    pruned.push(prunedVolumes(await context.local().pruneVolumes(request, settings)));
+  }
   const request = (what: { readonly images: boolean; readonly buildCache: boolean }) =>
     context.images().prune(pruneRequest(filters, all, what, context.terminal.nowMs()), settings);
   pruned.push(prunedImages(await request({ images: true, buildCache: false })));
@@ -73,8 +72,8 @@ export function addPrune(parent: SkepCommand, context: Context): void {
     .option('-f, --force', 'Do not prompt for confirmation');
   addListOption(command, '--filter <key=value>', 'Provide filter values: label=, label!= or until=');
   command.action(async (flags: Flags) => {
-    const wish = wishOf(flags, context.terminal.nowMs());
-    if (flags.force !== true && !(await confirm(context.terminal, question(wish)))) return;
-    printPruned(context, await pruneAll(context, wish));
+    const options = pruneOptions(flags, context.terminal.nowMs());
+    if (!(await confirmRemoval(context.terminal, flags, warningOf(options)))) return;
+    printPruned(context, await pruneAll(context, options));
   });
 }

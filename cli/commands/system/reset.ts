@@ -3,18 +3,17 @@ import { once } from 'node:events';
 import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { quorumOf } from '../../../lib/cluster/node-loss.ts';
+import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
-import { type Context, isUnreachable, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { type Context, requireOwnMachine, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { projectRoot } from '../../project.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { confirm } from '../confirm.ts';
-import { STOP_TIMEOUT_MS } from './stop.ts';
+import { askDaemon } from './check.ts';
 
-const INFO_TIMEOUT_MS = 5_000;
 /** After its containers have stopped, the daemon only closes connections. */
 const END_TIMEOUT_MS = 30_000;
 const END_POLL_MS = 100;
@@ -26,31 +25,21 @@ interface ResetFlags {
   readonly cgroupParent?: string;
 }
 
-/** The locations of a node's data. */
-interface Places {
+interface NodePaths {
   readonly dataRoot: string;
   readonly runRoot: string;
   readonly cgroupParent: string;
 }
 
-async function askDaemon(context: Context): Promise<NodeInfo | null> {
-  try {
-    return await context.local().info({}, { timeoutMs: INFO_TIMEOUT_MS });
-  } catch (thrown) {
-    if (isUnreachable(thrown, context.host())) return null;
-    throw thrown;
-  }
-}
-
 /** Returns the parent control group from the daemon's command line, the only place that has it. */
-async function groupOf(pid: number): Promise<string | undefined> {
-  const words = (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).split('\0');
-  const place = words.findIndex((word) => word === '--cgroup-parent' || word.startsWith('--cgroup-parent='));
-  return place < 0 ? undefined : (words[place]?.split('=')[1] ?? words[place + 1]);
+async function cgroupParentOf(pid: number): Promise<string | undefined> {
+  const argv = (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).split('\0');
+  const place = argv.findIndex((word) => word === '--cgroup-parent' || word.startsWith('--cgroup-parent='));
+  return place < 0 ? undefined : (argv[place]?.split('=')[1] ?? argv[place + 1]);
 }
 
-async function findPlaces(info: NodeInfo | null, flags: ResetFlags): Promise<Places> {
-  const runningGroup = info === null ? undefined : await groupOf(info.pid);
+async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<NodePaths> {
+  const runningGroup = info === null ? undefined : await cgroupParentOf(info.pid);
   return {
     dataRoot: info?.dataRoot ?? flags.dataRoot ?? '/var/lib/skep',
     runRoot: info?.runRoot ?? '/run/skep',
@@ -77,7 +66,7 @@ async function endDaemon(context: Context, { pid, swarmState }: NodeInfo): Promi
 }
 
 /** Removes Skep's kernel objects with the script that the packages also run. */
-async function clearKernel({ terminal }: Context, { cgroupParent, runRoot }: Places): Promise<void> {
+async function clearKernel({ terminal }: Context, { cgroupParent, runRoot }: NodePaths): Promise<void> {
   const script = join(projectRoot(), 'packaging', 'end-node.sh');
   const child = spawn('sh', [script, cgroupParent, runRoot], { stdio: ['ignore', 'pipe', 'inherit'] });
   const ended = once(child, 'close');
@@ -90,14 +79,13 @@ async function clearKernel({ terminal }: Context, { cgroupParent, runRoot }: Pla
     throw new SkepError(
       'FAILED_PRECONDITION',
       'processes of Skep are still running, so the data was not deleted',
-      {
-        help: 'stop them or restart the machine, then run this command again',
-      },
+      { help: 'stop them or restart the machine, then run this command again' },
     );
   }
 }
 
 async function reset(context: Context, flags: ResetFlags): Promise<void> {
+  requireOwnMachine(context, 'skep system reset');
   const { terminal } = context;
   if (process.getuid?.() !== 0) {
     throw new SkepError('PERMISSION_DENIED', 'only root can reset this machine', {
@@ -105,16 +93,16 @@ async function reset(context: Context, flags: ResetFlags): Promise<void> {
     });
   }
   const info = await askDaemon(context);
-  const places = await findPlaces(info, flags);
-  await (info === null ? requireUnused(places.dataRoot) : requireSameFiles(info));
+  const paths = await findPaths(info, flags);
+  await (info === null ? requireUnused(paths.dataRoot) : requireSameFiles(info));
   const removesVolumes = flags.volumes === true;
-  const volumes = await volumeNames(places.dataRoot);
-  const loss: ResetLoss = { info, dataRoot: places.dataRoot, volumes, removesVolumes };
+  const volumes = await volumeNames(paths.dataRoot);
+  const loss: ResetLoss = { info, dataRoot: paths.dataRoot, volumes, removesVolumes };
   if (flags.force === true) for (const line of swarmWarnings(loss)) terminal.writeError(`${line}\n`);
   else if (!(await confirm(terminal, resetQuestion(loss)))) return;
   if (info !== null) await endDaemon(context, info);
-  await clearKernel(context, places);
-  await removeData(places.dataRoot, removesVolumes, (path) => terminal.writeOut(`removed ${path}\n`));
+  await clearKernel(context, paths);
+  await removeData(paths.dataRoot, removesVolumes, (path) => terminal.writeOut(`removed ${path}\n`));
   terminal.writeOut('All data of Skep was removed. To start again: systemctl start skepd\n');
 }
 
@@ -133,7 +121,6 @@ export function addReset(parent: SkepCommand, context: Context): void {
   command.action((flags: ResetFlags) => reset(context, flags));
 }
 
-/** What would be lost on a node. */
 export interface ResetLoss {
   /** Null when the daemon does not answer. */
   readonly info: Pick<NodeInfo, 'swarmState' | 'role' | 'nodeId' | 'containersRunning' | 'quorum'> | null;
@@ -142,7 +129,7 @@ export interface ResetLoss {
   readonly removesVolumes: boolean;
 }
 
-function ofManager({ quorum }: NonNullable<ResetLoss['info']>): string {
+function managerWarning({ quorum }: NonNullable<ResetLoss['info']>): string {
   if (quorum === undefined) {
     return 'This node is a manager that is locked or stopped: the other managers count it until you remove it there.';
   }
@@ -153,21 +140,20 @@ function ofManager({ quorum }: NonNullable<ResetLoss['info']>): string {
     return 'This node is the only manager: the swarm is lost, with all services, secrets and configs. Save them first: skep swarm snapshot save FILE';
   }
   const spare = voters - 1 - quorumOf(voters);
-  const then =
+  const consequence =
     spare < 0
       ? 'without it, the others lose the quorum'
       : `without it, the others tolerate the loss of ${spare} more`;
-  return `This node is one of ${voters} managers: ${then}. Demote it first: skep node demote NODE`;
+  return `This node is one of ${voters} managers: ${consequence}. Demote it first: skep node demote NODE`;
 }
 
 /** Returns the consequences for the swarm; none outside of one. */
 export function swarmWarnings({ info }: Pick<ResetLoss, 'info'>): readonly string[] {
   if (info === null || info.swarmState === 'inactive') return [];
-  if (info.role === 'manager' || info.swarmState === 'locked') return [ofManager(info)];
+  if (info.role === 'manager' || info.swarmState === 'locked') return [managerWarning(info)];
   return ['This node leaves its swarm; the managers replace its tasks on other nodes.'];
 }
 
-/** Returns the question before the removal. */
 export function resetQuestion(loss: ResetLoss): string {
   const { info, dataRoot, volumes, removesVolumes } = loss;
   const running = info?.containersRunning ?? 0;
@@ -176,23 +162,20 @@ export function resetQuestion(loss: ResetLoss): string {
     ...swarmWarnings(loss),
     `This removes ${running === 0 ? 'all' : `all ${running} running`} containers of this node, with images, logs and networks.`,
     removesVolumes && volumes.length > 0
-      ? `It permanently deletes ${volumes.length} volumes with their content: ${fewOf(volumes)}.`
+      ? `It permanently deletes ${volumes.length} volumes with their content: ${shortList(volumes)}.`
       : kept,
   ];
-  return `${lines.filter(Boolean).join('\n')}\nGo on? [y/N] `;
+  return `${lines.filter(Boolean).join('\n')}\nDo you want to continue? [y/N] `;
 }
 
 const VOLUMES = 'volumes';
 /** Skep's files in the data directory; others are left alone. */
-const OWN: readonly string[] = [
-  ...['build', 'certificates', 'containers', 'containers.local', 'image', 'manager', 'networks', 'node.json'],
-  ...['skepd.lock', VOLUMES, 'worker'],
+const SKEP_FILES: readonly string[] = [
+  VOLUMES,
+  ...'build certificates containers containers.local image manager networks node.json skepd.lock worker'.split(
+    ' ',
+  ),
 ];
-
-/** Returns the names of Skep's files in the data directory. */
-async function ownData(dataRoot: string): Promise<readonly string[]> {
-  return (await readdir(dataRoot).catch((): string[] => [])).filter((name) => OWN.includes(name));
-}
 
 /** Returns the names of the volumes; without a daemon from their directories. */
 async function volumeNames(dataRoot: string): Promise<readonly string[]> {
@@ -209,14 +192,12 @@ async function requireNoMounts(folder: string): Promise<void> {
   throw new SkepError(
     'FAILED_PRECONDITION',
     `a file system is mounted at ${inside}, and its content would be deleted`,
-    {
-      help: `umount ${inside}, then run this command again`,
-    },
+    { help: `umount ${inside}, then run this command again` },
   );
 }
 
 /** Returns the PID of the current or last daemon of the data directory. */
-async function holderOf(dataRoot: string): Promise<string | undefined> {
+async function lockOwnerOf(dataRoot: string): Promise<string | undefined> {
   const text = await readFile(join(dataRoot, 'skepd.lock'), 'utf8').catch(() => '');
   return /"pid":(\d+)/.exec(text)?.[1];
 }
@@ -226,7 +207,7 @@ async function holderOf(dataRoot: string): Promise<string | undefined> {
  * container.
  */
 export async function requireSameFiles({ dataRoot, pid }: Pick<NodeInfo, 'dataRoot' | 'pid'>): Promise<void> {
-  if ((await holderOf(dataRoot)) === String(pid)) return;
+  if ((await lockOwnerOf(dataRoot)) === String(pid)) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
     `the running daemon does not use the data directory ${dataRoot}`,
@@ -238,25 +219,38 @@ export async function requireSameFiles({ dataRoot, pid }: Pick<NodeInfo, 'dataRo
 
 /** Throws FAILED_PRECONDITION while a daemon uses the data directory, even if it does not answer. */
 async function requireUnused(dataRoot: string): Promise<void> {
-  const pid = await holderOf(dataRoot);
-  const words = pid === undefined ? '' : await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
-  if (!words.includes('skepd')) return;
+  const pid = await lockOwnerOf(dataRoot);
+  const argv = pid === undefined ? '' : await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+  if (!argv.includes('skepd')) return;
   throw new SkepError('FAILED_PRECONDITION', `skepd (process ${pid}) uses ${dataRoot} and does not answer`, {
     help: 'stop it first: systemctl stop skepd',
   });
 }
 
-/** Deletes Skep's files in the data directory, volumes only with `removesVolumes`; `tell` gets each path. */
+/** Deletes Skep's files in the data directory, volumes only with `removesVolumes`; `onRemove` gets each path. */
 async function removeData(
   dataRoot: string,
   removesVolumes: boolean,
-  tell: (path: string) => void,
+  onRemove: (path: string) => void,
 ): Promise<void> {
-  const names = (await ownData(dataRoot)).filter((name) => removesVolumes || name !== VOLUMES);
-  const paths = names.map((name) => join(dataRoot, name));
+  const names = await readdir(dataRoot).catch((): string[] => []);
+  const removed = names.filter((name) => SKEP_FILES.includes(name) && (removesVolumes || name !== VOLUMES));
+  const paths = removed.map((name) => join(dataRoot, name));
   for (const path of paths) await requireNoMounts(path);
   for (const path of paths) {
     await rm(path, { recursive: true, force: true });
-    tell(path);
+    onRemove(path);
   }
+}
+
+/** Longer than usual grace periods: a shutdown has its own limit. */
+const STOP_TIMEOUT_MS = 60 * 60_000;
+
+export function addStop(parent: SkepCommand, context: Context): void {
+  parent
+    .command('stop')
+    .description('Stop all containers of this node in order, then the daemon, as during a shutdown')
+    .action(async () => {
+      await context.local().stopNode({}, { timeoutMs: STOP_TIMEOUT_MS });
+    });
 }

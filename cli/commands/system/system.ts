@@ -4,16 +4,16 @@ import { eventJson } from '../../../docker-api/swarm/event-json.ts';
 import { clusterJson, swarmInfoJson } from '../../../docker-api/swarm/swarm-json.ts';
 import { infoJson } from '../../../docker-api/system/info-json.ts';
 import { versionJson } from '../../../docker-api/system/version-json.ts';
-import { managerCountWarning } from '../../../lib/cluster/node-loss.ts';
+import { managerCountWarning } from '../../../lib/cluster/nodes.ts';
 import type { Event } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { EVENT_FILTERS, eventFilter } from '../../../lib/events/event-filter.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
-import { firewallFindings, neighbourFindings } from '../../../lib/host-check/firewall-check.ts';
+import { firewallFindings, otherProgramFindings } from '../../../lib/host-check/firewall-check.ts';
 import { DEFAULT_PORTS } from '../../../lib/network/ports.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { planUpgrade, type UpgradePlan } from '../../../lib/upgrade/upgrade-plan.ts';
-import { readFirewall, readNeighbours } from '../../../platform/host-facts/read-host-facts.ts';
+import { readFirewall, readOtherPrograms } from '../../../platform/host-facts/read-host-facts.ts';
 import { ownMachine } from '../../../platform/machine.ts';
 import { ownOperatingSystem } from '../../../platform/operating-system.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
@@ -21,19 +21,16 @@ import type { NodeInfo } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { formatDiskUsage } from '../../format/disk-usage.ts';
-import { formatFindings } from '../../format/findings.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
-import { type Column, formatList } from '../../format/list.ts';
-import { quorumLines, quorumTrouble } from '../../format/quorum.ts';
-import { type Filler, readFormat } from '../../format/template.ts';
+import { type Column, type Filler, formatList, readObjectFormat } from '../../format/list.ts';
+import { quorumLines, quorumProblem } from '../../format/quorum.ts';
 import { clientVersion } from '../../project.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption, parseSince } from '../options.ts';
-import { addCheck } from './check.ts';
+import { addCheck, formatFindings } from './check.ts';
 import { addPrune } from './prune.ts';
-import { addReset } from './reset.ts';
-import { addStop } from './stop.ts';
+import { addReset, addStop } from './reset.ts';
 
 /** Managers wait for a leader, but the user wants an answer before that. */
 const LEADERLESS_TIMEOUT_MS = 2_000;
@@ -42,7 +39,7 @@ async function version(context: Context, format: string | undefined): Promise<vo
   const client = { version: clientVersion(), node: process.version, platform: `${platform()}/${arch()}` };
   const { terminal } = context;
   const clientText = `Client:\n Version:\t${client.version}\n Node:\t\t${client.node}\n Platform:\t${client.platform}\n`;
-  const fill = format === undefined ? undefined : readFormat(format === 'json' ? '{{json .}}' : format);
+  const fill = format === undefined ? undefined : readObjectFormat(format);
   const write = (info: NodeInfo | undefined) => {
     if (fill !== undefined) terminal.writeOut(`${fill(versionView(client, info))}\n`);
     else
@@ -80,8 +77,8 @@ async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): 
     ];
   } catch (thrown) {
     // Without a leader, the lines about the quorum explain the problem better.
-    const isSilent = quorum === undefined || quorumTrouble(quorum) === undefined;
-    return [`  ClusterID: ${clusterId}`, ...(isSilent ? [`  Error: ${describeError(thrown)}`] : [])];
+    const showsError = quorum === undefined || quorumProblem(quorum) === undefined;
+    return [`  ClusterID: ${clusterId}`, ...(showsError ? [`  Error: ${describeError(thrown)}`] : [])];
   }
 }
 
@@ -106,7 +103,7 @@ async function swarmLines(context: Context, info: NodeInfo): Promise<readonly st
 async function info(context: Context, format: string | undefined): Promise<void> {
   const answer = await context.local().info({});
   if (format !== undefined) {
-    const fill = readFormat(format === 'json' ? '{{json .}}' : format);
+    const fill = readObjectFormat(format);
     context.terminal.writeOut(`${fill(await infoView(context, answer, LEADERLESS_TIMEOUT_MS))}\n`);
     return;
   }
@@ -129,25 +126,25 @@ async function info(context: Context, format: string | undefined): Promise<void>
 
 /** Returns warnings about other programs on this machine; `system check` tests more. */
 async function hostWarnings({ role }: NodeInfo): Promise<readonly string[]> {
-  const [firewall, neighbours] = await Promise.all([readFirewall(DEFAULT_PORTS), readNeighbours()]);
+  const [firewall, otherPrograms] = await Promise.all([readFirewall(DEFAULT_PORTS), readOtherPrograms()]);
   const isWorker = role === 'worker';
-  return [...firewallFindings(firewall, DEFAULT_PORTS, isWorker), ...neighbourFindings(neighbours)]
+  return [...firewallFindings(firewall, DEFAULT_PORTS, isWorker), ...otherProgramFindings(otherPrograms)]
     .filter(({ state }) => state !== 'fine')
     .map(({ subject, text, remedy }) => `${subject}: ${text} (${remedy})`);
 }
 
 function addInfo(parent: SkepCommand, context: Context): void {
-  const describing = parent.command('info').description('Display system-wide information');
-  describing.option('-f, --format <template>', 'json, or a template');
-  describing.action((flags: { format?: string }) => info(context, flags.format));
+  const command = parent.command('info').description('Display system-wide information');
+  command.option('-f, --format <template>', 'json, or a template');
+  command.action((flags: { format?: string }) => info(context, flags.format));
 }
 
 export function addSystem(program: SkepCommand, context: Context): void {
   addInfo(program, context);
   addEvents(program, context);
-  const versions = program.command('version').description('Show the Skep version information');
-  versions.option('-f, --format <template>', 'json, or a template');
-  versions.action((flags: { format?: string }) => version(context, flags.format));
+  const versionCommand = program.command('version').description('Show the Skep version information');
+  versionCommand.option('-f, --format <template>', 'json, or a template');
+  versionCommand.action((flags: { format?: string }) => version(context, flags.format));
   const system = program.command('system').description('Manage this node');
   addCheck(system, context);
   addDiskUsage(system, context);
@@ -188,7 +185,8 @@ function addDiskUsage(parent: SkepCommand, context: Context): void {
 
 async function swarmOf(context: Context, info: NodeInfo, timeoutMs: number): Promise<unknown> {
   if (info.swarmState !== 'active' || info.role !== 'manager') return swarmInfoJson(info, undefined);
-  const [control, settings] = [context.control(), { timeoutMs }];
+  const control = context.control();
+  const settings = { timeoutMs };
   try {
     const [cluster, { nodes }, { isRunning }] = await Promise.all([
       control.getCluster({}, settings),
@@ -267,18 +265,16 @@ function eventLine(event: Event, fill?: Filler): string {
 async function events(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
   const isWanted = eventTest(listFlag(flags, 'filter'));
-  const [since, until, format] = [
-    textFlag(flags, 'since'),
-    textFlag(flags, 'until'),
-    textFlag(flags, 'format'),
-  ];
-  const asked = {
+  const since = textFlag(flags, 'since');
+  const until = textFlag(flags, 'until');
+  const format = textFlag(flags, 'format');
+  const period = {
     ...(since === undefined ? {} : { sinceMs: parseSince(since, terminal.nowMs()) }),
     ...(until === undefined ? {} : { untilMs: parseSince(until, terminal.nowMs(), '--until') }),
   };
-  const fill = format === undefined ? undefined : readFormat(format === 'json' ? '{{json .}}' : format);
+  const fill = format === undefined ? undefined : readObjectFormat(format);
   await untilInterrupted(terminal, async (signal) => {
-    for await (const message of context.local().events(asked, { signal })) {
+    for await (const message of context.local().events(period, { signal })) {
       for (const event of message.events.filter(isWanted)) terminal.writeOut(`${eventLine(event, fill)}\n`);
     }
   });
@@ -347,7 +343,7 @@ async function upgrade(context: Context, { plan: wantsPlan, format }: UpgradeFla
       'show the order first: skep system upgrade --plan',
     );
   }
-  const fill = format === undefined ? undefined : readFormat(format === 'json' ? '{{json .}}' : format);
+  const fill = format === undefined ? undefined : readObjectFormat(format);
   const plan = await readPlan(context);
   context.terminal.writeOut(
     fill === undefined

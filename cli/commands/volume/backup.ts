@@ -1,50 +1,58 @@
+import { readFile } from 'node:fs/promises';
+import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { formatRetention, KEEP_ALL, parseRetention } from '../../../lib/backups/retention.ts';
 import type { BackupSpec } from '../../../lib/domain/objects.ts';
-import { SkepError, UsageError } from '../../../lib/errors.ts';
-import { formatByteSize } from '../../../lib/text/units.ts';
-import type { BackupState } from '../../../proto/backup-messages.ts';
+import { ensureError, SkepError } from '../../../lib/errors.ts';
+import { formatAgo, formatByteSize } from '../../../lib/text/units.ts';
+import type { BackupState, StoredBackup } from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
-import type { SkepCommand } from '../../usage.ts';
-import { awaitDone, type Standing } from '../await-done.ts';
+import { agoColumn, type Column, formatList } from '../../format/list.ts';
+import { type SkepCommand, UsageError } from '../../usage.ts';
+import { awaitDone, type OperationState } from '../await-done.ts';
+import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
-import { addBackupList } from './backup-list.ts';
-import { addCredentialOptions, readCredentials } from './credentials.ts';
-import { addStoredBackups } from './stored-backups.ts';
-import { addDuringOptions, copiedLine, duringFlag } from './volume-progress.ts';
+import { addDuringOptions, copiedLine, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
-/** Returns the wanted backup. Without a flag, the settings of an earlier backup to this storage stay. */
-function wantedSpec(volume: string, flags: Flags, known: readonly BackupState[]): BackupSpec {
+/** Without a flag, the settings of an earlier backup to the same storage are kept. */
+function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[]): BackupSpec {
   const own = known.filter(({ spec }) => spec.volume === volume);
   const to = textFlag(flags, 'to');
   const address = to === undefined ? undefined : formatDestination(parseDestination(to));
   if (address === undefined && own.length !== 1) {
     const places = own.map(({ spec }) => spec.to).join(', ');
-    const why = own.length === 0 ? 'where to?' : `volume ${volume} has backups in ${places}`;
-    throw new UsageError(why, 'choose with --to /folder, sftp:user@host:/folder or s3:https://host/bucket');
+    const reason =
+      own.length === 0
+        ? 'the storage for the backup is missing'
+        : `volume ${volume} has backups in ${places}`;
+    throw new UsageError(
+      reason,
+      'specify it with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',
+    );
   }
   const before = own.find(({ spec }) => address === undefined || spec.to === address)?.spec;
   const schedule = textFlag(flags, 'schedule');
   const keep = textFlag(flags, 'keep');
   const isNewSchedule = schedule !== undefined || before === undefined;
   const ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  let retention = before?.keep ?? KEEP_ALL;
+  if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
   return {
     volume,
     to: address ?? before?.to ?? '',
     schedule: schedule === 'none' ? '' : (schedule ?? before?.schedule ?? ''),
-    timeZone: textFlag(flags, 'timezone') ?? (isNewSchedule ? ownZone : before.timeZone),
-    keep: keep === undefined ? (before?.keep ?? KEEP_ALL) : keep === 'all' ? KEEP_ALL : parseRetention(keep),
+    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? ownZone : before.timeZone),
+    keep: retention,
     before: textFlag(flags, 'before') ?? before?.before ?? '',
     during: flags.live === true ? 'run' : (duringFlag(flags) ?? before?.during ?? 'run'),
     secret: textFlag(flags, 'secret') ?? before?.secret ?? '',
   };
 }
 
-/** Waits for the run of a backup, and returns the backup after it. */
 async function awaitRun(context: Context, { id, run }: BackupState): Promise<BackupState | undefined> {
   let state: BackupState | undefined;
-  const look = async (): Promise<Standing> => {
+  const check = async (): Promise<OperationState> => {
     const { backups } = await context.control().listBackups({});
     state = backups.find((one) => one.id === id);
     if (state === undefined) throw new SkepError('NOT_FOUND', 'the backup was removed while it ran');
@@ -52,7 +60,7 @@ async function awaitRun(context: Context, { id, run }: BackupState): Promise<Bac
     const isDone = state.run?.id !== run?.id;
     return { line: isDone ? 'done' : copiedLine(doing, copiedBytes, totalBytes), isDone };
   };
-  await awaitDone(context, { name: 'backup', look, isQuiet: !context.terminal.outputIsTerminal });
+  await awaitDone(context, { name: 'backup', check, isQuiet: !context.terminal.outputIsTerminal });
   return state?.run?.id === run?.id ? undefined : state;
 }
 
@@ -60,19 +68,19 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const { terminal } = context;
   const environment = await readCredentials(flags);
   const { backups } = await context.control().listBackups({});
-  const spec = wantedSpec(volume, flags, backups);
-  const begun = await context.control().backUpVolume({ spec, environment, now: true });
-  if (begun.newKey !== undefined) tellNewKey(context, begun.newKey);
+  const spec = backupSpecOf(volume, flags, backups);
+  const started = await context.control().backUpVolume({ spec, environment, now: true });
+  if (started.newKey !== undefined) printNewKey(context, started.newKey);
   if (flags.detach === true) {
     terminal.writeOut(`${volume}\n`);
     return;
   }
-  const state = await awaitRun(context, begun);
+  const state = await awaitRun(context, started);
   const last = state?.last;
   if (state === undefined || last === undefined) return;
   if (last.problem !== undefined) {
-    // The first attempt shows whether the settings are right, and wrong ones are not kept.
-    if (begun.last === undefined) await context.control().removeBackup({ volume, to: spec.to });
+    // If the first backup fails, its settings are probably wrong, and are removed.
+    if (started.last === undefined) await context.control().removeBackup({ volume, to: spec.to });
     throw new SkepError('FAILED_PRECONDITION', `volume ${volume} was not backed up: ${last.problem}`);
   }
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);
@@ -82,7 +90,7 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   if (state.nextAtMs === undefined) return;
   const next = new Date(state.nextAtMs).toISOString();
   terminal.writeError(
-    `The next backup begins at ${next}.${kept === '' ? ' All are kept: see --keep.' : ''}\n`,
+    `The next backup starts at ${next}.${kept === '' ? ' All backups are kept; --keep limits their number.' : ''}\n`,
   );
 }
 
@@ -91,11 +99,17 @@ export function addBackup(parent: SkepCommand, context: Context): void {
   backup
     .argument('<volume>')
     .option('--to <storage>', '/folder, sftp:user@host:/folder or s3:https://host/bucket')
-    .option('--schedule <cron>', 'Repeat the backup: "0 3 * * *" is every night at three; none ends that')
-    .option('--timezone <zone>', 'Time zone of the schedule (default: the one of this terminal)')
-    .option('--keep <numbers>', 'How many backups stay: 7, or 7,daily=14,weekly=8,monthly=12; all')
-    .option('--before <command>', 'Run this in a container that uses the volume first: "pg_dump …"')
-    .option('--live', 'Copy while the containers run, as without --pause and --stop');
+    .option(
+      '--schedule <cron>',
+      'Repeat the backup: "0 3 * * *" is every night at three (none = no schedule)',
+    )
+    .option('--time-zone <zone>', 'Time zone of the schedule (default: the one of this terminal)')
+    .option(
+      '--keep <numbers>',
+      'Number of backups to keep: 7, or 7,daily=14,weekly=8,monthly=12 (default all)',
+    )
+    .option('--before <command>', 'Command to run first in a container that uses the volume: "pg_dump …"')
+    .option('--live', 'Copy while the containers run; ends an earlier --pause or --stop');
   addDuringOptions(backup);
   addCredentialOptions(backup);
   backup.option('-d, --detach', 'Exit immediately instead of waiting for the result');
@@ -105,22 +119,22 @@ export function addBackup(parent: SkepCommand, context: Context): void {
   addBackupKey(backup, context);
 }
 
-function tellNewKey({ terminal }: Context, key: string): void {
+function printNewKey({ terminal }: Context, key: string): void {
   terminal.writeError(
     'This key encrypts all backups of this cluster. Keep a copy elsewhere, for example in a password manager: ' +
       `when the cluster is lost, nobody can read the backups without it.\n\n    ${key}\n\n`,
   );
 }
 
-/** Adds `key`. The key is read from standard input, because other users can see the arguments of a program. */
+/** The key is read from standard input, because other users can see the arguments of a program. */
 function addBackupKey(parent: SkepCommand, context: Context): void {
-  const showing = parent.command('key').description('Show the key that encrypts the backups');
-  showing.option('--set', 'Read the key of another cluster from standard input, to restore its backups');
-  showing.action(async (flags) => {
+  const keyCommand = parent.command('key').description('Show the key that encrypts the backups');
+  keyCommand.option('--set', 'Read the key of another cluster from standard input, to restore its backups');
+  keyCommand.action(async (flags) => {
     if (flags.set === true) {
-      const given = (await readKeyInput(context, 'key for backups')).trim();
-      if (given === '') throw new SkepError('INVALID_ARGUMENT', 'the key for backups is empty');
-      await context.control().backupKey({ key: given });
+      const backupKey = (await readKeyInput(context, 'key for backups')).trim();
+      if (backupKey === '') throw new SkepError('INVALID_ARGUMENT', 'the key for backups is empty');
+      await context.control().backupKey({ key: backupKey });
       return;
     }
     const { key } = await context.control().backupKey({ key: '' });
@@ -130,5 +144,163 @@ function addBackupKey(parent: SkepCommand, context: Context): void {
       });
     }
     context.terminal.writeOut(`${key}\n`);
+  });
+}
+
+const FROM = ['--from <storage>', 'Storage of the backup, if the volume uses several'] as const;
+
+async function restore(
+  context: Context,
+  place: { readonly volume: string; readonly id: string; readonly verify: boolean },
+  flags: Flags,
+): Promise<void> {
+  const { volume, id, verify } = place;
+  const request = {
+    id,
+    verify,
+    stop: flags.stop === true,
+    backup: { volume, to: textFlag(flags, 'from') ?? '' },
+    into: textFlag(flags, 'to') ?? '',
+    node: textFlag(flags, 'node') ?? '',
+    secret: textFlag(flags, 'secret') ?? '',
+    environment: await readCredentials(flags),
+  };
+  const result = await untilDone(context, context.control().restoreBackup(request));
+  if (result === undefined) return;
+  if (!verify) return printRestored(context, result);
+  const { backupId, fileCount } = result;
+  const where = request.into === '' ? '' : `, in volume ${result.volume}`;
+  context.terminal.writeOut(`${backupId.slice(0, 8)}: ${fileCount} files restored and compared${where}\n`);
+}
+
+/** Adds `restore`, `verify` and `rm`. */
+function addStoredBackups(parent: SkepCommand, context: Context): void {
+  const restoreCommand = parent.command('restore').description('Restore a volume from a backup');
+  restoreCommand
+    .argument('<volume>')
+    .argument('[backup]', 'ID of the backup (default: the newest)')
+    .option('--to <name>', 'Restore into a new volume instead')
+    .option('--stop', 'Stop the services that use the volume during the restore')
+    .option(...FROM)
+    .option('--node <node>', 'Node that reads the storage and gets the volume');
+  addCredentialOptions(restoreCommand);
+  restoreCommand.action((volume: string, id: string | undefined, flags: Flags) =>
+    restore(context, { volume, id: id ?? '', verify: false }, flags),
+  );
+
+  const verifyCommand = parent
+    .command('verify')
+    .description('Restore a backup to a temporary volume, and compare all files');
+  verifyCommand
+    .argument('<volume>')
+    .argument('[backup]', 'ID of the backup (default: the newest)')
+    .option('--to <name>', 'Keep the restored files as a new volume')
+    .option(...FROM)
+    .option('--node <node>', 'Node that reads the storage');
+  addCredentialOptions(verifyCommand);
+  verifyCommand.action((volume: string, id: string | undefined, flags: Flags) =>
+    restore(context, { volume, id: id ?? '', verify: true }, flags),
+  );
+
+  const removeCommand = parent
+    .command('rm')
+    .alias('remove')
+    .description('Remove backups, or stop backing up a volume');
+  removeCommand
+    .argument('<volume>')
+    .argument('[backup...]', 'IDs of backups; without IDs, only the schedule is removed')
+    .option(...FROM);
+  removeCommand.action(async (volume: string, ids: readonly string[], flags: Flags) => {
+    const backup = { volume, to: textFlag(flags, 'from') ?? '' };
+    if (ids.length > 0) {
+      await untilDone(context, context.control().removeStoredBackups({ backup, ids }));
+      context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
+      return;
+    }
+    const { spec } = await context.control().removeBackup(backup);
+    context.terminal.writeOut(`${volume}\n`);
+    context.terminal.writeError(`The existing backups remain in ${spec.to}.\n`);
+  });
+}
+
+async function readCredentials(flags: Flags): Promise<Readonly<Record<string, string>>> {
+  const path = textFlag(flags, 'credentials');
+  if (path === undefined) return {};
+  const text = await readFile(path, 'utf8').catch((cause: unknown) => {
+    throw new UsageError(`cannot read the credentials: ${ensureError(cause).message}`);
+  });
+  return parseCredentials(text);
+}
+
+function addCredentialOptions(command: SkepCommand): void {
+  command
+    .option(
+      '--credentials <file>',
+      'File with AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=…, or an SSH key',
+    )
+    .option('--secret <name>', 'Secret with these credentials, instead of a file');
+}
+
+function statusOf(
+  { run, last, lastGood, doing = 'starting', copiedBytes = 0, totalBytes = 0 }: BackupState,
+  nowMs: number,
+): string {
+  if (run !== undefined) return copiedLine(doing, copiedBytes, totalBytes);
+  if (last === undefined) return 'none yet';
+  const ago = formatAgo(last.endedAtMs, nowMs);
+  if (last.problem === undefined) return last.warning === undefined ? ago : `${ago}: ${last.warning}`;
+  const good =
+    lastGood === undefined ? 'none succeeded' : `the last good one ${formatAgo(lastGood.endedAtMs, nowMs)}`;
+  return `failed ${ago} (${good}): ${last.problem}`;
+}
+
+function columns(nowMs: number): readonly Column<BackupState>[] {
+  return [
+    { title: 'VOLUME', field: 'Volume', cell: ({ spec }) => spec.volume },
+    { title: 'STORAGE', field: 'Storage', cell: ({ spec }) => spec.to },
+    {
+      title: 'SCHEDULE',
+      field: 'Schedule',
+      cell: ({ spec }) => (spec.schedule === '' ? '' : `${spec.schedule} ${spec.timeZone}`),
+    },
+    { title: 'KEEP', field: 'Keep', cell: ({ spec }) => formatRetention(spec.keep) || 'all' },
+    { title: 'LAST BACKUP', field: 'Last', cell: (backup) => statusOf(backup, nowMs) },
+  ];
+}
+
+function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
+  return [
+    { title: 'BACKUP', field: 'ID', cell: ({ id }) => id.slice(0, 8), value: ({ id }) => id },
+    agoColumn('CREATED', 'CreatedSince', nowMs, ({ createdAtMs }) => createdAtMs),
+    {
+      title: 'CREATED AT',
+      field: 'CreatedAt',
+      cell: ({ createdAtMs }) => new Date(createdAtMs).toISOString(),
+    },
+    { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
+  ];
+}
+
+/** Adds `ls`: where volumes are backed up, or the backups of one. */
+function addBackupList(parent: SkepCommand, context: Context): void {
+  const listCommand = addListOptions(
+    parent.command('ls').alias('list').description('List the backed up volumes, or the backups of one'),
+  );
+  listCommand
+    .argument('[volume]')
+    .option('--from <storage>', 'Storage of the backup, if the volume uses several');
+  listCommand.action(async (volume: string | undefined, options: ListOptions & Flags) => {
+    const { terminal } = context;
+    const nowMs = terminal.nowMs();
+    if (volume === undefined) {
+      const { backups } = await context.control().listBackups({});
+      const rows = [...backups].sort((left, right) => (left.spec.volume < right.spec.volume ? -1 : 1));
+      terminal.writeOut(formatList(columns(nowMs), rows, options, ({ spec }) => spec.volume));
+      return;
+    }
+    const place = { volume, to: textFlag(options, 'from') ?? '' };
+    for await (const { backups } of context.control().listStoredBackups(place)) {
+      terminal.writeOut(formatList(storedColumns(nowMs), backups, options, ({ id }) => id));
+    }
   });
 }

@@ -4,10 +4,10 @@ import type { ClusterVolume } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { awaitDone, type Standing } from '../await-done.ts';
+import { awaitDone, type OperationState } from '../await-done.ts';
 
 /** Returns the progress of a move: `copying data, 45% of 1.2GB`. */
-export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: ClusterVolume): Standing {
+export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: ClusterVolume): OperationState {
   if (volume?.move === undefined) {
     const problem = volume?.lastMove?.problem;
     return { line: problem === undefined ? `${name} has moved` : `${name}: ${problem}`, isDone: true };
@@ -29,18 +29,18 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
   return row;
 }
 
-/** Moves a volume with its tasks, and waits for the result. Throws when the volume stays where it was. */
+/** Moves a volume with its tasks, and waits for the result. Throws if the volume was not moved. */
 async function moveVolume(context: Context, name: string, toNode: string, flags: Flags): Promise<void> {
   const control = context.control();
   await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
   context.terminal.writeOut(`${name}\n`);
   if (flags.detach === true) return;
   let row: ClusterVolume | undefined;
-  const look = async (): Promise<Standing> => {
+  const check = async (): Promise<OperationState> => {
     row = await findVolume(control, name);
     return movingLine(row);
   };
-  await awaitDone(context, { name: 'move', look });
+  await awaitDone(context, { name: 'move', check });
   const problem = row?.volume?.move === undefined ? row?.volume?.lastMove?.problem : undefined;
   if (problem === undefined) return;
   throw new SkepError('FAILED_PRECONDITION', `volume ${name} was not moved: ${problem}`, {
@@ -58,7 +58,7 @@ async function moveService(context: Context, reference: string, toNode: string, 
   const own = volumes.find(({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node');
   if (own === undefined) {
     throw new SkepError('FAILED_PRECONDITION', `service "${spec.name}" has no volume to move`, {
-      help: `its tasks go where its constraints allow: skep service update --constraint-add node.hostname==${toNode}`,
+      help: `to choose the node of its tasks, use a constraint: skep service update --constraint-add node.hostname==${toNode}`,
     });
   }
   // Volumes that a task mounts together move together.

@@ -40,12 +40,12 @@ export async function untilDone(
   return undefined;
 }
 
-/** Tells which volume has the content, and where the former content is. */
-export function tellRestored({ terminal }: Context, result: VolumeProgress | undefined): void {
+/** Prints the restored volume, and the volume with its previous content. */
+export function printRestored({ terminal }: Context, result: VolumeProgress | undefined): void {
   if (result === undefined) return;
   terminal.writeOut(`${result.volume}\n`);
   if (result.former === '') return;
   terminal.writeError(
-    `The former content is in volume ${result.former}: skep volume rm ${result.former} removes it.\n`,
+    `The previous content is in volume ${result.former}; to remove it: skep volume rm ${result.former}\n`,
   );
 }

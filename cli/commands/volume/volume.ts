@@ -1,24 +1,31 @@
-import { volumeJson } from '../../../docker-api/volumes/volume-json.ts';
+import { volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { withoutTaskId } from '../../../lib/identifiers.ts';
+import { matchesLabel, negatedLabelTest } from '../../../lib/text/labels.ts';
+import { parseTruth } from '../../../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../../../lib/validation/volume-driver.ts';
+import type { VolumeSnapshot } from '../../../proto/backup-messages.ts';
 import type { ClusterVolume, PruneVolumesResponse, VolumeMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../flag-values.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
-import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import {
-  RAW_VOLUME,
-  volumeColumns,
-  volumeFields,
-  volumeFilters,
-  volumeRowColumns,
-  volumeRows,
-} from '../../format/volume-list.ts';
+  agoColumn,
+  type Column,
+  type FilterTests,
+  filterRows,
+  formatInspection,
+  formatList,
+  isTable,
+  labelsColumn,
+  type RawLines,
+} from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
-import { confirm } from '../confirm.ts';
-import { forEachReference } from '../each.ts';
+import { confirmRemoval } from '../confirm.ts';
+import { actOnEach, forEachReference } from '../each.ts';
 import {
   addInspectOptions,
+  addListCommand,
   addListOption,
   addListOptions,
   type InspectOptions,
@@ -27,7 +34,7 @@ import {
 import { type Pruned, printPruned } from '../pruned.ts';
 import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
-import { addSnapshots } from './snapshot.ts';
+import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 /** The daemon measures and removes all data before it answers. */
 export const REMOVE_TIMEOUT_MS = 30 * 60_000;
@@ -44,7 +51,7 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   }
   if (name === '') throw new UsageError('the volume needs a name', 'services mount it by its name');
   if (listFlag(flags, 'opt').length > 0) {
-    throw new UsageError('--opt cannot be combined with --node or --scope', 'mounted storage has no node');
+    throw new UsageError('--opt cannot be combined with --node or --scope', 'all nodes can mount storage');
   }
   if ((textFlag(flags, 'driver') ?? LOCAL_DRIVER) !== LOCAL_DRIVER) {
     const help = 'create the volume on its node, without these flags';
@@ -70,18 +77,16 @@ async function create(context: Context, name: string, flags: Flags): Promise<voi
 
 interface ClusterVolumes {
   readonly all: readonly ClusterVolume[];
-  /** The name of this node. */
   readonly hostname: string;
 }
 
-/** Returns the volumes of all nodes; undefined unless this node is a manager. */
 async function clusterVolumes(context: Context): Promise<ClusterVolumes | undefined> {
   const { swarmState, role, hostname } = await context.local().info({});
   if (swarmState !== 'active' || role !== 'manager') return undefined;
   try {
     return { all: (await context.control().listClusterVolumes({})).volumes, hostname };
   } catch (thrown) {
-    // A leader of an earlier version, or none.
+    // There is no leader, or it has an earlier version of Skep.
     if (!(thrown instanceof SkepError)) throw thrown;
     context.terminal.writeError(`Only the volumes of this node are listed: ${thrown.message}\n`);
     return undefined;
@@ -90,9 +95,9 @@ async function clusterVolumes(context: Context): Promise<ClusterVolumes | undefi
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { volumes } = await context.local().listVolumes({});
-  // Scripts pass names and templates on to commands for this node.
-  const isForPeople = isTable(options) && options.quiet !== true && (options.filter ?? []).length === 0;
-  const cluster = isForPeople ? await clusterVolumes(context) : undefined;
+  // Scripts pass names from -q, --filter and --format to commands for this node, so these list only its volumes.
+  const isPlainTable = isTable(options) && options.quiet !== true && (options.filter ?? []).length === 0;
+  const cluster = isPlainTable ? await clusterVolumes(context) : undefined;
   if (cluster !== undefined) {
     const rows = volumeRows(volumes, cluster.all, cluster.hostname);
     context.terminal.writeOut(formatList(volumeRowColumns, rows, options, ({ name }) => name, RAW_VOLUME));
@@ -120,71 +125,67 @@ async function removeVolume(
   } else await context.local().removeVolume(request, wait);
 }
 
-async function remove(context: Context, names: readonly string[], flags: Flags): Promise<void> {
-  await forEachReference(context, names, async (reference) => {
-    const request = { reference, force: flags.force === true };
-    await removeVolume(context, request);
-    context.terminal.writeOut(`${reference}\n`);
-  });
-}
-
 export function prunedVolumes({ deleted, reclaimedBytes }: PruneVolumesResponse): Pruned {
   return { heading: 'Deleted Volumes', lines: deleted, reclaimedBytes };
 }
 
+/** Returns the tests for `label=` and `label!=`. Throws UsageError for other filters. */
+export function volumeLabelTests(filters: readonly string[]): readonly string[] {
+  return filters.map((filter) => {
+    const [, not, label = ''] = /^label(!?)=(.+)$/s.exec(filter) ?? [];
+    if (label === '') throw new UsageError(`invalid filter "${filter}" for volumes`, 'use label= or label!=');
+    return not === '' ? label : negatedLabelTest(label);
+  });
+}
+
 async function prune(context: Context, flags: Flags): Promise<void> {
   const all = flags.all === true;
-  const labels = listFlag(flags, 'filter').map((filter) => {
-    if (filter.startsWith('label=')) return filter.slice('label='.length);
-    throw new UsageError(`invalid filter "${filter}"`, 'use label=');
-  });
+  const labels = volumeLabelTests(listFlag(flags, 'filter'));
   const kind = all ? 'all' : 'anonymous';
-  const warning = `WARNING! This will remove ${kind} local volumes not used by at least one container.\n`;
-  const question = `${warning}Are you sure you want to continue? [y/N] `;
-  if (flags.force !== true && !(await confirm(context.terminal, question))) return;
+  const warning = `This will remove ${kind} local volumes not used by at least one container.`;
+  if (!(await confirmRemoval(context.terminal, flags, warning))) return;
   const request = { all, labels };
   const answer = await context.local().pruneVolumes(request, { timeoutMs: REMOVE_TIMEOUT_MS });
   printPruned(context, [prunedVolumes(answer)]);
 }
 
 function addCreate(volume: SkepCommand, context: Context): void {
-  const creating = volume.command('create').description('Create a volume');
-  creating
+  const createCommand = volume.command('create').description('Create a volume');
+  createCommand
     .argument('[volume]')
     .option('-d, --driver <driver>', 'Volume driver: local, or an executable of the node');
-  addListOption(creating, '--label <key=value>', 'Add a label');
+  addListOption(createCommand, '--label <key=value>', 'Add a label');
   addListOption(
-    creating,
+    createCommand,
     '-o, --opt <key=value>',
     'Mount storage: type=nfs, device=:/export, o=addr=192.168.1.10',
   );
-  creating
+  createCommand
     .option('--node <node>', 'Create the volume on this node, where tasks that mount it will run')
-    .option('--scope <scope>', 'each-node: every node has a volume of its own under this name');
-  creating.action((name: string | undefined, flags: Flags) => create(context, name ?? '', flags));
+    .option('--scope <scope>', 'each-node: every node has a separate volume with this name');
+  createCommand.action((name: string | undefined, flags: Flags) => create(context, name ?? '', flags));
 }
 
 function addPrune(volume: SkepCommand, context: Context): void {
-  const pruning = volume.command('prune').description('Remove unused local volumes');
-  pruning
+  const pruneCommand = volume.command('prune').description('Remove unused local volumes');
+  pruneCommand
     .option('-a, --all', 'Remove all unused volumes, not just anonymous ones')
     .option('-f, --force', 'Do not prompt for confirmation');
-  addListOption(pruning, '--filter <label=key[=value]>', 'Provide filter values: label= or label!=');
-  pruning.action((flags: Flags) => prune(context, flags));
+  addListOption(pruneCommand, '--filter <label=key[=value]>', 'Provide filter values: label= or label!=');
+  pruneCommand.action((flags: Flags) => prune(context, flags));
 }
 
 export function addVolume(program: SkepCommand, context: Context): void {
   const volume = program.command('volume').description('Manage volumes');
   addCreate(volume, context);
 
-  const listing = addListOptions(volume.command('ls').alias('list').description('List volumes'));
-  listing.action((options: ListOptions) => list(context, options));
+  addListCommand(volume, 'List volumes', (options) => list(context, options));
 
-  const inspecting = addInspectOptions(
+  const inspectCommand = addInspectOptions(
     volume.command('inspect').description('Display detailed information on volumes'),
   );
-  inspecting.argument('<volume...>');
-  inspecting.action(async (references: string[], options: InspectOptions) => {
+  inspectCommand.argument('<volume...>');
+  inspectCommand.action(async (references: string[], options: InspectOptions) => {
     const volumes = await forEachReference(context, references, (reference) =>
       context.local().inspectVolume({ reference }),
     );
@@ -192,11 +193,139 @@ export function addVolume(program: SkepCommand, context: Context): void {
     context.terminal.writeOut(formatInspection(volumes, options.format, view));
   });
 
-  const removing = volume.command('rm').alias('remove').description('Remove volumes');
-  removing.argument('<volume...>').option('-f, --force', 'Ignore volumes that do not exist');
-  removing.action((names: string[], flags: Flags) => remove(context, names, flags));
+  const removeCommand = volume.command('rm').alias('remove').description('Remove volumes');
+  removeCommand.argument('<volume...>').option('-f, --force', 'Ignore volumes that do not exist');
+  actOnEach(removeCommand, context, (reference, flags) =>
+    removeVolume(context, { reference, force: flags.force === true }),
+  );
   addMoveVolume(volume, context);
   addSnapshots(volume, context);
   addBackup(volume, context);
   addPrune(volume, context);
 }
+
+function columns(nowMs: number): readonly Column<VolumeSnapshot>[] {
+  return [
+    { title: 'SNAPSHOT', field: 'Name', cell: ({ name }) => name },
+    agoColumn('CREATED', 'CreatedSince', nowMs, ({ createdAtMs }) => createdAtMs),
+    { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
+  ];
+}
+
+/** Adds `snapshot`, `snapshots` and `restore`. */
+function addSnapshots(parent: SkepCommand, context: Context): void {
+  const { terminal } = context;
+  const snapshotCommand = parent
+    .command('snapshot')
+    .description('Copy a volume to another one on the same node');
+  snapshotCommand
+    .argument('<volume>')
+    .option('--name <name>', 'Suffix of the name of the copy (default: the time)');
+  addDuringOptions(snapshotCommand);
+  snapshotCommand.action(async (volume: string, flags) => {
+    const request = {
+      volume,
+      name: textFlag(flags, 'name') ?? '',
+      during: duringFlag(flags) ?? 'run',
+    } as const;
+    const result = await untilDone(context, context.control().snapshotVolume(request));
+    if (result !== undefined) terminal.writeOut(`${result.volume}\n`);
+  });
+
+  const listCommand = addListOptions(
+    parent.command('snapshots').description('List the snapshots of a volume'),
+  ).argument('<volume>');
+  listCommand.action(async (reference: string, options: ListOptions) => {
+    const { snapshots } = await context.control().listSnapshots({ reference });
+    terminal.writeOut(formatList(columns(terminal.nowMs()), snapshots, options, ({ name }) => name));
+  });
+
+  const restoreCommand = parent.command('restore').description('Restore a volume from a snapshot');
+  restoreCommand
+    .argument('<volume>')
+    .argument('<snapshot>')
+    .option('--to <name>', 'Restore into a new volume instead')
+    .option('--stop', 'Stop the services that use the volume during the restore');
+  restoreCommand.action(async (volume: string, snapshot: string, flags) => {
+    const into = textFlag(flags, 'to') ?? '';
+    const request = { volume, snapshot, into, stop: flags.stop === true };
+    printRestored(context, await untilDone(context, context.control().restoreSnapshot(request)));
+  });
+}
+
+const volumeColumns: readonly Column<VolumeMessage>[] = [
+  { title: 'DRIVER', field: 'Driver', cell: ({ driver }) => driver },
+  { title: 'VOLUME NAME', field: 'Name', cell: ({ name }) => name },
+];
+
+/** Docker's words for unmeasured values and cluster volumes. */
+const UNKNOWN = 'N/A';
+
+const volumeFields: readonly Column<VolumeMessage>[] = [
+  ...volumeColumns,
+  { title: 'SCOPE', field: 'Scope', cell: ({ scope }) => scope },
+  { title: 'MOUNTPOINT', field: 'Mountpoint', cell: ({ mountpoint }) => mountpoint },
+  labelsColumn(({ labels }) => labels),
+  ...['Links', 'Size', 'Group', 'Availability', 'Status'].map((field) => ({
+    title: field.toUpperCase(),
+    field,
+    cell: () => UNKNOWN,
+  })),
+];
+
+const RAW_VOLUME: RawLines = { name: 'Name', driver: 'Driver' };
+
+const volumeFilters: FilterTests<VolumeMessage> = {
+  dangling: ({ users }, value) => (users.length === 0) === (parseTruth(value) === true),
+  driver: ({ driver }, value) => driver === value,
+  label: ({ labels }, value) => matchesLabel(labels, value),
+  name: ({ name }, value) => name.includes(value),
+};
+
+interface VolumeRow {
+  readonly name: string;
+  readonly driver: string;
+  readonly node: string;
+  readonly users: readonly string[];
+  readonly status: string;
+}
+
+function statusOf({ volume, nodeId, nodeState }: ClusterVolume): string {
+  if (volume?.spec.scope === 'each-node') return 'one on each node';
+  if (volume?.move !== undefined && volume.nodeId === nodeId) return 'moving';
+  if (volume !== undefined && nodeId === '') return 'the first task decides its node';
+  return nodeState === undefined || nodeState === 'ready' ? '' : `node is ${nodeState}`;
+}
+
+function volumeRows(
+  own: readonly VolumeMessage[],
+  all: readonly ClusterVolume[],
+  hostname: string,
+): readonly VolumeRow[] {
+  const statuses = new Map(all.map((row) => [`${row.nodeName}/${row.name}`, statusOf(row)]));
+  const here = own.map(({ name, driver, users }) => {
+    const status = statuses.get(`${hostname}/${name}`) ?? '';
+    return { name, driver, node: hostname, users, status };
+  });
+  const names = new Set(own.map(({ name }) => name));
+  const others = all
+    .filter(({ name, nodeName }) => nodeName !== hostname || !names.has(name))
+    .map((row) => ({
+      name: row.name,
+      driver: 'local',
+      node: row.nodeName,
+      users: row.users,
+      status: statusOf(row),
+    }));
+  return [...here, ...others].sort(
+    (left, right) => left.name.localeCompare(right.name, 'en') || left.node.localeCompare(right.node, 'en'),
+  );
+}
+
+const volumeRowColumns: readonly Column<VolumeRow>[] = [
+  { title: 'DRIVER', field: 'Driver', cell: ({ driver }) => driver },
+  { title: 'VOLUME NAME', field: 'Name', cell: ({ name }) => name },
+  { title: 'NODE', field: 'Node', cell: ({ node }) => node },
+  { title: 'USED BY', field: 'Users', cell: ({ users }) => users.map(withoutTaskId).join(', ') },
+  { title: 'STATUS', field: 'Status', cell: ({ status }) => status },
+];

@@ -17,13 +17,15 @@ export function parseAnswer(text: string): Answer | undefined {
         return [part.slice(0, equals), part.slice(equals + 1)] as const;
       }),
   );
-  const [task, node, client, version] = ['task', 'node', 'client', 'version'].map((key) => fields.get(key));
+  const task = fields.get('task');
+  const node = fields.get('node');
+  const client = fields.get('client');
+  const version = fields.get('version');
   if (task === undefined || node === undefined || client === undefined || version === undefined)
     return undefined;
   return { task, node, client, version };
 }
 
-/** The results of all requests of a run. */
 export interface LoadSummary {
   readonly requests: number;
   readonly failures: number;

@@ -262,7 +262,6 @@ const IMAGE: Fields = {
   Metadata: struct({ LastTagTime: 'time' }),
 };
 
-const LIST_OR_NONE = list();
 const ENDPOINT = struct({
   IPAMConfig: pointer(struct({ IPv4Address: 'text', IPv6Address: 'text' })),
   Links: list(),
@@ -290,13 +289,13 @@ const CONTAINER: Fields = {
   State: pointer(struct({ Health: pointer(struct({ Status: 'text', FailingStreak: 'number' })) })),
   HostConfig: pointer(
     struct({
-      Binds: LIST_OR_NONE,
-      CapAdd: LIST_OR_NONE,
-      CapDrop: LIST_OR_NONE,
-      SecurityOpt: LIST_OR_NONE,
-      DeviceCgroupRules: LIST_OR_NONE,
-      VolumesFrom: LIST_OR_NONE,
-      Links: LIST_OR_NONE,
+      Binds: list(),
+      CapAdd: list(),
+      CapDrop: list(),
+      SecurityOpt: list(),
+      DeviceCgroupRules: list(),
+      VolumesFrom: list(),
+      Links: list(),
       PidsLimit: pointer('number'),
       Init: pointer('boolean'),
       Runtime: 'text',

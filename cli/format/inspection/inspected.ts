@@ -1,11 +1,11 @@
 import {
+  FormattedValue,
   isList,
   isTable,
   jsonText,
   NIL_LIST,
   NIL_POINTER,
   NIL_TABLE,
-  Shown,
   type Table,
   TemplateObject,
 } from '../../../lib/go-template/values.ts';
@@ -14,7 +14,7 @@ import { type DockerType, type Fields, goDuration, goTime } from './docker-type.
 
 const ZERO_TIME = '0001-01-01T00:00:00Z';
 /** A missing field of Skep's own objects, which prints as nothing, like its subfields. */
-const ABSENT = new Shown(undefined, '');
+const ABSENT = new FormattedValue(undefined, '');
 
 /** Finds a key, ignoring case. */
 function keyLike(table: Table, name: string): string | undefined {
@@ -29,7 +29,7 @@ function ownValue(own: unknown, name: string): unknown {
 }
 
 /** An object with Skep's own field names, ignoring case; it prints as JSON. */
-class Own extends TemplateObject {
+class SkepObject extends TemplateObject {
   readonly #fields: Table;
 
   constructor(fields: Table) {
@@ -58,10 +58,10 @@ class Own extends TemplateObject {
 
 /** Wraps a value of Skep's `inspect`. */
 function ownView(value: unknown): unknown {
-  if (isTable(value)) return new Own(value);
+  if (isTable(value)) return new SkepObject(value);
   if (!isList(value)) return value;
   const items = value.map(ownView);
-  return new Shown(items, jsonText(items));
+  return new FormattedValue(items, jsonText(items));
 }
 
 /** Returns the zero value of Docker's client for a missing field. */
@@ -71,21 +71,21 @@ function zeroOf(type: DockerType): unknown {
     if ('map' in type) return NIL_TABLE;
     return 'pointer' in type ? NIL_POINTER : new Inspected({}, type.fields, undefined);
   }
-  if (type === 'time') return new Shown(ZERO_TIME, goTime(ZERO_TIME));
-  return { text: '', bytes: '', number: 0, boolean: false, duration: new Shown(0, '0s') }[type];
+  if (type === 'time') return new FormattedValue(ZERO_TIME, goTime(ZERO_TIME));
+  return { text: '', bytes: '', number: 0, boolean: false, duration: new FormattedValue(0, '0s') }[type];
 }
 
 function bytesOf(value: unknown): unknown {
   if (typeof value !== 'string') return value;
-  return new Shown(value, value, new TextDecoder().decode(Buffer.from(value, 'base64')));
+  return new FormattedValue(value, value, new TextDecoder().decode(Buffer.from(value, 'base64')));
 }
 
 /** Returns a value of Docker's JSON as its client sees it. `own` is the equivalent in Skep's `inspect`. */
 function viewOf(value: unknown, type: DockerType | undefined, own?: unknown): unknown {
   if (type === undefined) return value;
   if (value === undefined || value === null) return zeroOf(type);
-  if (type === 'time' && typeof value === 'string') return new Shown(value, goTime(value));
-  if (type === 'duration') return new Shown(value, goDuration(Number(value)));
+  if (type === 'time' && typeof value === 'string') return new FormattedValue(value, goTime(value));
+  if (type === 'duration') return new FormattedValue(value, goDuration(Number(value)));
   if (type === 'bytes') return bytesOf(value);
   if (typeof type !== 'object') return value;
   if ('pointer' in type) return viewOf(value, type.pointer, own);
@@ -136,8 +136,8 @@ export class Inspected extends TemplateObject {
   }
 }
 
-/** A complete object: `{{json .}}` has the fields of both. */
-class Whole extends Inspected {
+/** A complete object: `{{json .}}` has the fields of Docker's JSON and of Skep's. */
+class CompleteObject extends Inspected {
   readonly #whole: Table;
 
   constructor(docker: Table, fields: Fields, own: Table) {
@@ -152,16 +152,16 @@ class Whole extends Inspected {
   override entries(): readonly (readonly [string, unknown])[] {
     const known = super.entries();
     const names = new Set(known.map(([name]) => name));
-    return [...known, ...new Own(this.#whole).entries().filter(([name]) => !names.has(name))];
+    return [...known, ...new SkepObject(this.#whole).entries().filter(([name]) => !names.has(name))];
   }
 }
 
 /** Returns an object for `--format` from Skep's (`own`) and Docker's JSON. */
 export function inspected(kind: DockerObject, own: object, docker: object = own): TemplateObject {
-  return new Whole({ ...docker }, DOCKER_OBJECTS[kind], { ...own });
+  return new CompleteObject({ ...docker }, DOCKER_OBJECTS[kind], { ...own });
 }
 
 /** Returns an object that only Skep has for `--format`: names ignore case, and missing subfields print nothing. */
 export function ownObject(own: object): TemplateObject {
-  return new Whole({}, {}, { ...own });
+  return new CompleteObject({}, {}, { ...own });
 }

@@ -68,11 +68,9 @@ export interface LinkNames {
   /** The machine's end of the link to the bridge, and the bridge's end. */
   readonly uplink: string;
   readonly uplinkPort: string;
-  /** Returns the bridge's end of a test host's link. */
   portOf(host: string): string;
 }
 
-/** Returns the names of a playground's network objects. */
 export function linkNames(name: string): LinkNames {
   const prefix = `spg${shortHash(name)}`;
   return {

@@ -46,7 +46,6 @@ function decodeEntry(entry: Readonly<Record<string, unknown>>): StoredLogin | un
   return { username, password: identityToken === '' ? password : '', identityToken };
 }
 
-/** Returns the login stored in the file itself. */
 export function storedLogin(config: DockerConfig, server: string): StoredLogin | undefined {
   const auths = recordAt(config, 'auths');
   for (const key of keysFor(auths, server)) {
@@ -75,7 +74,6 @@ export function withLogin(config: DockerConfig, server: string, login: StoredLog
   return { ...config, auths: { ...auths, [registryKey(server)]: entry } };
 }
 
-/** Returns the configuration without a registry. */
 export function withoutLogin(config: DockerConfig, server: string): DockerConfig {
   const auths = recordAt(config, 'auths');
   const gone = keysFor(auths, server);
@@ -85,19 +83,16 @@ export function withoutLogin(config: DockerConfig, server: string): DockerConfig
   };
 }
 
-/** Returns all registries in the file. */
 export function knownServers(config: DockerConfig): readonly string[] {
   const keys = [...Object.keys(recordAt(config, 'auths')), ...Object.keys(recordAt(config, 'credHelpers'))];
   return [...new Set(keys.map(registryHost))];
 }
 
-/** The key of the default registry in Docker's configuration. */
 const DEFAULT_REGISTRY_KEY = 'https://index.docker.io/v1/';
 export const DEFAULT_REGISTRY = 'docker.io';
 
 const DEFAULT_NAMES: readonly string[] = ['docker.io', 'index.docker.io', 'registry-1.docker.io'];
 
-/** Returns host and port of a registry from a name or a URL. */
 export function registryHost(text: string): string {
   const host = text.replace(/^https?:\/\//, '').split('/')[0] ?? '';
   return DEFAULT_NAMES.includes(host) ? DEFAULT_REGISTRY : host;

@@ -1,5 +1,5 @@
 import { HIDDEN, hideSecrets, restoreSecrets } from '../../../lib/containers/volume-secrets.ts';
-import type { Mount } from '../../../lib/domain/container-spec.ts';
+import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 
 type Plain = Readonly<Record<string, unknown>>;
@@ -16,8 +16,8 @@ function hideInMount(mount: Mount): Mount {
 }
 
 /**
- * Returns an answer for the page without the passwords in the options of volumes, wherever it has specifications. What a
- * client of Docker wrote, which repeats a specification, is left out.
+ * Returns an answer for the page without the passwords in the options of volumes. Omits `writtenForm`, which repeats a
+ * specification as a Docker client wrote it.
  */
 export function withoutPasswords(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutPasswords);
@@ -31,18 +31,21 @@ export function withoutPasswords(value: unknown): unknown {
   );
 }
 
-export function hasHidden({ task }: ServiceSpec): boolean {
-  return task.container.mounts.some(
+function hasHiddenMount({ mounts }: ContainerSpec): boolean {
+  return mounts.some(
     (mount) =>
       mount.kind === 'volume' &&
       Object.values(mount.driver?.options ?? {}).some((text) => text.includes(HIDDEN)),
   );
 }
 
-/** Returns a specification from the page with the passwords of the current one. Throws when it has none. */
-export function withPasswords(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
-  const before = current?.task.container.mounts ?? [];
-  const mounts = spec.task.container.mounts.map((mount): Mount => {
+export function hasHidden({ task }: ServiceSpec): boolean {
+  const sidecars = task.sidecars?.items ?? [];
+  return [task, ...sidecars].some(({ container }) => hasHiddenMount(container));
+}
+
+function restoreMounts(container: ContainerSpec, before: readonly Mount[] = []): ContainerSpec {
+  const mounts = container.mounts.map((mount): Mount => {
     if (mount.kind !== 'volume' || mount.driver === undefined) return mount;
     const old =
       before.find((one) => one.kind === 'volume' && one.source === mount.source) ??
@@ -53,5 +56,17 @@ export function withPasswords(spec: ServiceSpec, current: ServiceSpec | undefine
       driver: { ...mount.driver, options: restoreSecrets(mount.driver.options, original ?? {}) },
     };
   });
-  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, mounts } } };
+  return { ...container, mounts };
+}
+
+/** Returns a specification from the page with the passwords of the current one. Throws when it has none. */
+export function withPasswords(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
+  const { sidecars, ...task } = spec.task;
+  const container = restoreMounts(task.container, current?.task.container.mounts);
+  if (sidecars === undefined) return { ...spec, task: { ...task, container } };
+  const items = sidecars.items.map((sidecar) => {
+    const before = current?.task.sidecars?.items.find(({ name }) => name === sidecar.name);
+    return { ...sidecar, container: restoreMounts(sidecar.container, before?.container.mounts) };
+  });
+  return { ...spec, task: { ...task, container, sidecars: { items } } };
 }

@@ -6,7 +6,7 @@ import type {
   TableName,
   TaskRow,
 } from '../../../dashboard/protocol.ts';
-import { downSinceMs, nodeName } from '../../../lib/cluster/node-loss.ts';
+import { downSinceMs, nodeName } from '../../../lib/cluster/nodes.ts';
 import type {
   Change,
   Config,
@@ -20,8 +20,11 @@ import type {
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { urlsOf } from '../../../lib/ingress/ingress.ts';
 import { portsOfMesh, publishedRanges } from '../../../lib/network/ports.ts';
+import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
+import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { withWaitingReason } from '../../../manager/api/core/dependency-rules.ts';
 import { showFile } from '../../../manager/api/core/file-rules.ts';
@@ -89,7 +92,8 @@ function noteObject(
   switch (kind) {
     case 'task': {
       due.tasks.add(id);
-      const [before, now] = [serviceOfTask.get(id), view.tasks.get(id)?.serviceId];
+      const before = serviceOfTask.get(id);
+      const now = view.tasks.get(id)?.serviceId;
       for (const serviceId of [before, now]) if (serviceId !== undefined) due.services.add(serviceId);
       if (now !== undefined) serviceOfTask.set(id, now);
       return;
@@ -118,7 +122,6 @@ function mayBeHeld({ desiredState }: Task): boolean {
   return desiredState === 'READY';
 }
 
-/** Returns the number of marked rows. */
 export function countDue({ due }: LiveTables): number {
   return TABLES.reduce((sum, table) => sum + due[table].size, 0);
 }
@@ -128,7 +131,6 @@ export function noteHeld({ due, held }: LiveTables): void {
   for (const id of held) due.tasks.add(id);
 }
 
-/** Returns the current text of a row; undefined without one. */
 type TextOf = (id: string) => string | undefined;
 
 function textOf<T>(object: T | undefined, rowOf: (object: T) => object): string | undefined {
@@ -140,15 +142,20 @@ function rowTexts({ serviceOfTask, held }: LiveTables, view: StoreView): PerTabl
   let files: ReadonlyMap<string, Parameters<typeof fileRow>[0]> | undefined;
   return {
     nodes: (id) => textOf(view.nodes.get(id), nodeRow),
-    services: (id) =>
-      textOf(view.services.get(id), (service) => serviceRow(service, serviceStatus(view, service))),
+    services: (id) => {
+      const service = view.services.get(id);
+      const isShown = service !== undefined && !isCommandJob(service);
+      return textOf(isShown ? service : undefined, (one) => serviceRow(one, serviceStatus(view, one)));
+    },
     tasks: (id) => {
       const task = view.tasks.get(id);
       if (task === undefined) serviceOfTask.delete(id);
       else serviceOfTask.set(id, task.serviceId);
       if (task !== undefined && mayBeHeld(task)) held.add(id);
       else held.delete(id);
-      return textOf(task, (one) => taskRow(withReason(one)));
+      const service = task && view.services.get(task.serviceId);
+      const isShown = service === undefined || !isCommandJob(service);
+      return textOf(isShown ? task : undefined, (one) => taskRow(withReason(one)));
     },
     networks: (id) => textOf(view.networks.get(id), networkRow),
     files: (id) => {
@@ -165,8 +172,10 @@ export function takeChanges(tables: LiveTables, view: StoreView, limit: number):
   const gone: string[] = [];
   let left = limit;
   for (const table of TABLES) {
-    const [due, known] = [tables.due[table], tables.texts[table]];
-    const [rows, ids]: [string[], string[]] = [[], []];
+    const due = tables.due[table];
+    const known = tables.texts[table];
+    const rows: string[] = [];
+    const removedIds: string[] = [];
     for (const id of due) {
       if (left === 0) break;
       left -= 1;
@@ -175,14 +184,14 @@ export function takeChanges(tables: LiveTables, view: StoreView, limit: number):
       if (text === known.get(id)) continue;
       if (text === undefined) {
         known.delete(id);
-        ids.push(JSON.stringify(id));
+        removedIds.push(JSON.stringify(id));
       } else {
         known.set(id, text);
         rows.push(text);
       }
     }
     if (rows.length > 0) put.push(`"${table}":[${rows.join(',')}]`);
-    if (ids.length > 0) gone.push(`"${table}":[${ids.join(',')}]`);
+    if (removedIds.length > 0) gone.push(`"${table}":[${removedIds.join(',')}]`);
   }
   if (put.length + gone.length === 0) return undefined;
   return `{"kind":"changes","put":{${put.join(',')}},"gone":{${gone.join(',')}}}`;
@@ -241,16 +250,38 @@ function usedBy({ spec: { task } }: Service): Pick<ServiceRow, 'networks' | 'fil
   };
 }
 
-function serviceRow(service: Service, { running, desired, completed, outdated }: ServiceStatus): ServiceRow {
-  const { id, version, spec, updateStatus } = service;
+function scheduleOfRow(service: Service): Pick<ServiceRow, 'schedule'> {
+  const summary = scheduleSummary(service, 0);
+  if (summary === undefined) return {};
+  const { nextAtMs, suspended } = service.runs ?? {};
   return {
-    ...{ id, version, name: spec.name, stack: stackOf(service) ?? '', mode: spec.mode.kind },
+    schedule: {
+      times: summary.schedule,
+      isSuspended: suspended === true,
+      last: summary.last,
+      ...(nextAtMs === undefined ? {} : { nextAtMs }),
+    },
+  };
+}
+
+function serviceRow(service: Service, { running, desired, completed, outdated }: ServiceStatus): ServiceRow {
+  const { id, version, spec, updateStatus, scaling } = service;
+  return {
+    id,
+    version,
+    name: spec.name,
+    stack: stackOf(service) ?? '',
+    mode: spec.mode.kind,
     image: imageWithoutDigest(spec.task.container.image),
-    ...{ running, desired, ...(completed === undefined ? {} : { completed }) },
+    running,
+    desired,
+    ...(completed === undefined ? {} : { completed }),
     ...(outdated === undefined ? {} : { outdated }),
     ports: publishedRanges(portsOfMesh(service)),
     domains: urlsOf(spec),
     ...usedBy(service),
+    ...scheduleOfRow(service),
+    ...(scaling && { scaling: { text: formatScaling(scaling), changedAtMs: scaling.changedAtMs } }),
     ...(updateStatus === undefined
       ? {}
       : {
@@ -272,7 +303,13 @@ function restartWait({ desiredState, startNotBeforeMs }: Task): string {
 function taskRow(task: Task): TaskRow {
   const { id, serviceId, slot, nodeId, desiredState, status } = task;
   return {
-    ...{ id, serviceId, slot, nodeId, state: status.state, desiredState, sinceMs: status.timestampMs },
+    id,
+    serviceId,
+    slot,
+    nodeId,
+    state: status.state,
+    desiredState,
+    sinceMs: status.timestampMs,
     message: taskReason(task) || imageProgress(task) || restartWait(task),
     ...(status.health === undefined ? {} : { health: status.health }),
   };
@@ -281,16 +318,24 @@ function taskRow(task: Task): TaskRow {
 function networkRow(network: Network): NetworkRow {
   const { id, spec, subnet, subnet6, moreSubnets, problem } = network;
   return {
-    ...{ id, name: spec.name, driver: spec.driver, stack: stackOf(network) ?? '', problem: problem ?? '' },
+    id,
+    name: spec.name,
+    driver: spec.driver,
+    stack: stackOf(network) ?? '',
+    problem: problem ?? '',
     subnets: [subnet, ...(moreSubnets ?? []), subnet6 ?? ''].filter((one) => one !== ''),
   };
 }
 
-/** Returns the latest version of a secret or config. */
 function fileRow(file: Secret | Config): FileRow {
   const { id, createdAtMs, updatedAtMs, spec } = showFile(file);
   return {
-    ...{ id, kind: file.kind, name: spec.name, stack: stackOf(file) ?? '' },
-    ...{ createdAtMs, updatedAtMs, number: versionOf(file) },
+    id,
+    kind: file.kind,
+    name: spec.name,
+    stack: stackOf(file) ?? '',
+    createdAtMs,
+    updatedAtMs,
+    number: versionOf(file),
   };
 }

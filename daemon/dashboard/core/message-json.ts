@@ -21,8 +21,8 @@ function rejectUnreadValues(given: unknown, read: unknown, path: string): void {
   if (Array.isArray(given)) {
     const items = read ?? [];
     if (!Array.isArray(items) || items.length !== given.length) throw refuse(path, 'cannot be a list');
-    given.forEach((item, place) => {
-      rejectUnreadValues(item, items[place], `${path}[${place}]`);
+    given.forEach((item, index) => {
+      rejectUnreadValues(item, items[index], `${path}[${index}]`);
     });
     return;
   }

@@ -4,6 +4,8 @@ import { parseAddress, parseAddress6 } from '../../../lib/network/ip-address.ts'
 
 export const LINK_PATH = '/link/';
 export const LOGIN_PATH = '/login';
+/** Followed by the ID of a repository, for webhooks of git servers. */
+const HOOK_PATH = '/hooks/';
 
 export interface RequestHead {
   readonly method: string;
@@ -14,8 +16,7 @@ export interface RequestHead {
   readonly isUpgrade: boolean;
 }
 
-/** The address at which the page is served. */
-export interface Door {
+export interface PageAddress {
   readonly scheme: 'http' | 'https';
   /** Reports whether browsers may use this host name. */
   readonly isKnownName: (name: string) => boolean;
@@ -26,9 +27,10 @@ export type Route =
   | { readonly kind: 'login' }
   | { readonly kind: 'logout' }
   | { readonly kind: 'live' }
+  | { readonly kind: 'hook'; readonly repositoryId: string }
   | { readonly kind: 'file'; readonly name: string };
 
-/** Reports whether a host is an address. DNS rebinding works only with names. */
+/** DNS rebinding works only with names. */
 function isAddress(name: string): boolean {
   return parseAddress(name) !== undefined || parseAddress6(name.replace(/^\[(.*)\]$/, '$1')) !== undefined;
 }
@@ -39,20 +41,18 @@ export function hostName(host: string): string {
 }
 
 /** Throws PERMISSION_DENIED when the host name is not one of ours. */
-function requireOwnHost({ host = '' }: RequestHead, door: Door): void {
+function requireOwnHost({ host = '' }: RequestHead, pageAddress: PageAddress): void {
   const name = hostName(host);
-  if (isAddress(name) || name === 'localhost' || door.isKnownName(name)) return;
+  if (isAddress(name) || name === 'localhost' || pageAddress.isKnownName(name)) return;
   throw new SkepError(
     'PERMISSION_DENIED',
     name === '' ? 'the header Host is missing' : `the dashboard does not serve the host name ${name}`,
-    {
-      help: 'to add a name, start skepd with --dashboard-name',
-    },
+    { help: 'to add a name, start skepd with --dashboard-name' },
   );
 }
 
 /** Throws PERMISSION_DENIED when the request comes from another origin. */
-function requireOwnOrigin({ host = '', origin }: RequestHead, { scheme }: Door): void {
+function requireOwnOrigin({ host = '', origin }: RequestHead, { scheme }: PageAddress): void {
   if (origin?.toLowerCase() === `${scheme}://${host.toLowerCase()}`) return;
   throw new SkepError('PERMISSION_DENIED', 'this request comes from a page of another site', {
     help: 'a proxy must forward the headers Host and Origin unchanged',
@@ -64,16 +64,20 @@ const POSTS: Readonly<Record<string, Route>> = {
   [LOGOUT_PATH]: { kind: 'logout' },
 };
 
-/** Returns the route of a request. Throws PERMISSION_DENIED, NOT_FOUND, or UNIMPLEMENTED for an unsupported method. */
-export function findRoute(head: RequestHead, door: Door): Route {
-  requireOwnHost(head, door);
+/** Throws PERMISSION_DENIED, NOT_FOUND, or UNIMPLEMENTED for an unsupported method. */
+export function findRoute(head: RequestHead, pageAddress: PageAddress): Route {
+  requireOwnHost(head, pageAddress);
   const { method, url, isUpgrade } = head;
   const [path = ''] = url.split('?');
   const isRead = method === 'GET' || method === 'HEAD';
-  if (isUpgrade || !isRead) requireOwnOrigin(head, door);
+  // Requests of git servers have no origin. Such a request can only cause a check of this repository.
+  if (method === 'POST' && path.startsWith(HOOK_PATH)) {
+    return { kind: 'hook', repositoryId: path.slice(HOOK_PATH.length) };
+  }
+  if (isUpgrade || !isRead) requireOwnOrigin(head, pageAddress);
   if (isUpgrade) {
     if (path === LIVE_PATH && method === 'GET') return { kind: 'live' };
-    throw new SkepError('NOT_FOUND', 'no such WebSocket');
+    throw new SkepError('NOT_FOUND', `the dashboard has no WebSocket at ${path}, only at ${LIVE_PATH}`);
   }
   if (method === 'POST') {
     const route = Object.hasOwn(POSTS, path) ? POSTS[path] : undefined;
@@ -89,7 +93,6 @@ export function findRoute(head: RequestHead, door: Door): Route {
   return { kind: 'file', name: path === '/' ? 'index.html' : path.slice(1) };
 }
 
-/** Returns the value of a cookie; undefined without one. */
 export function readCookie(header: string | undefined, name: string): string | undefined {
   const pairs = (header ?? '').split(';').map((pair) => pair.trim());
   return pairs.find((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1);

@@ -2,15 +2,12 @@ import type { Role } from '../../../dashboard/protocol.ts';
 
 /** A link works once within this time. */
 export const LINK_MS = 5 * 60_000;
-/** The lifetime of a session. */
 export const SESSION_MS = 12 * 3_600_000;
 /** The oldest link is removed when there are more. */
 const MAX_LINKS = 100;
 const MAX_SESSIONS = 1_000;
 
-/** The user of a session. */
 export interface Visitor {
-  /** Empty for a session by link. */
   readonly user: string;
   readonly role: Role;
   /** The password hash at the time of login; empty for a session by link. */
@@ -48,13 +45,11 @@ export function takeLink({ links }: Sessions, token: string, nowMs: number): Vis
   return link !== undefined && nowMs < link.endsAtMs ? link : undefined;
 }
 
-/** Starts a session. */
 export function beginSession({ sessions }: Sessions, token: string, visitor: Visitor, nowMs: number): void {
   const { user, role, passwordHash } = visitor;
   add(sessions, token, { user, role, passwordHash, endsAtMs: nowMs + SESSION_MS }, MAX_SESSIONS);
 }
 
-/** Returns the user of a session; undefined when it is invalid or expired. */
 export function visitorOf({ sessions }: Sessions, token: string, nowMs: number): Visitor | undefined {
   const session = sessions.get(token);
   return session !== undefined && nowMs < session.endsAtMs ? session : undefined;
@@ -64,7 +59,6 @@ export function endSession({ sessions }: Sessions, token: string): void {
   sessions.delete(token);
 }
 
-/** Reports whether there are sessions or valid links. */
 export function isExpecting({ links, sessions }: Sessions, nowMs: number): boolean {
   return [links, sessions].some((table) => [...table.values()].some(({ endsAtMs }) => nowMs < endsAtMs));
 }

@@ -28,6 +28,7 @@ import type {
   ObjectRequest,
   PlanRequest,
   PlanResponse,
+  PromoteServiceRequest,
   RemoveRequest,
   RevisionRequest,
   RollBackServiceRequest,
@@ -37,6 +38,7 @@ import type {
   StoredFile,
   StreamInput,
   StreamOutput,
+  SuspendServiceRequest,
   TaskExplanation,
   UpdateFileRequest,
   UpdateFileResponse,
@@ -79,6 +81,10 @@ export interface Calls {
   rollBackService: [RollBackServiceRequest, ServiceResponse];
   removeService: [ObjectRequest, Nothing];
   rebalanceService: [ObjectRequest, Service];
+  runService: [ObjectRequest, Service];
+  suspendService: [SuspendServiceRequest, Service];
+  promoteService: [PromoteServiceRequest, Service];
+  abortService: [ObjectRequest, ServiceResponse];
   updateNode: [UpdateNodeRequest, Node];
   removeNode: [RemoveRequest, Nothing];
   createNetwork: [CreateNetworkRequest, Network];

@@ -4,7 +4,7 @@ import type { Calls, InJson, Streams } from './calls.ts';
 
 const PAUSES: RetryPauses = { firstMs: 500, longestMs: 15_000 };
 
-/** An error of a call, in the manager's words. */
+/** The error of a call, with the manager's message and help. */
 export class Refusal extends Error {
   readonly code: string;
   readonly help: string;
@@ -16,15 +16,14 @@ export class Refusal extends Error {
   }
 }
 
-export type Standing =
+export type ConnectionStatus =
   | { readonly kind: 'connecting' }
   | { readonly kind: 'live' }
-  /** `triesAtMs` is the time of the next attempt. */
-  | { readonly kind: 'lost'; readonly triesAtMs: number }
+  | { readonly kind: 'lost' }
   /** The session has ended, so another attempt would not help. */
   | { readonly kind: 'ended' };
 
-export interface StreamEnds<Item> {
+export interface StreamHandlers<Item> {
   readonly item: (value: Item) => void;
   /** Called once, with an error if the call failed. */
   readonly end: (refusal: Refusal | undefined) => void;
@@ -32,7 +31,7 @@ export interface StreamEnds<Item> {
 
 export interface OpenStream<Request> {
   say(value: Request): void;
-  /** Cancels the call. No more answers are delivered. */
+  /** No more answers are delivered. */
   cancel(): void;
 }
 
@@ -45,20 +44,18 @@ export interface Connection {
   stream<Method extends keyof Streams>(
     method: Method,
     request: InJson<Streams[Method][0]>,
-    ends: StreamEnds<InJson<Streams[Method][1]>>,
+    handlers: StreamHandlers<InJson<Streams[Method][1]>>,
   ): OpenStream<InJson<Streams[Method][0]>>;
   /** Reconnects immediately. */
   retry(): void;
 }
 
-interface Hearing {
+interface Listeners {
   readonly message: (message: ServerMessage) => void;
-  readonly standing: (standing: Standing) => void;
+  readonly status: (status: ConnectionStatus) => void;
 }
 
-type Waiting = StreamEnds<unknown>;
-
-const LOST = 'the connection to the manager was lost';
+const CONNECTION_LOST = 'the connection to the manager was lost';
 
 function addressOf(path: string): string {
   const url = new URL(path, location.href);
@@ -67,7 +64,7 @@ function addressOf(path: string): string {
   return url.href;
 }
 
-/** Browsers do not tell why a WebSocket failed, but the same request for the page does. */
+/** Browsers do not report why a WebSocket failed, but a request for the page shows whether the session has ended. */
 async function isSessionOver(): Promise<boolean> {
   try {
     return (await fetch('/', { cache: 'no-store' })).status === 401;
@@ -77,8 +74,8 @@ async function isSessionOver(): Promise<boolean> {
 }
 
 /** Connects, and stays connected while the page is open. */
-export function openConnection(hearing: Hearing): Connection {
-  const waiting = new Map<number, Waiting>();
+export function openConnection(listeners: Listeners): Connection {
+  const pending = new Map<number, StreamHandlers<unknown>>();
   let socket: WebSocket | undefined;
   let lastCall = 0;
   let pauseMs = 0;
@@ -89,55 +86,55 @@ export function openConnection(hearing: Hearing): Connection {
   };
   const receive = (message: ServerMessage): void => {
     if (!('call' in message)) {
-      hearing.message(message);
+      listeners.message(message);
       return;
     }
-    const ends = waiting.get(message.call);
-    if (message.kind === 'item') ends?.item(message.value);
+    const handlers = pending.get(message.call);
+    if (message.kind === 'item') handlers?.item(message.value);
     else {
-      waiting.delete(message.call);
-      if (message.kind === 'answer') ends?.item(message.value);
-      ends?.end(
+      pending.delete(message.call);
+      if (message.kind === 'answer') handlers?.item(message.value);
+      handlers?.end(
         message.kind === 'refused' ? new Refusal(message.code, message.message, message.help) : undefined,
       );
     }
   };
-  const lose = async (code: number): Promise<void> => {
+  const disconnected = async (code: number): Promise<void> => {
     socket = undefined;
-    const cut = [...waiting.values()];
-    waiting.clear();
-    for (const { end } of cut) end(new Refusal('UNAVAILABLE', LOST));
+    const failed = [...pending.values()];
+    pending.clear();
+    for (const { end } of failed) end(new Refusal('UNAVAILABLE', CONNECTION_LOST));
     pauseMs = nextPauseMs(PAUSES, pauseMs);
-    hearing.standing({ kind: 'lost', triesAtMs: Date.now() + pauseMs });
+    listeners.status({ kind: 'lost' });
     timer = window.setTimeout(connect, pauseMs);
     if (code === SESSION_ENDED || (await isSessionOver())) {
       clearTimeout(timer);
-      hearing.standing({ kind: 'ended' });
+      listeners.status({ kind: 'ended' });
     }
   };
   function connect(): void {
     clearTimeout(timer);
-    hearing.standing({ kind: 'connecting' });
+    listeners.status({ kind: 'connecting' });
     const opened = new WebSocket(addressOf(LIVE_PATH));
     socket = opened;
     opened.onmessage = ({ data }) => {
       pauseMs = 0;
       receive(JSON.parse(String(data)) as ServerMessage);
     };
-    opened.onopen = () => hearing.standing({ kind: 'live' });
+    opened.onopen = () => listeners.status({ kind: 'live' });
     opened.onclose = ({ code }) => {
-      if (socket === opened) void lose(code);
+      if (socket === opened) void disconnected(code);
     };
   }
 
-  const begin = (method: string, request: unknown, ends: Waiting): number => {
+  const startCall = (method: string, request: unknown, handlers: StreamHandlers<unknown>): number => {
     lastCall++;
     const call = lastCall;
     if (socket?.readyState !== WebSocket.OPEN) {
-      queueMicrotask(() => ends.end(new Refusal('UNAVAILABLE', LOST)));
+      queueMicrotask(() => handlers.end(new Refusal('UNAVAILABLE', CONNECTION_LOST)));
       return call;
     }
-    waiting.set(call, ends);
+    pending.set(call, handlers);
     send({ kind: 'call', call, method, request });
     return call;
   };
@@ -146,17 +143,17 @@ export function openConnection(hearing: Hearing): Connection {
   return {
     call: (method, request) =>
       new Promise((resolve, reject) => {
-        begin(method, request, {
+        startCall(method, request, {
           item: (value) => resolve(value as never),
           end: (refusal) => refusal !== undefined && reject(refusal),
         });
       }),
-    stream: (method, request, ends) => {
-      const call = begin(method, request, ends as Waiting);
+    stream: (method, request, handlers) => {
+      const call = startCall(method, request, handlers as StreamHandlers<unknown>);
       return {
         say: (value) => send({ kind: 'say', call, value }),
         cancel: () => {
-          if (waiting.delete(call)) send({ kind: 'cancel', call });
+          if (pending.delete(call)) send({ kind: 'cancel', call });
         },
       };
     },

@@ -3,13 +3,13 @@ import { useContext, useEffect, useState } from 'preact/hooks';
 import type { ServerMessage } from '../../protocol.ts';
 import { applyMessage, type Cluster, EMPTY_CLUSTER } from '../state/cluster.ts';
 import { groupTasks, NO_GROUPS, type TaskGroups } from '../state/task-groups.ts';
-import { type Connection, openConnection, Refusal, type Standing } from './connection.ts';
+import { type Connection, type ConnectionStatus, openConnection, Refusal } from './connection.ts';
 
 type Hello = Extract<ServerMessage, { kind: 'hello' }>;
 
 /** The state that all views share. */
 export interface Live {
-  readonly standing: Standing;
+  readonly status: ConnectionStatus;
   /** Absent before the first message of a manager. */
   readonly hello: Hello | undefined;
   /** False until the whole state has arrived. */
@@ -23,7 +23,6 @@ export interface Live {
 const LiveContext = createContext<Live | undefined>(undefined);
 export const LiveProvider = LiveContext.Provider;
 
-/** Returns the current state and the connection. */
 export function useLive(): Live {
   const live = useContext(LiveContext);
   if (live === undefined) throw new Error('useLive was called outside of LiveProvider');
@@ -33,13 +32,16 @@ export function useLive(): Live {
 type State = Omit<Live, 'connection'>;
 
 const INITIAL: State = {
-  standing: { kind: 'connecting' },
+  status: { kind: 'connecting' },
   hello: undefined,
   isLoaded: false,
   cluster: EMPTY_CLUSTER,
   groups: NO_GROUPS,
   mayAct: false,
 };
+
+/** The difference between the manager's clock and that of the browser. */
+let clockAheadMs = 0;
 
 function withMessage(state: State, message: ServerMessage): State {
   if (message.kind === 'hello') {
@@ -57,99 +59,95 @@ export function useConnectedLive(): Live | undefined {
   const [live, setLive] = useState<Live>();
   useEffect(() => {
     let state = INITIAL;
-    const tell = (next: State): void => {
+    const update = (next: State): void => {
       state = next;
       setLive({ ...state, connection });
     };
     // Deferred, because messages may arrive before `openConnection` returns.
-    const later = (change: () => State): void => queueMicrotask(() => tell(change()));
+    const updateLater = (change: () => State): void => queueMicrotask(() => update(change()));
     const connection = openConnection({
-      message: (message) => later(() => withMessage(state, message)),
-      standing: (standing) => later(() => ({ ...state, standing })),
+      message: (message) => updateLater(() => withMessage(state, message)),
+      status: (status) => updateLater(() => ({ ...state, status })),
     });
   }, []);
   return live;
 }
-
-let clockAheadMs = 0;
 
 /** Returns the manager's time, which all timestamps use. */
 export function managerNowMs(): number {
   return Date.now() + clockAheadMs;
 }
 
-/** The answer to a question; `undefined` before it arrives. */
-export interface Asked<Answer> {
+/** Both fields are undefined until the answer arrives. */
+export interface CallResult<Answer> {
   readonly answer: Answer | undefined;
   readonly refusal: Refusal | undefined;
 }
 
 /**
- * Asks when the view opens, when `about` changes, and after a reconnection. The last answer stays until there is a new
- * one about the same `subject`.
+ * Calls the manager when the view opens, when one of the `dependencies` changes, and after a reconnect. Until the new
+ * answer arrives, the previous one is returned if it has the same `subject`.
  */
 export function useAnswer<Answer>(
   ask: (connection: Connection) => Promise<Answer>,
   subject: string,
-  about: readonly unknown[] = [],
-): Asked<Answer> {
-  const { connection, standing } = useLive();
-  const [asked, setAsked] = useState<Asked<Answer> & { readonly subject: string }>();
-  const isLive = standing.kind === 'live';
+  dependencies: readonly unknown[] = [],
+): CallResult<Answer> {
+  const { connection, status } = useLive();
+  const [result, setResult] = useState<CallResult<Answer> & { readonly subject: string }>();
+  const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive) return;
-    let isWanted = true;
+    let isCurrent = true;
     ask(connection).then(
-      (answer) => isWanted && setAsked({ subject, answer, refusal: undefined }),
-      (thrown: unknown) => isWanted && setAsked({ subject, answer: undefined, refusal: refusalOf(thrown) }),
+      (answer) => isCurrent && setResult({ subject, answer, refusal: undefined }),
+      (thrown: unknown) => isCurrent && setResult({ subject, answer: undefined, refusal: refusalOf(thrown) }),
     );
     return () => {
-      isWanted = false;
+      isCurrent = false;
     };
-  }, [isLive, subject, ...about]);
-  return asked?.subject === subject ? asked : { answer: undefined, refusal: undefined };
+  }, [isLive, subject, ...dependencies]);
+  return result?.subject === subject ? result : { answer: undefined, refusal: undefined };
 }
 
-/** The interval for answers that change without notice. */
-const LOOK_AGAIN_MS = 5_000;
+const REFRESH_MS = 5_000;
 
-/** Like {@link useAnswer}, but asks again some seconds after each answer while the page is visible. */
+/** Like {@link useAnswer}, but repeats the call while the page is visible. */
 export function useFreshAnswer<Answer>(
   ask: (connection: Connection) => Promise<Answer>,
   subject: string,
-  about: readonly unknown[] = [],
-): Asked<Answer> {
-  const [looks, setLooks] = useState(0);
-  const asked = useAnswer(ask, subject, [...about, looks]);
-  const isAnswered = asked.answer !== undefined || asked.refusal !== undefined;
+  dependencies: readonly unknown[] = [],
+): CallResult<Answer> {
+  const [refreshes, setRefreshes] = useState(0);
+  const result = useAnswer(ask, subject, [...dependencies, refreshes]);
+  const isAnswered = result.answer !== undefined || result.refusal !== undefined;
   useEffect(() => {
     if (!isAnswered) return;
     const timer = setInterval(() => {
       if (document.visibilityState !== 'visible') return;
       clearInterval(timer);
-      setLooks((count) => count + 1);
-    }, LOOK_AGAIN_MS);
+      setRefreshes((count) => count + 1);
+    }, REFRESH_MS);
     return () => clearInterval(timer);
-  }, [isAnswered && asked]);
-  return asked;
+  }, [isAnswered && result]);
+  return result;
 }
 
-/** The manager limits the concurrent calls of a page. */
-const TOGETHER = 16;
+/** Below the manager's limit for the concurrent calls of a page. */
+const MAX_CONCURRENT = 16;
 
-/** Asks the same question about each subject, a few at a time. */
+/** Makes one call for each subject, a few at a time. */
 export async function askEach<Subject, Answer>(
   subjects: readonly Subject[],
   ask: (subject: Subject) => Promise<Answer>,
 ): Promise<readonly Answer[]> {
   const answers: Answer[] = [];
-  for (let at = 0; at < subjects.length; at += TOGETHER) {
-    answers.push(...(await Promise.all(subjects.slice(at, at + TOGETHER).map(ask))));
+  for (let at = 0; at < subjects.length; at += MAX_CONCURRENT) {
+    answers.push(...(await Promise.all(subjects.slice(at, at + MAX_CONCURRENT).map(ask))));
   }
   return answers;
 }
 
-/** Converts any error into one that can be shown. */
 export function refusalOf(thrown: unknown): Refusal {
   return thrown instanceof Refusal ? thrown : new Refusal('INTERNAL', String(thrown));
 }

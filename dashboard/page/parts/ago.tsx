@@ -9,24 +9,26 @@ export function Ago({
   ms,
   isAge = false,
 }: {
-  readonly ms: number /** `2 minutes`, without `ago`. */;
+  readonly ms: number;
+  /** Shows `2 minutes`, without `ago`. */
   readonly isAge?: boolean;
 }) {
-  const say = () => {
+  const textNow = () => {
     if (!isAge) return formatAgo(ms, managerNowMs());
     const age = formatAge(Math.max(0, managerNowMs() - ms));
     return age.charAt(0).toLowerCase() + age.slice(1);
   };
+  // A new text renders the component again.
   const [, setText] = useState('');
   useEffect(() => {
-    const timer = setInterval(() => setText(say()), TICK_MS);
+    const timer = setInterval(() => setText(textNow()), TICK_MS);
     return () => clearInterval(timer);
   }, [ms]);
   if (ms === 0) return <span class="faint">unknown</span>;
   const moment = new Date(ms);
   return (
     <time dateTime={moment.toISOString()} title={moment.toLocaleString(undefined, { timeZoneName: 'short' })}>
-      {say()}
+      {textNow()}
     </time>
   );
 }

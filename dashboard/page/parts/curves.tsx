@@ -5,9 +5,9 @@ import { useLive } from '../live/live.ts';
 import { curvePath, ratePerSecond, type Sample, shortRate, withSample } from '../state/curve.ts';
 
 const SPAN_MS = 60_000;
-/** A stream ends with its leader, and another manager may lead by now. */
-const ASK_AGAIN_MS = 3_000;
-const BOX = { width: 240, height: 44, spanMs: SPAN_MS };
+/** The pause before a new stream. A stream ends when another manager becomes the leader. */
+const RETRY_MS = 3_000;
+const SIZE = { width: 240, height: 44, spanMs: SPAN_MS };
 
 interface Curves {
   readonly cpu: readonly Sample[];
@@ -16,7 +16,8 @@ interface Curves {
   /** Received and sent bytes since the containers started. */
   readonly bytes: Sample | undefined;
 }
-const NONE: Curves = { cpu: [], memory: [], traffic: [], bytes: undefined };
+
+const NO_CURVES: Curves = { cpu: [], memory: [], traffic: [], bytes: undefined };
 
 function sum(usages: readonly ContainerUsage[], of: (usage: ContainerUsage) => number): number {
   return usages.reduce((total, usage) => total + of(usage), 0);
@@ -44,24 +45,24 @@ function withUsages(curves: Curves, usages: readonly ContainerUsage[]): Curves {
 function Curve({
   name,
   samples,
-  say,
-  least,
+  format,
+  minCeiling,
 }: {
   readonly name: string;
   readonly samples: readonly Sample[];
-  readonly say: (value: number) => string;
-  /** The lowest value for the top of the curve. */
-  readonly least: number;
+  readonly format: (value: number) => string;
+  /** The top of the diagram, unless a sample is higher. */
+  readonly minCeiling: number;
 }) {
   const last = samples.at(-1);
-  const ceiling = Math.max(least, ...samples.map(({ value }) => value));
+  const ceiling = Math.max(minCeiling, ...samples.map(({ value }) => value));
   return (
     <figure class="curve">
       <figcaption>
-        {name} <b>{last === undefined ? '–' : say(last.value)}</b>
+        {name} <b>{last === undefined ? '–' : format(last.value)}</b>
       </figcaption>
-      <svg viewBox={`0 0 ${BOX.width} ${BOX.height}`} preserveAspectRatio="none" aria-hidden="true">
-        <path d={curvePath(samples, { ...BOX, ceiling })} />
+      <svg viewBox={`0 0 ${SIZE.width} ${SIZE.height}`} preserveAspectRatio="none" aria-hidden="true">
+        <path d={curvePath(samples, { ...SIZE, ceiling })} />
       </svg>
     </figure>
   );
@@ -69,9 +70,9 @@ function Curve({
 
 /** Shows the new connections to a service each second, through any node. */
 function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
-  const { connection, standing } = useLive();
+  const { connection, status } = useLive();
   const [samples, setSamples] = useState<readonly Sample[]>([]);
-  const isLive = standing.kind === 'live';
+  const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive) return;
     let timer = 0;
@@ -82,12 +83,12 @@ function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
         {
           item: ({ sampledAtMs: atMs, perSecond }) => {
             if (perSecond === undefined) return;
-            setSamples((present) => withSample(present, { atMs, value: perSecond }, SPAN_MS));
+            setSamples((current) => withSample(current, { atMs, value: perSecond }, SPAN_MS));
           },
           end: () => {
             timer = window.setTimeout(() => {
               stream = ask();
-            }, ASK_AGAIN_MS);
+            }, RETRY_MS);
           },
         },
       );
@@ -98,7 +99,9 @@ function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
       stream.cancel();
     };
   }, [serviceId, isLive]);
-  return <Curve name="Connections" samples={samples} least={1} say={(value) => `${shortRate(value)}/s`} />;
+  return (
+    <Curve name="Connections" samples={samples} minCeiling={1} format={(value) => `${shortRate(value)}/s`} />
+  );
 }
 
 /**
@@ -112,10 +115,10 @@ export function UsageCurves({
   readonly taskIds: readonly string[];
   readonly serviceId?: string | undefined;
 }) {
-  const { connection, standing } = useLive();
-  const [curves, setCurves] = useState(NONE);
+  const { connection, status } = useLive();
+  const [curves, setCurves] = useState(NO_CURVES);
   const references = taskIds.join(' ');
-  const isLive = standing.kind === 'live';
+  const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive || references === '') return;
     // Samples of containers on different nodes arrive at different times.
@@ -135,25 +138,25 @@ export function UsageCurves({
       ),
     );
     const timer = setInterval(() => {
-      if (isFresh) setCurves((present) => withUsages(present, [...latest.values()]));
+      if (isFresh) setCurves((current) => withUsages(current, [...latest.values()]));
       isFresh = false;
     }, 1_000);
     return () => {
       clearInterval(timer);
-      setCurves(NONE);
+      setCurves(NO_CURVES);
       for (const stream of streams) stream.cancel();
     };
   }, [references, isLive]);
   if (references === '') return null;
   return (
     <section class="curves" aria-label="Usage">
-      <Curve name="CPU" samples={curves.cpu} least={0.1} say={(value) => value.toFixed(2)} />
-      <Curve name="Memory" samples={curves.memory} least={1024 * 1024} say={formatMemory} />
+      <Curve name="CPU" samples={curves.cpu} minCeiling={0.1} format={(value) => value.toFixed(2)} />
+      <Curve name="Memory" samples={curves.memory} minCeiling={1024 * 1024} format={formatMemory} />
       <Curve
         name="Network"
         samples={curves.traffic}
-        least={1024}
-        say={(value) => `${formatMemory(value)}/s`}
+        minCeiling={1024}
+        format={(value) => `${formatMemory(value)}/s`}
       />
       {serviceId !== undefined && <ConnectionsCurve serviceId={serviceId} />}
     </section>

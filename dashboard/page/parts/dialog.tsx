@@ -4,7 +4,7 @@ import type { Connection, Refusal } from '../live/connection.ts';
 import { refusalOf, useLive } from '../live/live.ts';
 import { Command, Refused } from './notices.tsx';
 
-/** A dialog. When it closes, the focus returns to where it was. */
+/** When the dialog closes, the focus returns to where it was. */
 export function Dialog({
   title,
   onClose,
@@ -95,7 +95,7 @@ export function CallDialog({
   );
 }
 
-/** A text field of a dialog. Surrounding blanks are removed. */
+/** Surrounding blanks are removed. */
 export function TextField({
   label,
   value,

@@ -1,4 +1,4 @@
-/** Shows the domains of a service; those for several names are no links. */
+/** Lists the domains of a service, as links unless they are wildcards. */
 export function DomainLinks({ of }: { readonly of: readonly string[] }) {
   return (
     <>

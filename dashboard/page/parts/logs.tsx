@@ -7,12 +7,11 @@ import { bytesOf, plainLine, withLines } from '../state/log-text.ts';
 import { taskLabel } from '../state/task-view.ts';
 import { Empty, Refused } from './notices.tsx';
 
-const MOST_LINES = 2_000;
+const MAX_LINES = 2_000;
 const FIRST_LINES = 300;
-/** Lines that arrive together are rendered together. */
-const GATHER_MS = 50;
-/** The distance to the end at which the log still follows new lines. */
-const NEAR_END_PX = 40;
+const RENDER_MS = 50;
+/** The log follows new lines while it is scrolled to its end, or at most this far above it. */
+const FOLLOW_PX = 40;
 
 interface Line {
   readonly key: number;
@@ -27,7 +26,10 @@ let lastKey = 0;
 
 function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
   const rows = lines.map(({ taskId, timestampMs, stream, data }) => ({
-    ...{ key: ++lastKey, taskId, atMs: timestampMs, isError: stream === 'stderr' },
+    key: ++lastKey,
+    taskId,
+    atMs: timestampMs,
+    isError: stream === 'stderr',
     text: plainLine(decoder.decode(bytesOf(data))),
   }));
   if (warning === '') return rows;
@@ -36,29 +38,29 @@ function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
 
 /** Follows the logs while they are visible. */
 function useLines(serviceId: string, taskId: string) {
-  const { connection, standing } = useLive();
+  const { connection, status } = useLive();
   const [lines, setLines] = useState<readonly Line[]>([]);
   const [refusal, setRefusal] = useState<Refusal>();
-  const isLive = standing.kind === 'live';
+  const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive) return;
     setLines([]);
     setRefusal(undefined);
-    let gathered: Line[] = [];
+    let received: Line[] = [];
     const show = () => {
-      if (gathered.length === 0) return;
-      const more = gathered;
-      gathered = [];
-      setLines((present) => withLines(present, more, MOST_LINES));
+      if (received.length === 0) return;
+      const more = received;
+      received = [];
+      setLines((current) => withLines(current, more, MAX_LINES));
     };
-    const timer = setInterval(show, GATHER_MS);
+    const timer = setInterval(show, RENDER_MS);
     const selector = {
       serviceIds: serviceId === '' ? [] : [serviceId],
       taskIds: taskId === '' ? [] : [taskId],
     };
     const request = { selector, options: { follow: true, tail: FIRST_LINES } };
     const stream = connection.stream('logs', request, {
-      item: (message) => gathered.push(...linesOf(message)),
+      item: (message) => received.push(...linesOf(message)),
       end: setRefusal,
     });
     return () => {
@@ -69,7 +71,6 @@ function useLines(serviceId: string, taskId: string) {
   return { lines, refusal };
 }
 
-/** Shows the logs of a service or task, and follows them. */
 export function Logs({
   serviceId = '',
   taskId = '',
@@ -79,10 +80,10 @@ export function Logs({
 }) {
   const { cluster } = useLive();
   const { lines, refusal } = useLines(serviceId, taskId);
-  const [wanted, setWanted] = useState('');
+  const [searched, setSearched] = useState('');
   const [isFollowing, setFollowing] = useState(true);
   const box = useRef<HTMLDivElement>(null);
-  const shown = wanted === '' ? lines : lines.filter(({ text }) => text.includes(wanted));
+  const shown = searched === '' ? lines : lines.filter(({ text }) => text.includes(searched));
   useLayoutEffect(() => {
     if (isFollowing && box.current !== null) box.current.scrollTop = box.current.scrollHeight;
   }, [shown, isFollowing]);
@@ -90,9 +91,9 @@ export function Logs({
   const scrolled = () => {
     const at = box.current;
     if (at === null) return;
-    // A change of width rewraps the lines, which also scrolls.
+    // A change of width also scrolls, because it wraps the lines differently.
     if (at.clientWidth === width.current) {
-      setFollowing(at.scrollHeight - at.scrollTop - at.clientHeight < NEAR_END_PX);
+      setFollowing(at.scrollHeight - at.scrollTop - at.clientHeight < FOLLOW_PX);
     } else if (isFollowing) at.scrollTop = at.scrollHeight;
     width.current = at.clientWidth;
   };
@@ -109,15 +110,15 @@ export function Logs({
           type="search"
           placeholder="Lines that contain …"
           aria-label="Show only lines that contain"
-          value={wanted}
-          onInput={(event) => setWanted(event.currentTarget.value)}
+          value={searched}
+          onInput={(event) => setSearched(event.currentTarget.value)}
         />
         <label>
           <input type="checkbox" checked={isFollowing} onChange={() => setFollowing(!isFollowing)} /> Follow
         </label>
       </div>
       {refusal !== undefined && <Refused refusal={refusal} />}
-      {lines.length === 0 && refusal === undefined && <Empty>Nothing was written yet.</Empty>}
+      {lines.length === 0 && refusal === undefined && <Empty>The log is empty.</Empty>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keys too */}
       <div class="lines" ref={box} onScroll={scrolled} tabIndex={0} role="log" aria-live="off">
         {shown.map(({ key, taskId: writer, atMs, isError, text }) => (

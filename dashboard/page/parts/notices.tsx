@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Refusal } from '../live/connection.ts';
-import type { Asked } from '../live/live.ts';
+import type { CallResult } from '../live/live.ts';
 
 /** Shown in place of an empty list, with the command that adds an item. */
 export function Empty({
@@ -32,7 +32,7 @@ export function Command({ line }: { readonly line: string }) {
   return (
     <div class="command">
       <code>{line}</code>
-      {/* Browsers give pages of other hosts no clipboard unless they came encrypted. */}
+      {/* Without TLS, browsers only allow pages from this machine to use the clipboard. */}
       {navigator.clipboard !== undefined && (
         <button type="button" class="quiet" onClick={() => void copy()} aria-label="Copy the command">
           {isCopied ? 'Copied' : 'Copy'}
@@ -42,7 +42,6 @@ export function Command({ line }: { readonly line: string }) {
   );
 }
 
-/** Shows an error and what would help. */
 export function Refused({ refusal }: { readonly refusal: Refusal }) {
   return (
     <div class="refused" role="alert">
@@ -52,8 +51,8 @@ export function Refused({ refusal }: { readonly refusal: Refusal }) {
   );
 }
 
-/** Shown until there is an answer. */
-export function Waiting({ asked: { answer, refusal } }: { readonly asked: Asked<unknown> }) {
+/** Shows the error of a call, or that it is still in progress. */
+export function Waiting({ result: { answer, refusal } }: { readonly result: CallResult<unknown> }) {
   if (refusal !== undefined) return <Refused refusal={refusal} />;
   return answer === undefined ? <p class="faint">Asking the node …</p> : null;
 }

@@ -1,21 +1,21 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { Node, NodeSpec, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { startedCommands, startedCommandText } from '../../../lib/services/deploy-commands.ts';
 import type { PlanResponse } from '../../../proto/generated/skep.js';
-import { type Change, carryOut, planOf } from '../live/change.ts';
-import type { Refusal } from '../live/connection.ts';
+import { type Connection, Refusal } from '../live/connection.ts';
 import { refusalOf, useLive } from '../live/live.ts';
 import { type Difference, moveInWords, plainDifferences, volumeWarning } from '../state/plan-view.ts';
 import type { NetworkNames } from '../state/service-field.ts';
 import { serviceDifferences } from '../state/wanted.ts';
-import { Dialog } from './dialog.tsx';
-import { Command, Refused } from './notices.tsx';
+import { CallDialog } from './dialog.tsx';
+import { Refused } from './notices.tsx';
 
 /** The pause after typing before a plan is requested. */
 const TYPING_MS = 250;
-const MOST_MOVES = 60;
+const MAX_MOVES = 60;
 
-/** Shows the differences between two specifications. */
 export function Differences({ differences }: { readonly differences: readonly Difference[] }) {
   return (
     <ul class="differences">
@@ -39,9 +39,9 @@ function differencesOf(
   { service }: PlanResponse,
   networks: NetworkNames,
 ): readonly Difference[] {
-  if (change.kind === 'create' || (change.kind !== 'node' && service === undefined)) return [];
   if (change.kind === 'node') return plainDifferences(change.node.spec, change.spec);
-  return serviceDifferences(change.service.spec, service?.spec as ServiceSpec, networks);
+  if (change.kind === 'create' || service === undefined) return [];
+  return serviceDifferences(change.service.spec, service.spec as ServiceSpec, networks);
 }
 
 function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanResponse }) {
@@ -52,6 +52,10 @@ function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanRe
     ...moveInWords(move, nameOf),
     loss: volumeWarning(move, cluster.services.values()),
   }));
+  const commands =
+    plan.service === undefined
+      ? []
+      : startedCommands(plan.service as Service, 'service' in change ? change.service : undefined);
   return (
     <div class="plan">
       {plan.warnings.map((warning) => (
@@ -59,17 +63,20 @@ function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanRe
           {warning}
         </p>
       ))}
-      {differences.length + moves.length === 0 && <p>Nothing changes.</p>}
+      {differences.length + moves.length + commands.length === 0 && <p>Nothing changes.</p>}
       {differences.length > 0 && <Differences differences={differences} />}
+      {commands.map(startedCommandText).map((sentence) => (
+        <p key={sentence}>{sentence}</p>
+      ))}
       {moves.length > 0 && (
         <ul class="moves" aria-label="Tasks">
-          {moves.slice(0, MOST_MOVES).map(({ task, fate, loss }) => (
-            <li key={task + fate}>
-              <b>{task}</b> {fate}
+          {moves.slice(0, MAX_MOVES).map(({ task, outcome, loss }) => (
+            <li key={task + outcome}>
+              <b>{task}</b> {outcome}
               {loss !== '' && <strong class="loss">{loss}</strong>}
             </li>
           ))}
-          {moves.length > MOST_MOVES && <li>… and {moves.length - MOST_MOVES} more</li>}
+          {moves.length > MAX_MOVES && <li>… and {moves.length - MAX_MOVES} more</li>}
         </ul>
       )}
       {differences.length > 0 && moves.length === 0 && <p>No task starts or stops.</p>}
@@ -78,18 +85,18 @@ function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanRe
   );
 }
 
-/** Requests the plan of a change when it has been stable for a moment. */
+/** Requests the plan of a change after the user has stopped typing. */
 function usePlan(change: Change | undefined) {
   const { connection, cluster } = useLive();
-  const [asked, setAsked] = useState<{ key: string; plan?: PlanResponse; refusal?: Refusal }>();
+  const [result, setResult] = useState<{ key: string; plan?: PlanResponse; refusal?: Refusal }>();
   const key = change === undefined ? '' : JSON.stringify(change);
   useEffect(() => {
     if (change === undefined) return;
     let isWanted = true;
     const timer = setTimeout(() => {
       planOf(connection, change).then(
-        (plan) => isWanted && setAsked({ key, plan }),
-        (thrown: unknown) => isWanted && setAsked({ key, refusal: refusalOf(thrown) }),
+        (plan) => isWanted && setResult({ key, plan }),
+        (thrown: unknown) => isWanted && setResult({ key, refusal: refusalOf(thrown) }),
       );
     }, TYPING_MS);
     return () => {
@@ -97,7 +104,7 @@ function usePlan(change: Change | undefined) {
       clearTimeout(timer);
     };
   }, [key, cluster.nodes]);
-  return asked?.key === key ? asked : undefined;
+  return result?.key === key ? result : undefined;
 }
 
 /** A dialog for a change with its fields, plan and equivalent command. */
@@ -121,44 +128,98 @@ export function PlannedChange({
   readonly onClose: () => void;
   readonly children?: ComponentChildren;
 }) {
-  const { connection } = useLive();
-  const asked = usePlan(change);
-  const [isBusy, setBusy] = useState(false);
-  const [refusal, setRefusal] = useState<Refusal>();
-  const act = async (event: Event) => {
-    event.preventDefault();
-    if (change === undefined || isBusy) return;
-    setBusy(true);
-    try {
-      await carryOut(connection, change);
-      onClose();
-    } catch (thrown) {
-      setRefusal(refusalOf(thrown));
-      setBusy(false);
-    }
+  const result = usePlan(change);
+  const act = async (connection: Connection) => {
+    if (change !== undefined) await carryOut(connection, change);
   };
   return (
-    <Dialog title={title} onClose={onClose}>
-      <form onSubmit={(event) => void act(event)}>
-        {children}
-        <section class="outcome" aria-live="polite" aria-label="Plan">
-          <h3>What happens</h3>
-          {change !== undefined && asked === undefined && <p class="faint">Asking the managers …</p>}
-          {change === undefined && <p class="faint">{missing}</p>}
-          {change !== undefined && asked?.plan !== undefined && <Plan change={change} plan={asked.plan} />}
-          {asked?.refusal !== undefined && <Refused refusal={asked.refusal} />}
-        </section>
-        {refusal !== undefined && <Refused refusal={refusal} />}
-        <Command line={command} />
-        <footer>
-          <button type="button" onClick={onClose}>
-            Cancel
-          </button>
-          <button type="submit" class="main" disabled={asked?.plan === undefined || isBusy}>
-            {isBusy ? 'Working …' : verb}
-          </button>
-        </footer>
-      </form>
-    </Dialog>
+    <CallDialog
+      title={title}
+      verb={verb}
+      command={command}
+      act={act}
+      onClose={onClose}
+      isReady={result?.plan !== undefined}
+    >
+      {children}
+      <section class="outcome" aria-live="polite" aria-label="Plan">
+        <h3>What happens</h3>
+        {change !== undefined && result === undefined && <p class="faint">Asking the managers …</p>}
+        {change === undefined && <p class="faint">{missing}</p>}
+        {change !== undefined && result?.plan !== undefined && <Plan change={change} plan={result.plan} />}
+        {result?.refusal !== undefined && <Refused refusal={result.refusal} />}
+      </section>
+    </CallDialog>
   );
+}
+
+/** A change by the user, which the managers can plan first. */
+export type Change =
+  | { readonly kind: 'create'; readonly spec: ServiceSpec }
+  /** `service` is the state that the user saw. */
+  | { readonly kind: 'update'; readonly service: Service; readonly spec: ServiceSpec }
+  /** `number` is that of a revision. */
+  | { readonly kind: 'rollBack'; readonly service: Service; readonly number: number }
+  | { readonly kind: 'node'; readonly node: Node; readonly spec: NodeSpec };
+
+/** Images are not resolved, because the name may be incomplete. */
+function planOf(connection: Connection, change: Change): Promise<PlanResponse> {
+  const version = 0; // The current one.
+  switch (change.kind) {
+    case 'create':
+      return connection.call('planChange', { createService: { spec: change.spec, noResolveImage: true } });
+    case 'update': {
+      const { service, spec } = change;
+      return connection.call('planChange', {
+        updateService: { reference: service.id, version, spec, rollback: false, noResolveImage: true },
+      });
+    }
+    case 'rollBack':
+      return connection.call('planRollBack', {
+        reference: change.service.id,
+        version,
+        number: change.number,
+      });
+    case 'node':
+      return connection.call('planChange', {
+        updateNode: { reference: change.node.id, version, spec: change.spec },
+      });
+  }
+}
+
+interface Versioned {
+  readonly id: string;
+  readonly version: number;
+  readonly spec: unknown;
+}
+
+/**
+ * Returns the current version of an object if its specification is still the one that the user saw. Its version also
+ * changes with its status, for example during an update.
+ */
+function asSeen(seen: Versioned, now: Versioned): { readonly reference: string; readonly version: number } {
+  if (isSameData(seen.spec, now.spec)) return { reference: now.id, version: now.version };
+  throw new Refusal(
+    'CONFLICT',
+    'someone else changed these settings after you opened this window',
+    'close the window, check the current settings, and try again',
+  );
+}
+
+/** Performs the change, unless someone else changed the same object in the meantime. */
+async function carryOut(connection: Connection, change: Change): Promise<void> {
+  if (change.kind === 'create') {
+    await connection.call('createService', { spec: change.spec });
+  } else if (change.kind === 'node') {
+    const now = await connection.call('getNode', { reference: change.node.id });
+    await connection.call('updateNode', { ...asSeen(change.node, now), spec: change.spec });
+  } else {
+    const now = await connection.call('getService', { reference: change.service.id });
+    const named = asSeen(change.service, now);
+    if (change.kind === 'update') {
+      await connection.call('updateService', { ...named, spec: change.spec, rollback: false });
+    } else {
+      await connection.call('rollBackService', { ...named, number: change.number });
+    }
+  }
 }

@@ -33,9 +33,9 @@ export function Lines({ of }: { readonly of: readonly string[] }) {
 export function ServiceLinks({ of: services }: { readonly of: readonly { readonly name: string }[] }) {
   return (
     <>
-      {services.map(({ name }, at) => (
+      {services.map(({ name }, index) => (
         <span key={name}>
-          {at > 0 && ', '}
+          {index > 0 && ', '}
           <a href={hrefOf('services', name)}>{name}</a>
         </span>
       ))}
@@ -45,10 +45,9 @@ export function ServiceLinks({ of: services }: { readonly of: readonly { readonl
 
 /** Titles that the style sheet shows before each cell on small screens. */
 function headsForCells(titles: readonly string[]): Readonly<Record<string, string>> {
-  return Object.fromEntries(titles.map((title, at) => [`--head-${at + 1}`, JSON.stringify(title)]));
+  return Object.fromEntries(titles.map((title, index) => [`--head-${index + 1}`, JSON.stringify(title)]));
 }
 
-/** The title of a column, and the value that rows are sorted by. */
 export type Column<Row> = readonly [title: string, by?: (row: Row) => string | number | undefined];
 
 /** A sortable table. On small screens each row takes several lines. */
@@ -60,7 +59,6 @@ export function Table<Row>({
 }: {
   readonly label: string;
   readonly columns: readonly Column<Row>[];
-  /** Rows in their default order. */
   readonly rows: readonly Row[];
   readonly children: (row: Row) => ComponentChildren;
 }) {

@@ -3,11 +3,11 @@ import { hrefOf } from '../state/route.ts';
 /** Links between the parts of a page. */
 export function Tabs({
   base,
-  present,
+  current,
   parts,
 }: {
   readonly base: readonly [string, string];
-  readonly present: string;
+  readonly current: string;
   readonly parts: readonly (readonly [part: string, title: string])[];
 }) {
   return (
@@ -16,7 +16,7 @@ export function Tabs({
         <a
           key={part}
           href={part === '' ? hrefOf(...base) : hrefOf(...base, part)}
-          aria-current={part === present ? 'page' : undefined}
+          aria-current={part === current ? 'page' : undefined}
         >
           {title}
         </a>

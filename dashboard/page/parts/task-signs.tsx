@@ -20,7 +20,6 @@ export function TaskState({ task }: { readonly task: TaskRow }) {
   );
 }
 
-/** Shows the numbers of running and wanted tasks. */
 export function Count({ running, desired }: { readonly running: number; readonly desired: number }) {
   return (
     <span class={`count ${running < desired ? 'short' : ''}`}>

@@ -2,12 +2,12 @@ import { useState } from 'preact/hooks';
 import type { TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { hrefOf } from '../state/route.ts';
-import { slotsOf, stateWord, taskLabel, toneOf } from '../state/task-view.ts';
+import { currentTasks, slotsOf, stateWord, taskLabel, toneOf } from '../state/task-view.ts';
 import { Ago } from './ago.tsx';
 import { type Column, Table } from './tables.tsx';
 import { TaskState } from './task-signs.tsx';
 
-const MOST_SLOTS = 100;
+const MAX_SLOTS = 100;
 
 interface TaskLineProps {
   readonly task: TaskRow;
@@ -50,12 +50,12 @@ export function TaskTable({
   readonly withNode?: boolean;
 }) {
   const { cluster } = useLive();
-  const [isWhole, setWhole] = useState(false);
+  const [showsAll, setShowsAll] = useState(false);
   const serviceOf = ([task]: readonly TaskRow[]) => cluster.services.get(task?.serviceId ?? '')?.name ?? '';
   const labelOf = (task: TaskRow) =>
     taskLabel(task, cluster.services.get(task.serviceId)?.name, cluster.nodes.get(task.nodeId)?.name);
   const slots = slotsOf(tasks).toSorted((left, right) => serviceOf(left).localeCompare(serviceOf(right)));
-  const shown = isWhole ? slots : slots.slice(0, MOST_SLOTS);
+  const shown = showsAll ? slots : slots.slice(0, MAX_SLOTS);
   const nodeColumn: Column<readonly TaskRow[]> = [
     'Node',
     ([task]) => cluster.nodes.get(task?.nodeId ?? '')?.name,
@@ -69,15 +69,17 @@ export function TaskTable({
   return (
     <>
       <Table label="Tasks" columns={columns} rows={shown}>
-        {(mates) =>
-          (withFormer ? mates : mates.slice(0, 1)).map((task, at) => {
+        {(slot) =>
+          (withFormer ? slot : currentTasks(slot)).map((task, index) => {
             const label = labelOf(task);
-            return <TaskLine key={task.id} task={task} label={label} isFormer={at > 0} withNode={withNode} />;
+            return (
+              <TaskLine key={task.id} task={task} label={label} isFormer={index > 0} withNode={withNode} />
+            );
           })
         }
       </Table>
       {slots.length > shown.length && (
-        <button type="button" onClick={() => setWhole(true)}>
+        <button type="button" onClick={() => setShowsAll(true)}>
           Show all {slots.length}
         </button>
       )}

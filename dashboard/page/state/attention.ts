@@ -2,16 +2,16 @@ import type { NodeRow, ServiceRow, TaskRow } from '../../protocol.ts';
 import type { Cluster } from './cluster.ts';
 import { hrefOf } from './route.ts';
 import type { TaskGroups } from './task-groups.ts';
-import { hasEnded, isMeant, newestFirst, placeOf, toneOf } from './task-view.ts';
+import { hasEnded, isDesired, newestFirst, slotKey, toneOf } from './task-view.ts';
 
-/** A problem, in a sentence. */
+/** A problem for the list above the map, as a link and a sentence: `web` `the health check fails`. */
 export interface Concern {
   readonly key: string;
   readonly tone: 'failed' | 'sick' | 'waiting';
   readonly about: string;
   readonly href: string;
   readonly sentence: string;
-  /** The start of the problem, if the sentence continues with it. */
+  /** The start of the problem, if the sentence ends with its duration: `has been down for`. */
   readonly sinceMs?: number;
   /** A note in brackets at the end. */
   readonly note?: string;
@@ -25,8 +25,12 @@ function nodeConcerns({ nodes }: Cluster): readonly Concern[] {
       ? []
       : [
           {
-            ...{ key: `node ${id}`, tone: 'failed' as const, about: name, href: hrefOf('nodes', name) },
-            ...{ sentence: sinceMs === undefined ? `is ${state}` : `has been ${state} for`, count: 1 },
+            key: `node ${id}`,
+            tone: 'failed' as const,
+            about: name,
+            href: hrefOf('nodes', name),
+            sentence: sinceMs === undefined ? `is ${state}` : `has been ${state} for`,
+            count: 1,
             ...(sinceMs === undefined ? {} : { sinceMs }),
             ...(message === '' ? {} : { note: message }),
           },
@@ -34,15 +38,14 @@ function nodeConcerns({ nodes }: Cluster): readonly Concern[] {
   );
 }
 
-/** Groups tasks of a service with the same problem. */
-function alike(tasks: readonly TaskRow[]): ReadonlyMap<string, number> {
+function countByMessage(tasks: readonly TaskRow[]): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
   for (const { message } of tasks) counts.set(message, (counts.get(message) ?? 0) + 1);
   return counts;
 }
 
-/** Reports whether a service has no problems, as most do. */
-function isCalm({ running, desired }: ServiceRow, tasks: readonly TaskRow[]): boolean {
+/** A fast check, because most services have no problems. */
+function hasNoProblems({ running, desired }: ServiceRow, tasks: readonly TaskRow[]): boolean {
   return (
     running >= desired &&
     tasks.every(({ state, health = 'healthy' }) => state === 'RUNNING' && health === 'healthy')
@@ -50,21 +53,24 @@ function isCalm({ running, desired }: ServiceRow, tasks: readonly TaskRow[]): bo
 }
 
 function taskConcerns(service: ServiceRow, tasks: readonly TaskRow[]): readonly Concern[] {
-  if (isCalm(service, tasks)) return [];
+  if (hasNoProblems(service, tasks)) return [];
   const common = { about: service.name, href: hrefOf('services', service.name) };
-  const concerns = (tone: Concern['tone'], concerned: readonly TaskRow[], otherwise: string) =>
-    [...alike(concerned)].map(([message, count]) => ({
+  const concerns = (tone: Concern['tone'], affected: readonly TaskRow[], defaultSentence: string) =>
+    [...countByMessage(affected)].map(([message, count]) => ({
       ...common,
-      ...{ key: `${service.id} ${tone} ${message}`, tone, count, sentence: message || otherwise },
+      key: `${service.id} ${tone} ${message}`,
+      tone,
+      count,
+      sentence: message || defaultSentence,
     }));
-  const active = tasks.filter((task) => isMeant(task) && !hasEnded(task));
+  const active = tasks.filter((task) => isDesired(task) && !hasEnded(task));
   const waiting = active.filter((task) => toneOf(task) === 'waiting');
   const sick = active.filter((task) => toneOf(task) === 'sick');
   const isShort = service.running < service.desired && !service.mode.endsWith('job');
   // Only the last failure explains why a service does not start. Earlier ones are in its history.
-  const healed = new Set(active.filter(({ state }) => state === 'RUNNING').map(placeOf));
+  const replaced = new Set(active.filter(({ state }) => state === 'RUNNING').map(slotKey));
   const failed = isShort
-    ? tasks.filter((task) => toneOf(task) === 'failed' && !healed.has(placeOf(task))).sort(newestFirst)
+    ? tasks.filter((task) => toneOf(task) === 'failed' && !replaced.has(slotKey(task))).sort(newestFirst)
     : [];
   return [
     ...concerns('failed', failed.slice(0, 1), 'a task failed'),
@@ -90,17 +96,14 @@ const UPDATE_WORDS: Readonly<Record<string, string>> = {
   rollback_completed: 'rolled back',
 };
 
-/** Describes the state of an update. */
 export function updateWord(state: string): string {
   return UPDATE_WORDS[state] ?? state.replaceAll('_', ' ');
 }
 
-/** Reports whether tasks are being replaced. */
 export function isUpdating({ update }: ServiceRow): boolean {
   return update?.state === 'updating' || update?.state === 'rollback_started';
 }
 
-/** Describes how many tasks an update has replaced. */
 export function replacedTasks({ running, outdated = 0, desired }: ServiceRow): string {
   return `${Math.min(running - outdated, desired)} of ${desired} tasks replaced`;
 }
@@ -138,12 +141,12 @@ export function concernsOf(cluster: Cluster, { byService }: TaskGroups): readonl
   );
 }
 
-/** A node is underused with less than this share of the others' average … */
-const SMALL_SHARE = 1 / 3;
-/** … if the difference is at least this many tasks. */
-const NOTABLE_TASKS = 3;
+/** An underused node has less than this share of the average of the other nodes … */
+const UNDERUSED_SHARE = 1 / 3;
+/** … and at least this many tasks less. */
+const MIN_MISSING_TASKS = 3;
 
-/** Returns nodes that could run tasks but have far fewer than others, as after a restart. */
+/** Returns available nodes with far fewer tasks than others, for example after their restart. */
 export function underusedNodes({ nodes }: Cluster, { byNode }: TaskGroups): readonly NodeRow[] {
   const open = [...nodes.values()].filter(
     ({ state, availability }) => state === 'ready' && availability === 'active',
@@ -152,6 +155,6 @@ export function underusedNodes({ nodes }: Cluster, { byNode }: TaskGroups): read
   const total = open.reduce((sum, node) => sum + countOf(node), 0);
   return open.filter((node) => {
     const average = (total - countOf(node)) / (open.length - 1);
-    return countOf(node) < average * SMALL_SHARE && average - countOf(node) >= NOTABLE_TASKS;
+    return countOf(node) < average * UNDERUSED_SHARE && average - countOf(node) >= MIN_MISSING_TASKS;
   });
 }

@@ -2,7 +2,7 @@ import type { ServerMessage, TableName, Tables } from '../../protocol.ts';
 
 type Rows<Row> = ReadonlyMap<string, Row>;
 
-/** The state from the manager, by ID. Unchanged tables keep their identity. */
+/** The tables from the manager, each by ID. An unchanged table stays the same object. */
 export type Cluster = { readonly [Name in TableName]: Rows<Tables[Name][number]> };
 
 export const EMPTY_CLUSTER: Cluster = {
@@ -13,7 +13,7 @@ export const EMPTY_CLUSTER: Cluster = {
   files: new Map(),
 };
 
-function changed<Row extends { readonly id: string }>(
+function withChanges<Row extends { readonly id: string }>(
   rows: Rows<Row>,
   put: readonly Row[] = [],
   gone: readonly string[] = [],
@@ -25,18 +25,17 @@ function changed<Row extends { readonly id: string }>(
   return next;
 }
 
-/** Applies a message of the manager. */
 export function applyMessage(cluster: Cluster, message: ServerMessage): Cluster {
   if (message.kind !== 'all' && message.kind !== 'changes') return cluster;
   const before = message.kind === 'all' ? EMPTY_CLUSTER : cluster;
   const put = message.kind === 'all' ? message.tables : message.put;
   const gone = message.kind === 'all' ? {} : message.gone;
   return {
-    nodes: changed(before.nodes, put.nodes, gone.nodes),
-    services: changed(before.services, put.services, gone.services),
-    tasks: changed(before.tasks, put.tasks, gone.tasks),
-    networks: changed(before.networks, put.networks, gone.networks),
-    files: changed(before.files, put.files, gone.files),
+    nodes: withChanges(before.nodes, put.nodes, gone.nodes),
+    services: withChanges(before.services, put.services, gone.services),
+    tasks: withChanges(before.tasks, put.tasks, gone.tasks),
+    networks: withChanges(before.networks, put.networks, gone.networks),
+    files: withChanges(before.files, put.files, gone.files),
   };
 }
 

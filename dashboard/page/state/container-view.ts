@@ -1,10 +1,9 @@
 import type { HeldContainer } from '../../../proto/generated/skep.js';
 import type { Tone } from './task-view.ts';
 
-type Seen = Pick<HeldContainer, 'state' | 'exitCode' | 'health' | 'error'>;
+type ContainerState = Pick<HeldContainer, 'state' | 'exitCode' | 'health' | 'error'>;
 
-/** Returns the colour of a standalone container's state. */
-export function toneOfContainer({ state, exitCode, health, error }: Seen): Tone {
+export function toneOfContainer({ state, exitCode, health, error }: ContainerState): Tone {
   if (error !== '' || state === 'dead') return 'failed';
   if (state === 'running') return health === 'unhealthy' ? 'sick' : 'running';
   if (state === 'exited') return exitCode === 0 ? 'ended' : 'failed';
@@ -13,7 +12,7 @@ export function toneOfContainer({ state, exitCode, health, error }: Seen): Tone 
 }
 
 /** Describes the state: `running, unhealthy`, `ended with 3`. */
-export function containerWords({ state, exitCode, health }: Seen): string {
+export function containerStateText({ state, exitCode, health }: ContainerState): string {
   if (state === 'exited') return exitCode === 0 ? 'ended' : `ended with ${exitCode}`;
   if (state === 'created') return 'not started yet';
   return state === 'running' && health === 'unhealthy' ? 'running, unhealthy' : state;
@@ -21,6 +20,6 @@ export function containerWords({ state, exitCode, health }: Seen): string {
 
 /** Returns the time since which the state applies. */
 export function sinceMs({ state, createdAtMs, startedAtMs, finishedAtMs }: HeldContainer): number {
-  const hasEnded = state === 'exited' || state === 'dead';
-  return (hasEnded ? finishedAtMs : state === 'created' ? undefined : startedAtMs) ?? createdAtMs;
+  if (state === 'created') return createdAtMs;
+  return (state === 'exited' || state === 'dead' ? finishedAtMs : startedAtMs) ?? createdAtMs;
 }

@@ -1,10 +1,8 @@
-/** A measured value. */
 export interface Sample {
   readonly atMs: number;
   readonly value: number;
 }
 
-/** Adds a sample, and removes those older than `spanMs`. */
 export function withSample(samples: readonly Sample[], sample: Sample, spanMs: number): readonly Sample[] {
   return [...samples.filter(({ atMs }) => atMs > sample.atMs - spanMs && atMs < sample.atMs), sample];
 }
@@ -27,10 +25,10 @@ export function curvePath(
 ): string {
   const lastMs = samples.at(-1)?.atMs ?? 0;
   return samples
-    .map(({ atMs, value }, at) => {
+    .map(({ atMs, value }, index) => {
       const x = width - ((lastMs - atMs) / spanMs) * width;
       const y = height - Math.min(1, ceiling > 0 ? value / ceiling : 0) * (height - 1);
-      return `${at === 0 ? 'M' : 'L'}${x.toFixed(1)} ${y.toFixed(1)}`;
+      return `${index === 0 ? 'M' : 'L'}${x.toFixed(1)} ${y.toFixed(1)}`;
     })
     .join('');
 }

@@ -3,7 +3,7 @@ import type { DiskShare, HeldDisk } from '../../../proto/generated/skep.js';
 export interface DiskPart {
   readonly kind: DiskShare['kind'] | 'others' | 'free';
   readonly title: string;
-  /** Undefined when there was no time to measure it. */
+  /** Undefined if the measurement takes too long. */
   readonly bytes: number | undefined;
   readonly reclaimableBytes: number | undefined;
   /** The command that frees unused data; empty without one. */
@@ -21,7 +21,7 @@ const WORDS: Readonly<Record<DiskShare['kind'], readonly [title: string, command
 /** Returns the parts of a disk, which add up to its size, with free space last. */
 export function partsOfDisk({ shares, sizeBytes, freeBytes }: HeldDisk): readonly DiskPart[] {
   const known = shares.flatMap(({ kind, usedBytes, reclaimableBytes }): DiskPart[] => {
-    // Parts of a later version are shown as `other`.
+    // Kinds of a later version of Skep count as other files.
     const [title, command] = WORDS[kind] ?? [];
     return title === undefined || command === undefined
       ? []
@@ -31,7 +31,7 @@ export function partsOfDisk({ shares, sizeBytes, freeBytes }: HeldDisk): readonl
   const plain = { reclaimableBytes: undefined, command: '' };
   return [
     ...known,
-    // Some of the files may be on another disk.
+    // The sum of the known parts may be larger than the used space, because some files may be on another disk.
     {
       kind: 'others',
       title: 'Other files',

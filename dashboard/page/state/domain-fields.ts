@@ -1,14 +1,10 @@
 import { addressOf, formatDomain } from '../../../lib/ingress/domain.ts';
 import { formatRate } from '../../../lib/specification/ingress-fields.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
-import { formatDuration } from '../../../lib/text/units.ts';
-import { list, type ServiceField, value } from './service-field.ts';
+import { durationText, list, type ServiceField, sameText, value } from './service-field.ts';
 
 const settings = serviceFields.ingress;
 
-const same = (text: string): string => text;
-
-/** The fields for the web requests of a service. */
 export const DOMAINS: readonly ServiceField[] = [
   list('Domains', 'domain', 'ingress.routes', {
     field: settings.domains,
@@ -20,14 +16,16 @@ export const DOMAINS: readonly ServiceField[] = [
   list('Redirected domains', 'domain-redirect', 'ingress.redirects', {
     field: settings.redirects,
     items: ({ ingress }) => ingress?.redirects,
-    text: same,
-    nameOf: same,
+    text: sameText,
+    nameOf: sameText,
     example: 'www.example.com',
   }),
   value('Plain HTTP', 'domain-http', 'ingress.plainHttp', {
     field: settings.plainHttp,
     text: ({ ingress }) => (ingress?.plainHttp === true ? 'true' : undefined),
-    ...{ words: ['', 'true'], none: 'false' },
+    words: ['', 'true'],
+    example: 'false',
+    none: 'false',
   }),
   list('Users', 'domain-auth', 'ingress.users', {
     field: settings.users,
@@ -40,27 +38,29 @@ export const DOMAINS: readonly ServiceField[] = [
   list('Allowed clients', 'domain-allow', 'ingress.allowed', {
     field: settings.allowed,
     items: ({ ingress }) => ingress?.allowed,
-    text: same,
-    nameOf: same,
+    text: sameText,
+    nameOf: sameText,
     example: '10.0.0.0/8',
   }),
-  value('Requests of one client', 'domain-rate', 'ingress.rateLimit', {
+  value('Requests per client', 'domain-rate', 'ingress.rateLimit', {
     field: settings.rate,
     text: ({ ingress }) => (ingress?.rateLimit === undefined ? undefined : formatRate(ingress.rateLimit)),
-    ...{ example: 'any number, or 100/s', none: '0' },
+    example: 'unlimited, or 100/s',
+    none: '0',
   }),
-  value('Cookie for the same task', 'domain-sticky', 'ingress.stickyCookie', {
+  value('Sticky session cookie', 'domain-sticky', 'ingress.stickyCookie', {
     field: settings.sticky,
     text: ({ ingress }) => ingress?.stickyCookie,
-    ...{ example: 'none', none: 'false' },
+    example: 'none',
+    none: 'false',
   }),
-  value('Time for an answer', 'domain-timeout', 'ingress.responseTimeoutMs', {
+  value('Response timeout', 'domain-timeout', 'ingress.responseTimeoutMs', {
     field: settings.timeout,
-    text: ({ ingress }) =>
-      ingress?.responseTimeoutMs === undefined ? undefined : formatDuration(ingress.responseTimeoutMs),
-    ...{ example: '1m', none: '0' },
+    text: ({ ingress }) => durationText(ingress?.responseTimeoutMs),
+    example: '1m',
+    none: '0',
   }),
-  list('Headers of answers', 'domain-header', 'ingress.headers', {
+  list('Response headers', 'domain-header', 'ingress.headers', {
     field: settings.headers,
     items: ({ ingress }) => ingress?.headers,
     text: ({ name, value: text }) => `${name}: ${text}`,

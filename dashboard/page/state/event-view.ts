@@ -1,10 +1,9 @@
 import type { Event } from '../../../lib/domain/objects.ts';
 import { updateWord } from './attention.ts';
 
-/** The kinds of objects in events of the cluster. */
 export const EVENT_TYPES = ['service', 'task', 'node', 'network', 'secret', 'config'] as const;
 
-/** Changes whose attributes are `NAME.old` and `NAME.new`. */
+/** Describes the changes, whose attributes are `NAME.old` and `NAME.new`. */
 function changesOf(attributes: Event['attributes']): readonly string[] {
   return Object.entries(attributes).flatMap(([name, value]) => {
     if (!name.endsWith('.new')) return [];
@@ -41,16 +40,16 @@ export function eventSubject({ type, id, attributes }: Event, nodes: NodeNames =
   return node === undefined ? place : place.slice(0, -nodeId.length) + node.name;
 }
 
-/** States in which a task stays for a while, or ends. The others are short steps in between. */
-const TOLD_STATES = ['running', 'complete', 'failed', 'rejected', 'orphaned'];
+/** The states in which a task stays for a while. It passes through the others quickly. */
+const LASTING_STATES = ['running', 'complete', 'failed', 'rejected', 'orphaned'];
 
-/** Reports whether an event is a short step of a task, which few users want to see. */
+/** Reports whether an event is about a short step of a task. The list hides these by default. */
 export function isStep({ type, action, attributes }: Event): boolean {
-  return type === 'task' && (action !== 'update' || !TOLD_STATES.includes(attributes['state.new'] ?? ''));
+  return type === 'task' && (action !== 'update' || !LASTING_STATES.includes(attributes['state.new'] ?? ''));
 }
 
-/** The filters of the time line: a type of object, and a part of the name or text. */
-export function isWantedEvent(event: Event, type: string, words: string, nodes?: NodeNames): boolean {
+/** Reports whether an event has this type (empty for any), and all these words in its text. */
+export function matchesEvent(event: Event, type: string, words: string, nodes?: NodeNames): boolean {
   if (type !== '' && event.type !== type) return false;
   const text = `${eventSubject(event, nodes)} ${eventText(event)}`.toLowerCase();
   return words

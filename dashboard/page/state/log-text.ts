@@ -3,7 +3,6 @@ const CONTROL =
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern matches control characters
   /\u001b\[[0-?]*[ -/]*[@-~]|\u001b\][^\u0007\u001b]*(?:\u0007|\u001b\\)|\u001b[@-_]|[\u0000-\u0008\u000b-\u001f\u007f]/g;
 
-/** Returns a log line as plain text. */
 export function plainLine(text: string): string {
   return text.replace(/\r?\n$/, '').replace(CONTROL, '');
 }
@@ -18,13 +17,11 @@ export function withLines<Line>(
   return all.length > limit ? all.slice(all.length - limit) : all;
 }
 
-/** Decodes base64. */
 export function bytesOf(base64: string): Uint8Array {
   const binary = atob(base64);
   return Uint8Array.from(binary, (character) => character.charCodeAt(0));
 }
 
-/** Encodes bytes in base64. */
 export function base64Of(bytes: Uint8Array): string {
   let binary = '';
   for (const byte of bytes) binary += String.fromCharCode(byte);

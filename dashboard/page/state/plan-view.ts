@@ -2,28 +2,23 @@ import { dataDifferences } from '../../../lib/same-data.ts';
 import type { TaskMove } from '../../../proto/generated/skep.js';
 import type { ServiceRow } from '../../protocol.ts';
 
-/** A task that a change would start, stop or move. */
-export interface PlannedMove {
+export interface MoveText {
   readonly task: string;
   /** The second part of a sentence that starts with the task: `moves from n1 to n2`. */
-  readonly fate: string;
+  readonly outcome: string;
 }
 
-/** Describes a move with the names of nodes. */
-export function moveInWords(move: TaskMove, nodeName: (id: string) => string): PlannedMove {
+export function moveInWords(move: TaskMove, nodeName: (id: string) => string): MoveText {
   const { serviceName, slot, fromNodeId, toNodeId, reason } = move;
   const [from, to] = [nodeName(fromNodeId), nodeName(toNodeId)];
   const task = `${serviceName}.${slot > 0 ? slot : to || from}`;
-  if (reason !== '') return { task, fate: `waits: ${reason}` };
-  if (fromNodeId === '') return { task, fate: `starts on ${to}` };
-  if (toNodeId === '') return { task, fate: `stops on ${from}` };
-  return { task, fate: fromNodeId === toNodeId ? `is replaced on ${to}` : `moves from ${from} to ${to}` };
+  if (reason !== '') return { task, outcome: `waits: ${reason}` };
+  if (fromNodeId === '') return { task, outcome: `starts on ${to}` };
+  if (toNodeId === '') return { task, outcome: `stops on ${from}` };
+  return { task, outcome: fromNodeId === toNodeId ? `is replaced on ${to}` : `moves from ${from} to ${to}` };
 }
 
-/**
- * Returns a warning when a task would leave its volumes behind, because they stay on their node; otherwise an empty
- * text.
- */
+/** Returns the end of the sentence about a task that moves without the data of its volumes; otherwise an empty text. */
 export function volumeWarning(
   { serviceName, fromNodeId, toNodeId }: TaskMove,
   services: Iterable<Pick<ServiceRow, 'name' | 'volumes'>>,
@@ -34,7 +29,7 @@ export function volumeWarning(
   return `, without the data of volume ${volumes.join(' and ')}`;
 }
 
-/** Digests are shortened. */
+/** The first group is the part that is shown. */
 const DIGEST = /(sha256:[0-9a-f]{12})[0-9a-f]{52}/g;
 
 /** Formats a value of a specification; empty for a missing one. */
@@ -52,7 +47,6 @@ export interface Difference {
   readonly added: readonly string[];
 }
 
-/** Compares the lines of a field; undefined when they are the same. */
 export function lineDifference(
   title: string,
   before: readonly string[],
@@ -69,7 +63,6 @@ const linesOfValue = (value: unknown): readonly string[] =>
 /** Returns the differences between two objects, with the path of each field as its title. */
 export function plainDifferences(before: unknown, after: unknown): readonly Difference[] {
   return dataDifferences(before, after).flatMap(
-    ({ path, before: old, after: young }) =>
-      lineDifference(path, linesOfValue(old), linesOfValue(young)) ?? [],
+    (field) => lineDifference(field.path, linesOfValue(field.before), linesOfValue(field.after)) ?? [],
   );
 }

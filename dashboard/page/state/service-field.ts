@@ -1,6 +1,7 @@
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { UsageError } from '../../../lib/errors.ts';
 import type { Field, ListField, Refuse } from '../../../lib/specification/field.ts';
+import { formatDuration } from '../../../lib/text/units.ts';
 
 /** Networks by ID. Stored services contain only the IDs. */
 export type NetworkNames = ReadonlyMap<string, { readonly name: string }>;
@@ -25,18 +26,23 @@ export interface ServiceField {
   readonly isList: boolean;
   /** All possible values; absent when any text is possible. */
   readonly words?: readonly string[];
+  /** Shown in an empty field: the default, or a possible value. */
   readonly example: string;
   readonly lines: (spec: ServiceSpec, networks: NetworkNames) => readonly string[];
   /** Returns the specification with these lines. Throws UsageError for an invalid one. */
   readonly edit: (spec: ServiceSpec, lines: readonly string[], networks: NetworkNames) => Edit;
 }
 
+export const sameText = (text: string): string => text;
+export const durationText = (ms: number | undefined) => (ms === undefined ? undefined : formatDuration(ms));
+export const countText = (count: number | undefined) => count?.toString();
+
 interface Value<Read> {
   readonly field: Field<ServiceSpec, Read>;
   readonly text: (spec: ServiceSpec) => string | undefined;
   readonly example?: string;
   readonly words?: readonly string[];
-  /** The flag's value for an empty field. */
+  /** The value of the flag if the field is empty. */
   readonly none?: string;
 }
 
@@ -44,6 +50,7 @@ export const NO_INPUTS = { environment: {}, files: {} };
 
 export const refuse: Refuse = (why, help) => new UsageError(why, help);
 
+/** Returns a field with one value. */
 export function value<Read>(
   title: string,
   flag: string,
@@ -51,7 +58,12 @@ export function value<Read>(
   { field, text, example = '', none = '', ...more }: Value<Read>,
 ): ServiceField {
   return {
-    ...{ title, flag, path, example, isList: false, ...more },
+    title,
+    flag,
+    path,
+    example,
+    isList: false,
+    ...more,
     lines: (spec) => [text(spec) ?? ''].filter((line) => line !== ''),
     edit: (spec, [typed = '']) => {
       const wanted = typed === '' ? none : typed;
@@ -64,7 +76,6 @@ export function value<Read>(
 interface List<Item> {
   readonly field: ListField<ServiceSpec, Item>;
   readonly items: (spec: ServiceSpec) => readonly Item[] | undefined;
-  /** Formats an item as a value of the flag. */
   readonly text: (item: Item, networks: NetworkNames) => string;
   /** Returns the name of an item for the flag that ends with `-rm`. */
   readonly nameOf: (item: Item, networks: NetworkNames) => string;
@@ -80,21 +91,25 @@ export function list<Item>(
 ): ServiceField {
   const itemsOf = (spec: ServiceSpec) => items(spec) ?? [];
   return {
-    ...{ title, flag, path, example, isList: true },
+    title,
+    flag,
+    path,
+    example,
+    isList: true,
     lines: (spec, networks) => itemsOf(spec).map((item) => text(item, networks)),
     edit: (spec, lines, networks) => {
       const networkIds = Object.fromEntries([...networks].map(([id, { name }]) => [name, id]));
       const inputs = { ...NO_INPUTS, networkIds };
       const wanted = lines.flatMap((line) => field.read(line, refuse, inputs));
-      const missing = (from: readonly Item[], among: readonly Item[]) => {
-        const known = new Set(among.map((item) => text(item, networks)));
-        return from.filter((item) => !known.has(text(item, networks)));
+      const missing = (all: readonly Item[], others: readonly Item[]) => {
+        const known = new Set(others.map((item) => text(item, networks)));
+        return all.filter((item) => !known.has(text(item, networks)));
       };
       const add = (to: ServiceSpec, more: readonly Item[]) =>
         more.length === 0 ? to : field.add(to, more, inputs);
-      // A new item replaces one with the same key, so only the remaining items must be removed.
-      const both = add(spec, missing(wanted, itemsOf(spec)));
-      const removed = [...new Set(missing(itemsOf(both), wanted).map((item) => nameOf(item, networks)))];
+      // A new item replaces an old one with the same name, so only other old items need the flag that removes them.
+      const withNew = add(spec, missing(wanted, itemsOf(spec)));
+      const removed = [...new Set(missing(itemsOf(withNew), wanted).map((item) => nameOf(item, networks)))];
       const kept = removed.length === 0 ? spec : field.remove(spec, removed, inputs);
       const added = missing(wanted, itemsOf(kept));
       return {

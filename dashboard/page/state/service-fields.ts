@@ -18,9 +18,21 @@ import {
   serviceFields,
 } from '../../../lib/specification/service-fields.ts';
 import { formatPublish } from '../../../lib/specification/service-port.ts';
-import { formatByteCount, formatDuration, NANO_PER_CPU } from '../../../lib/text/units.ts';
+import { formatByteCount, NANO_PER_CPU } from '../../../lib/text/units.ts';
 import { DOMAINS } from './domain-fields.ts';
-import { list, NO_INPUTS, refuse, type ServiceField, value } from './service-field.ts';
+import { BLUE_GREEN, CANARY } from './release-fields.ts';
+import { SCALING } from './scaling-fields.ts';
+import { SCHEDULE } from './schedule-fields.ts';
+import {
+  countText,
+  durationText,
+  list,
+  NO_INPUTS,
+  refuse,
+  type ServiceField,
+  sameText,
+  value,
+} from './service-field.ts';
 
 const containerOf = ({ task }: ServiceSpec): ContainerSpec => task.container;
 
@@ -40,9 +52,6 @@ function listInContainer<Item>({
   };
 }
 
-const same = (text: string): string => text;
-const duration = (ms: number | undefined) => (ms === undefined ? undefined : formatDuration(ms));
-const count = (number: number | undefined) => (number === undefined ? undefined : String(number));
 const bytes = (number: number | undefined) => (number === undefined ? undefined : formatByteCount(number));
 const cpus = (nanoCpus: number | undefined) =>
   nanoCpus === undefined ? undefined : String(nanoCpus / NANO_PER_CPU);
@@ -52,11 +61,11 @@ const pairs = {
   nameOf: ([name]: readonly [string, string]) => name,
 };
 
-/** On the command line `KEY` alone would mean a variable of the user's shell. */
+/** The page has no variables of a shell, whose value the flag `--env KEY` would use. */
 const variables: ListField<ServiceSpec, string> = {
   ...listInContainer(environment),
   read: (line, bad, inputs) => {
-    if (!line.includes('=')) throw bad(`"${line}" has no value: use KEY=value`);
+    if (!line.includes('=')) throw bad(`the variable "${line}" has no value`, 'use KEY=value');
     return environment.read(line, bad, inputs);
   },
 };
@@ -70,29 +79,29 @@ const CONTAINER: readonly ServiceField[] = [
   value('Entrypoint', 'entrypoint', 'task.container.command', {
     field: valueInContainer(containerFields.command),
     text: (spec) => formatCommand(containerOf(spec).command),
-    example: 'that of the image',
+    example: 'from the image',
   }),
   value('Arguments', 'args', 'task.container.args', {
     field: valueInContainer(containerFields.args),
     text: (spec) => formatCommand(containerOf(spec).args),
-    example: 'those of the image',
+    example: 'from the image',
   }),
   list('Environment', 'env', 'task.container.env', {
     field: variables,
     items: (spec) => containerOf(spec).env,
-    text: same,
+    text: sameText,
     nameOf: (line) => line.split('=', 1)[0] ?? line,
     example: 'KEY=value',
   }),
   value('User', 'user', 'task.container.user', {
     field: valueInContainer(containerFields.user),
     text: (spec) => containerOf(spec).user,
-    example: 'that of the image',
+    example: 'from the image',
   }),
   value('Working directory', 'workdir', 'task.container.workdir', {
     field: valueInContainer(containerFields.workdir),
     text: (spec) => containerOf(spec).workdir,
-    example: 'that of the image',
+    example: 'from the image',
   }),
   value('Host name', 'hostname', 'task.container.hostname', {
     field: valueInContainer(containerFields.hostname),
@@ -101,11 +110,11 @@ const CONTAINER: readonly ServiceField[] = [
   value('Stop signal', 'stop-signal', 'task.container.stopSignal', {
     field: valueInContainer(containerFields.stopSignal),
     text: (spec) => containerOf(spec).stopSignal,
-    example: 'that of the image',
+    example: 'from the image',
   }),
-  value('Time to stop', 'stop-grace-period', 'task.container.stopGracePeriodMs', {
+  value('Stop grace period', 'stop-grace-period', 'task.container.stopGracePeriodMs', {
     field: valueInContainer(containerFields.stopGracePeriod),
-    text: (spec) => duration(containerOf(spec).stopGracePeriodMs),
+    text: (spec) => durationText(containerOf(spec).stopGracePeriodMs),
     example: '10s',
   }),
 ];
@@ -162,8 +171,8 @@ const NETWORK: readonly ServiceField[] = [
   list('DNS servers', 'dns', 'task.container.dns', {
     field: listInContainer(containerFields.dns),
     items: (spec) => containerOf(spec).dns,
-    text: same,
-    nameOf: same,
+    text: sameText,
+    nameOf: sameText,
     example: '192.0.2.53',
   }),
 ];
@@ -178,27 +187,32 @@ const RESOURCES: readonly ServiceField[] = [
   value('CPU limit', 'limit-cpu', 'task.limits.nanoCpus', {
     field: serviceFields.limitCpu,
     text: ({ task }) => cpus(task.limits.nanoCpus),
-    ...{ example: 'none', none: '0' },
+    example: 'none',
+    none: '0',
   }),
   value('Memory limit', 'limit-memory', 'task.limits.memoryBytes', {
     field: serviceFields.limitMemory,
     text: ({ task }) => bytes(task.limits.memoryBytes),
-    ...{ example: 'none', none: '0' },
+    example: 'none',
+    none: '0',
   }),
   value('Process limit', 'limit-pids', 'task.limits.pids', {
     field: serviceFields.limitPids,
-    text: ({ task }) => count(task.limits.pids),
-    ...{ example: 'none', none: '0' },
+    text: ({ task }) => countText(task.limits.pids),
+    example: 'none',
+    none: '0',
   }),
   value('Reserved CPU', 'reserve-cpu', 'task.reservations.nanoCpus', {
     field: serviceFields.reserveCpu,
     text: ({ task }) => cpus(task.reservations.nanoCpus),
-    ...{ example: 'none', none: '0' },
+    example: 'none',
+    none: '0',
   }),
   value('Reserved memory', 'reserve-memory', 'task.reservations.memoryBytes', {
     field: serviceFields.reserveMemory,
     text: ({ task }) => bytes(task.reservations.memoryBytes),
-    ...{ example: 'none', none: '0' },
+    example: 'none',
+    none: '0',
   }),
 ];
 
@@ -210,11 +224,12 @@ const REPLICAS: ServiceField = value('Replicas', 'replicas', 'mode.replicas', {
 
 const PLACEMENT: readonly ServiceField[] = [
   REPLICAS,
+  ...SCALING,
   list('Constraints', 'constraint', 'task.placement.constraints', {
     field: serviceFields.constraints,
     items: ({ task }) => task.placement.constraints,
-    text: same,
-    nameOf: same,
+    text: sameText,
+    nameOf: sameText,
     example: 'node.labels.disk==ssd',
   }),
   list('Preferences', 'placement-pref', 'task.placement.preferences', {
@@ -235,10 +250,11 @@ const PLACEMENT: readonly ServiceField[] = [
     nameOf: ({ property }) => `spread=${property}`,
     example: 'spread=node.labels.zone',
   }),
-  value('Most tasks on a node', 'replicas-max-per-node', 'task.placement.maxReplicasPerNode', {
+  value('Maximum replicas per node', 'replicas-max-per-node', 'task.placement.maxReplicasPerNode', {
     field: serviceFields.maxReplicasPerNode,
-    text: ({ task }) => count(task.placement.maxReplicasPerNode || undefined),
-    ...{ example: 'any number', none: '0' },
+    text: ({ task }) => countText(task.placement.maxReplicasPerNode || undefined),
+    example: 'unlimited',
+    none: '0',
   }),
 ];
 
@@ -246,7 +262,6 @@ function healthOf<Key extends keyof HealthCheck>(spec: ServiceSpec, key: Key): H
   return containerOf(spec).health?.[key];
 }
 
-/** Formats the command of a health check for a shell. */
 function healthCommand(spec: ServiceSpec): string {
   const [kind, ...words] = healthOf(spec, 'test') ?? [];
   if (kind === 'CMD-SHELL') return words.join(' ');
@@ -257,84 +272,92 @@ const HEALTH: readonly ServiceField[] = [
   value('Health check', 'health-cmd', 'task.container.health.test', {
     field: valueInContainer(healthFields.command),
     text: healthCommand,
-    example: 'that of the image',
+    example: 'from the image',
   }),
-  value('Check every', 'health-interval', 'task.container.health.intervalMs', {
+  value('Check interval', 'health-interval', 'task.container.health.intervalMs', {
     field: valueInContainer(healthFields.interval),
-    text: (spec) => duration(healthOf(spec, 'intervalMs')),
-    ...{ example: '30s', none: '0' },
+    text: (spec) => durationText(healthOf(spec, 'intervalMs')),
+    example: '30s',
+    none: '0',
   }),
-  value('Check may take', 'health-timeout', 'task.container.health.timeoutMs', {
+  value('Check timeout', 'health-timeout', 'task.container.health.timeoutMs', {
     field: valueInContainer(healthFields.timeout),
-    text: (spec) => duration(healthOf(spec, 'timeoutMs')),
-    ...{ example: '30s', none: '0' },
+    text: (spec) => durationText(healthOf(spec, 'timeoutMs')),
+    example: '30s',
+    none: '0',
   }),
   value('Failures until unhealthy', 'health-retries', 'task.container.health.retries', {
     field: valueInContainer(healthFields.retries),
-    text: (spec) => count(healthOf(spec, 'retries')),
-    ...{ example: '3', none: '0' },
+    text: (spec) => countText(healthOf(spec, 'retries')),
+    example: '3',
+    none: '0',
   }),
-  value('Time to start', 'health-start-period', 'task.container.health.startPeriodMs', {
+  value('Start period', 'health-start-period', 'task.container.health.startPeriodMs', {
     field: valueInContainer(healthFields.startPeriod),
-    text: (spec) => duration(healthOf(spec, 'startPeriodMs') || undefined),
-    ...{ example: '0s', none: '0' },
+    text: (spec) => durationText(healthOf(spec, 'startPeriodMs') || undefined),
+    example: '0s',
+    none: '0',
   }),
-  value('Restart', 'restart-condition', 'task.restart.condition', {
+  value('Restart condition', 'restart-condition', 'task.restart.condition', {
     field: serviceFields.restartCondition,
     text: ({ task }) => task.restart.condition,
     words: ['any', 'on-failure', 'none'],
   }),
   value('Restart delay', 'restart-delay', 'task.restart.delayMs', {
     field: serviceFields.restartDelay,
-    text: ({ task }) => duration(task.restart.delayMs),
+    text: ({ task }) => durationText(task.restart.delayMs),
     example: '5s',
   }),
-  value('Most restarts', 'restart-max-attempts', 'task.restart.maxAttempts', {
+  value('Maximum restarts', 'restart-max-attempts', 'task.restart.maxAttempts', {
     field: serviceFields.restartMaxAttempts,
-    text: ({ task }) => count(task.restart.maxAttempts || undefined),
-    ...{ example: 'any number', none: '0' },
+    text: ({ task }) => countText(task.restart.maxAttempts || undefined),
+    example: 'unlimited',
+    none: '0',
   }),
-  value('Restarts are counted for', 'restart-window', 'task.restart.windowMs', {
+  value('Restart window', 'restart-window', 'task.restart.windowMs', {
     field: serviceFields.restartWindow,
-    text: ({ task }) => duration(task.restart.windowMs || undefined),
-    ...{ example: 'ever', none: '0' },
+    text: ({ task }) => durationText(task.restart.windowMs || undefined),
+    example: 'unlimited',
+    none: '0',
   }),
 ];
 
-/** The fields that updates and rollbacks have in common. */
 function policy(side: 'update' | 'rollback'): readonly ServiceField[] {
   const fields = serviceFields[side];
   const actions = ['pause', 'continue', ...(side === 'update' ? ['rollback'] : [])];
   return [
-    value('Tasks at a time', `${side}-parallelism`, `${side}.parallelism`, {
+    value('Parallelism', `${side}-parallelism`, `${side}.parallelism`, {
       field: fields.parallelism,
-      text: (spec) => count(spec[side].parallelism || undefined),
-      ...{ example: 'all', none: '0' },
+      text: (spec) => countText(spec[side].parallelism || undefined),
+      example: 'all',
+      none: '0',
     }),
     value('Order', `${side}-order`, `${side}.order`, {
       field: fields.order,
       text: (spec) => spec[side].order,
       words: ['stop-first', 'start-first'],
     }),
-    value('Pause between tasks', `${side}-delay`, `${side}.delayMs`, {
+    value('Delay between tasks', `${side}-delay`, `${side}.delayMs`, {
       field: fields.delay,
-      text: (spec) => duration(spec[side].delayMs || undefined),
-      ...{ example: 'none', none: '0' },
+      text: (spec) => durationText(spec[side].delayMs || undefined),
+      example: 'none',
+      none: '0',
     }),
     value('On failure', `${side}-failure-action`, `${side}.failureAction`, {
       field: fields.failureAction,
       text: (spec) => spec[side].failureAction,
       words: actions,
     }),
-    value('Watch each task for', `${side}-monitor`, `${side}.monitorMs`, {
+    value('Monitoring period', `${side}-monitor`, `${side}.monitorMs`, {
       field: fields.monitor,
-      text: (spec) => duration(spec[side].monitorMs),
+      text: (spec) => durationText(spec[side].monitorMs),
       example: '5s',
     }),
-    value('Tolerated failures', `${side}-max-failure-ratio`, `${side}.maxFailureRatio`, {
+    value('Maximum failure ratio', `${side}-max-failure-ratio`, `${side}.maxFailureRatio`, {
       field: fields.maxFailureRatio,
-      text: (spec) => count(spec[side].maxFailureRatio || undefined),
-      ...{ example: '0, or a share such as 0.2', none: '0' },
+      text: (spec) => countText(spec[side].maxFailureRatio || undefined),
+      example: '0, or a share such as 0.2',
+      none: '0',
     }),
   ];
 }
@@ -354,16 +377,19 @@ const LABELS: readonly ServiceField[] = [
   }),
 ];
 
-/** Setting the driver removes its options. There is no other way to remove one. */
+/** No flag removes single log options, but setting the driver removes all of them. */
 const LOGGING: readonly ServiceField[] = [
   value('Log driver', 'log-driver', 'task.container.logDriver.name', {
     field: valueInContainer(logDriver),
     text: (spec) => containerOf(spec).logDriver?.name,
-    example: 'that of the node',
+    example: 'from the node',
   }),
   {
-    ...{ title: 'Log options', flag: 'log-opt', path: 'task.container.logDriver.options' },
-    ...{ isList: true, example: 'max-size=10m' },
+    title: 'Log options',
+    flag: 'log-opt',
+    path: 'task.container.logDriver.options',
+    isList: true,
+    example: 'max-size=10m',
     lines: (spec) => Object.entries(containerOf(spec).logDriver?.options ?? {}).map(pairs.text),
     edit: (spec, lines) => {
       const { name = 'json-file' } = containerOf(spec).logDriver ?? {};
@@ -387,7 +413,10 @@ export const SECTIONS: readonly { readonly title: string; readonly fields: reado
   { title: 'Limits and reservations', fields: RESOURCES },
   { title: 'Health and restarts', fields: HEALTH },
   { title: 'Updates', fields: policy('update') },
+  { title: 'Canary updates', fields: CANARY },
+  { title: 'Blue-green updates', fields: BLUE_GREEN },
   { title: 'Rollbacks', fields: policy('rollback') },
+  { title: 'Schedule and commands', fields: SCHEDULE },
   { title: 'Labels', fields: LABELS },
   { title: 'Logging', fields: LOGGING },
 ];

@@ -1,5 +1,5 @@
 import type { ServiceRow, TaskRow } from '../../protocol.ts';
-import { hasEnded, newestFirst, placeOf } from './task-view.ts';
+import { hasEnded, newestFirst, slotKey } from './task-view.ts';
 
 type Group = readonly TaskRow[];
 
@@ -30,7 +30,7 @@ function groupBy(tasks: readonly TaskRow[], field: 'nodeId' | 'serviceId'): Read
 }
 
 function isSameGroup(left: Group, right: Group | undefined): boolean {
-  return left.length === right?.length && left.every((task, at) => task === right[at]);
+  return left.length === right?.length && left.every((task, index) => task === right[index]);
 }
 
 /** Sorts new and changed groups, and reuses the others. */
@@ -48,30 +48,30 @@ function sorted(
 }
 
 /** Returns the last failed task of each slot without a new task. */
-function standingFailures(tasks: readonly TaskRow[]): ReadonlySet<TaskRow> {
+function unreplacedFailures(tasks: readonly TaskRow[]): ReadonlySet<TaskRow> {
   const failed = tasks.filter(({ state }) => state === 'FAILED' || state === 'REJECTED').sort(newestFirst);
   if (failed.length === 0) return new Set();
   const services = new Set(failed.map(({ serviceId }) => serviceId));
   const taken = new Set(
-    tasks.filter((task) => services.has(task.serviceId) && !hasEnded(task)).map((task) => placeOf(task)),
+    tasks.filter((task) => services.has(task.serviceId) && !hasEnded(task)).map((task) => slotKey(task)),
   );
   return new Set(
     failed.filter((task) => {
-      const place = placeOf(task);
-      if (taken.has(place)) return false;
-      taken.add(place);
+      const key = slotKey(task);
+      if (taken.has(key)) return false;
+      taken.add(key);
       return true;
     }),
   );
 }
 
-/** Groups the tasks. A failed task counts as current until its slot has a new one. */
+/** A failed task counts as current until its slot has a new one. */
 export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGroups): TaskGroups {
   const all = [...tasks.values()];
-  const failures = standingFailures(all);
-  const there = all.filter((task) => !hasEnded(task) || failures.has(task));
+  const failures = unreplacedFailures(all);
+  const current = all.filter((task) => !hasEnded(task) || failures.has(task));
   const unsorted = {
-    byNode: groupBy(there, 'nodeId'),
+    byNode: groupBy(current, 'nodeId'),
     byService: groupBy(all, 'serviceId'),
   };
   return {
@@ -81,7 +81,7 @@ export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGrou
   };
 }
 
-/** Returns the volumes that tasks used on a node, according to the managers. For a node that does not answer. */
+/** Returns the volumes of the services with tasks on a node. The page shows them if the node does not answer. */
 export function knownVolumes(
   nodeId: string,
   services: readonly ServiceRow[],

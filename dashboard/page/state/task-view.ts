@@ -29,7 +29,7 @@ export function hasEnded({ state }: TaskRow): boolean {
 }
 
 /** Reports whether a task should run, or should have run to its end. */
-export function isMeant({ desiredState }: TaskRow): boolean {
+export function isDesired({ desiredState }: TaskRow): boolean {
   return isWanted({ desiredState: stateOf(desiredState) });
 }
 
@@ -38,33 +38,32 @@ export function hasContainer({ state }: TaskRow): boolean {
   return state === 'RUNNING' || state === 'STARTING';
 }
 
-/** The facts about the task's node; undefined without a node. */
-type Host = Pick<NodeRow, 'name' | 'state'> | undefined;
+type TaskNode = Pick<NodeRow, 'name' | 'state'> | undefined;
 
 /** Returns the category of a task. Nothing starts or stops on a node that is down. */
-export function toneOf(task: TaskRow, host?: Host): Tone {
+export function toneOf(task: TaskRow, node?: TaskNode): Tone {
   const state = stateOf(task.state);
   if (state === 'FAILED' || state === 'REJECTED' || state === 'ORPHANED') return 'failed';
   if (isTerminal(state)) return 'ended';
-  if (host?.state === 'down') return 'lost';
-  if (!isMeant(task)) return 'stopping';
+  if (node?.state === 'down') return 'lost';
+  if (!isDesired(task)) return 'stopping';
   if (task.health === 'unhealthy' || task.health === 'failing') return 'sick';
   if (state === 'RUNNING') return 'running';
   return state === 'NEW' || state === 'PENDING' ? 'waiting' : 'starting';
 }
 
 /** Describes the state in a word, in more detail than the category. */
-export function stateWord(task: TaskRow, host?: Host): string {
-  const tone = toneOf(task, host);
+export function stateWord(task: TaskRow, node?: TaskNode): string {
+  const tone = toneOf(task, node);
   if (tone === 'stopping') return 'stopping';
-  if (tone === 'lost') return `lost: ${host?.name} is down`;
+  if (tone === 'lost') return `lost: ${node?.name} is down`;
   const word = task.state.toLowerCase();
   if (tone === 'sick') return `${word}, ${task.health === 'failing' ? 'check fails' : 'unhealthy'}`;
   return tone === 'running' && task.health === 'starting' ? `${word}, not checked yet` : word;
 }
 
-/** Returns a key for the slot of a task, which its successor has too. */
-export function placeOf(task: TaskRow): string {
+/** Returns a key for the slot of a task. The task that replaces it has the same key. */
+export function slotKey(task: TaskRow): string {
   return `${task.serviceId} ${task.slot > 0 ? task.slot : task.nodeId}`;
 }
 
@@ -94,13 +93,19 @@ export function newestFirst(left: TaskRow, right: TaskRow): number {
 export function slotsOf(tasks: readonly TaskRow[]): readonly (readonly TaskRow[])[] {
   const slots = new Map<string, TaskRow[]>();
   for (const task of tasks) {
-    const place = placeOf(task);
-    const mates = slots.get(place);
-    if (mates === undefined) slots.set(place, [task]);
-    else mates.push(task);
+    const place = slotKey(task);
+    const siblings = slots.get(place);
+    if (siblings === undefined) slots.set(place, [task]);
+    else siblings.push(task);
   }
-  const order = (task: TaskRow): number => Number(hasEnded(task)) * 2 + Number(!isMeant(task));
+  // Tasks that should run come first, then those that are stopping, then those that have ended.
+  const order = (task: TaskRow): number => Number(hasEnded(task)) * 2 + Number(!isDesired(task));
   return [...slots.values()]
-    .map((mates) => mates.sort((left, right) => order(left) - order(right) || newestFirst(left, right)))
+    .map((siblings) => siblings.sort((left, right) => order(left) - order(right) || newestFirst(left, right)))
     .sort(([left], [right]) => (left?.slot ?? 0) - (right?.slot ?? 0));
+}
+
+/** Returns the newest task of a slot, and others that still run, such as the old version beside a canary. */
+export function currentTasks(slot: readonly TaskRow[]): readonly TaskRow[] {
+  return slot.filter((task, index) => index === 0 || !hasEnded(task));
 }

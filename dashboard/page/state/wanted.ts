@@ -9,17 +9,14 @@ import { type Difference, lineDifference, valueText } from './plan-view.ts';
 import type { Edit, GivenFlag, NetworkNames, ServiceField } from './service-field.ts';
 import { SECTIONS } from './service-fields.ts';
 
-/** Returns the number of replicas; undefined for a global service. */
 export function replicasOf({ mode }: ServiceSpec): number | undefined {
   return 'replicas' in mode ? mode.replicas : undefined;
 }
 
-/** Parses a number of replicas; undefined when it is invalid. */
 export function readReplicas(text: string): number | undefined {
   return /^\d{1,6}$/.test(text) ? Number(text) : undefined;
 }
 
-/** Returns the service with another number of replicas. */
 export function scaled(spec: ServiceSpec, replicas: number): ServiceSpec {
   return 'replicas' in spec.mode ? { ...spec, mode: { ...spec.mode, replicas } } : spec;
 }
@@ -55,13 +52,11 @@ export function labelsOf(lines: readonly string[]): Readonly<Record<string, stri
 /** The text that the user typed into fields, by flag. Unchanged fields are absent. */
 export type Typed = Readonly<Record<string, string>>;
 
-/** A service with changed fields. */
 export interface EditedService extends Edit {
   /** Error messages by flag. */
   readonly faults: Readonly<Record<string, string>>;
 }
 
-/** Returns the service with the changed fields, and the flags for the same change. */
 export function editService(
   before: ServiceSpec,
   fields: readonly ServiceField[],
@@ -88,20 +83,19 @@ export function editService(
   return { spec, flags, faults };
 }
 
-/** Flags whose value can be left out, so that it must be in the same word. */
-const ATTACHED = ['domain-http', 'domain-sticky'];
+/** Flags with an optional value, which therefore needs the form `--flag=value`. */
+const OPTIONAL_VALUE = ['blue-green', 'domain-http', 'domain-sticky'];
 
 function flagWords([flag, value]: GivenFlag): readonly string[] {
-  return ATTACHED.includes(flag) ? [`--${flag}=${value}`] : [`--${flag}`, value];
+  return OPTIONAL_VALUE.includes(flag) ? [`--${flag}=${value}`] : [`--${flag}`, value];
 }
 
-/** Returns the command that updates a service. */
 export function updateCommand(name: string, flags: readonly GivenFlag[]): string {
   const words = flags.flatMap(flagWords);
   return commandLine('skep', 'service', 'update', ...words, name);
 }
 
-/** Returns the command that creates a service. `flags` are those for its settings. */
+/** `flags` are those for the settings of the service. */
 export function createCommand({ name, task }: ServiceSpec, flags: readonly GivenFlag[]): string {
   const { image, args } = task.container;
   const words = flags.flatMap(([flag, value]) =>
@@ -118,8 +112,8 @@ function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, 
   );
 }
 
-/** Values that the page shows elsewhere, or that users do not set. */
-const SHOWN_ELSEWHERE = ['name', 'mode.kind', 'task.forceUpdate'];
+/** Fields that the page shows in another place, or that users do not set. */
+const HIDDEN = ['name', 'mode.kind', 'task.forceUpdate'];
 
 function settingText(path: string, value: unknown): readonly [title: string, text: string] {
   const name = path
@@ -133,14 +127,26 @@ function settingText(path: string, value: unknown): readonly [title: string, tex
   return [title, valueText(value)];
 }
 
-/** Returns the settings that none of the fields shows, so that nothing is hidden. */
+/** Returns the settings without a field on the page that differ from their defaults. */
 export function furtherSettings(spec: ServiceSpec): readonly (readonly [title: string, text: string])[] {
-  const covered = [...SHOWN_ELSEWHERE, ...SECTIONS.flatMap(({ fields }) => fields.map(({ path }) => path))];
-  const usual = new Map(leavesOf(blankServiceSpec(spec.name, spec.mode, spec.task.container.image)));
-  return leavesOf(spec)
+  const covered = [...HIDDEN, ...SECTIONS.flatMap(({ fields }) => fields.map(({ path }) => path))];
+  const defaults = new Map(leavesOf(blankServiceSpec(spec.name, spec.mode, '')));
+  const isCustom = (path: string, value: unknown) =>
+    value !== undefined && !isSameData(value, defaults.get(path));
+  const { sidecars, ...task } = spec.task;
+  const ofService = leavesOf({ ...spec, task })
     .filter(([path]) => !covered.some((known) => path === known || path.startsWith(`${known}.`)))
-    .filter(([path, value]) => value !== undefined && !isSameData(value, usual.get(path)))
+    .filter(([path, value]) => isCustom(path, value))
     .map(([path, value]) => settingText(path, value));
+  const ofSidecars = (sidecars?.items ?? []).flatMap(({ name, ...sidecar }) =>
+    leavesOf(sidecar)
+      .filter(([path, value]) => isCustom(`task.${path}`, value))
+      .map(([path, value]) => {
+        const [title, text] = settingText(path, value);
+        return [`Sidecar ${name}: ${title.toLowerCase()}`, text] as const;
+      }),
+  );
+  return [...ofService, ...ofSidecars];
 }
 
 /** Returns the differences between two specifications, by the titles of the fields. */
@@ -151,16 +157,16 @@ export function serviceDifferences(
 ): readonly Difference[] {
   const ofFields = SECTIONS.flatMap(({ title: section, fields }) =>
     fields.flatMap(({ title, flag, lines }) => {
-      // Updates and rollbacks have the same fields.
-      const isPolicy = /^(?:update|rollback)-/.test(flag);
+      // The sections about updates and rollbacks have fields in common.
+      const isPolicy = /^(?:update|rollback|canary|blue-green)\b/.test(flag);
       const name = isPolicy ? `${section}: ${title.toLowerCase()}` : title;
       return lineDifference(name, lines(before, networks), lines(after, networks)) ?? [];
     }),
   );
-  const [old, young] = [before, after].map((spec) => new Map(furtherSettings(spec)));
-  const titles = new Set([...(old?.keys() ?? []), ...(young?.keys() ?? [])]);
+  const [old, current] = [before, after].map((spec) => new Map(furtherSettings(spec)));
+  const titles = new Set([...(old?.keys() ?? []), ...(current?.keys() ?? [])]);
   const others = [...titles].flatMap((title) => {
-    const [left, right] = [old?.get(title), young?.get(title)];
+    const [left, right] = [old?.get(title), current?.get(title)];
     return lineDifference(title, left === undefined ? [] : [left], right === undefined ? [] : [right]) ?? [];
   });
   return [...ofFields, ...others];

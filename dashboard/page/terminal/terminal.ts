@@ -10,12 +10,10 @@ export interface TerminalSession {
   close(): void;
 }
 
-/** Returns the number of columns and rows that fit. */
 function sizeIn(place: HTMLElement, terminal: Terminal) {
   const screen = place.querySelector('.xterm-screen')?.getBoundingClientRect();
   if (screen === undefined || screen.width === 0) return { columns: terminal.cols, rows: terminal.rows };
   const [cellWidth, cellHeight] = [screen.width / terminal.cols, screen.height / terminal.rows];
-  // The padding on each side.
   const edges = 2 * Number.parseFloat(getComputedStyle(place).paddingLeft);
   return {
     columns: Math.max(20, Math.floor((place.clientWidth - edges) / cellWidth)),
@@ -30,22 +28,30 @@ export function openTerminal(
   taskId: string,
   ended: (end: number | Refusal) => void,
 ): TerminalSession {
-  setStylesOfSpans();
+  allowStylesOfSpans();
   const terminal = new Terminal({
     fontFamily: 'ui-monospace, "SFMono-Regular", Menlo, Consolas, "DejaVu Sans Mono", monospace',
     fontSize: FONT_SIZE,
     screenReaderMode: true,
     theme: { background: '#14171a', foreground: '#e8e9ea' },
   });
-  // All other keys are sent to the shell. This one closes the window.
+  // This key closes the window. The shell gets all others.
   terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === 'Escape' && shiftKey));
-  withStyleStandIns(() => terminal.open(place));
+  withReplacedStyles(() => terminal.open(place));
   const size = sizeIn(place, terminal);
   terminal.resize(size.columns, size.rows);
   const encoder = new TextEncoder();
   const exec = {
-    ...{ reference: taskId, argv: SHELL, env: ['TERM=xterm-256color'], workdir: '', user: '' },
-    ...{ tty: true, stdin: true, privileged: false, detach: false, size },
+    reference: taskId,
+    argv: SHELL,
+    env: ['TERM=xterm-256color'],
+    workdir: '',
+    user: '',
+    tty: true,
+    stdin: true,
+    privileged: false,
+    detach: false,
+    size,
   };
   const shell = connection.stream(
     'exec',
@@ -79,7 +85,7 @@ export function openTerminal(
 // The functions below replace them with constructed style sheets and properties of `style`, which it allows.
 
 /** Returns an element that behaves like a style element for the library. */
-function styleStandIn(): HTMLElement {
+function styleReplacement(): HTMLElement {
   const element = document.createElementNS('http://www.w3.org/1999/xhtml', 'span') as HTMLElement;
   const sheet = new CSSStyleSheet();
   element.hidden = true;
@@ -94,13 +100,13 @@ function styleStandIn(): HTMLElement {
   return element;
 }
 
-/** Runs a function that creates style elements. It must be synchronous. */
-function withStyleStandIns(make: () => void): void {
+/** Runs a synchronous function in which `createElement('style')` returns a replacement. */
+function withReplacedStyles(make: () => void): void {
   const createElement = Document.prototype.createElement;
   Object.defineProperty(document, 'createElement', {
     configurable: true,
     value: (name: string, options?: ElementCreationOptions) =>
-      name === 'style' ? styleStandIn() : createElement.call(document, name, options),
+      name === 'style' ? styleReplacement() : createElement.call(document, name, options),
   });
   try {
     make();
@@ -109,8 +115,8 @@ function withStyleStandIns(make: () => void): void {
   }
 }
 
-/** Makes `setAttribute('style', …)` of span elements use an allowed way. */
-function setStylesOfSpans(): void {
+/** Makes `setAttribute('style', …)` of span elements set their property `style` instead. */
+function allowStylesOfSpans(): void {
   Object.defineProperty(HTMLSpanElement.prototype, 'setAttribute', {
     configurable: true,
     value(this: HTMLSpanElement, name: string, value: string) {

@@ -5,7 +5,7 @@ import { counted } from '../../../lib/text/units.ts';
 import type { TaskExplanation } from '../../../proto/generated/skep.js';
 import type { TaskRow } from '../../protocol.ts';
 import type { Refusal } from '../live/connection.ts';
-import { managerNowMs, useAnswer, useLive } from '../live/live.ts';
+import { managerNowMs, useAnswer, useFreshAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { UsageCurves } from '../parts/curves.tsx';
 import { Logs } from '../parts/logs.tsx';
@@ -13,7 +13,7 @@ import { Command, Empty, Refused } from '../parts/notices.tsx';
 import { Facts, Table } from '../parts/tables.tsx';
 import { TaskState } from '../parts/task-signs.tsx';
 import { TerminalWindow } from '../parts/terminal-window.tsx';
-import { EVENT_TYPES, eventSubject, eventText, isStep, isWantedEvent } from '../state/event-view.ts';
+import { EVENT_TYPES, eventSubject, eventText, isStep, matchesEvent } from '../state/event-view.ts';
 import { withLines } from '../state/log-text.ts';
 import { hrefOf, type Route } from '../state/route.ts';
 import { hasContainer, hasEnded, taskLabel } from '../state/task-view.ts';
@@ -25,7 +25,7 @@ import { ServiceView } from './service.tsx';
 import { ServicesView } from './services.tsx';
 import { VolumesView } from './volumes.tsx';
 
-/** Returns the view for an address, except the map. */
+/** The map has its own file, because it is loaded first. */
 export function viewOf({ view, subject, part }: Route): ComponentChildren {
   switch (view) {
     case 'services':
@@ -50,28 +50,29 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
   }
 }
 
-const MOST_EVENTS = 1_000;
-const MOST_SHOWN = 300;
-const LOOK_BACK_MS = 3_600_000;
+const MAX_EVENTS = 1_000;
+const MAX_SHOWN = 300;
+/** The age of the oldest events when the view opens. */
+const FIRST_EVENTS_MS = 3_600_000;
 
-type Kept = Event & { readonly key: number };
+type ListedEvent = Event & { readonly key: number };
 let lastKey = 0;
 
 function useEvents() {
-  const { connection, standing } = useLive();
-  const [events, setEvents] = useState<readonly Kept[]>([]);
+  const { connection, status } = useLive();
+  const [events, setEvents] = useState<readonly ListedEvent[]>([]);
   const [refusal, setRefusal] = useState<Refusal>();
-  const isLive = standing.kind === 'live';
+  const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive) return;
     setEvents([]);
     const stream = connection.stream(
       'events',
-      { sinceMs: managerNowMs() - LOOK_BACK_MS },
+      { sinceMs: managerNowMs() - FIRST_EVENTS_MS },
       {
         item: ({ events: more }) => {
-          const kept = more.map((event) => ({ ...(event as Event), key: ++lastKey }));
-          setEvents((present) => withLines(present, kept, MOST_EVENTS));
+          const listed = more.map((event) => ({ ...(event as Event), key: ++lastKey }));
+          setEvents((current) => withLines(current, listed, MAX_EVENTS));
         },
         end: setRefusal,
       },
@@ -81,10 +82,10 @@ function useEvents() {
   return { events, refusal };
 }
 
-const VIEWS: Readonly<Record<string, string>> = { service: 'services', node: 'nodes', task: 'tasks' };
+const VIEW_OF_TYPE: Readonly<Record<string, string>> = { service: 'services', node: 'nodes', task: 'tasks' };
 
 function Subject({ event }: { readonly event: Event }) {
-  const view = VIEWS[event.type];
+  const view = VIEW_OF_TYPE[event.type];
   const subject = eventSubject(event, useLive().cluster.nodes);
   return view === undefined ? <b>{subject}</b> : <a href={hrefOf(view, event.id)}>{subject}</a>;
 }
@@ -97,7 +98,7 @@ function EventsView() {
   const [words, setWords] = useState('');
   const [withSteps, setSteps] = useState(false);
   const shown = events
-    .filter((event) => (withSteps || !isStep(event)) && isWantedEvent(event, type, words, cluster.nodes))
+    .filter((event) => (withSteps || !isStep(event)) && matchesEvent(event, type, words, cluster.nodes))
     .toReversed();
   return (
     <>
@@ -130,7 +131,7 @@ function EventsView() {
       {refusal !== undefined && <Refused refusal={refusal} />}
       {shown.length === 0 && <Empty command="skep system events">Nothing happened in the last hour.</Empty>}
       <ol class="events">
-        {shown.slice(0, MOST_SHOWN).map((event) => (
+        {shown.slice(0, MAX_SHOWN).map((event) => (
           <li key={event.key}>
             <Ago ms={event.timeMs} />
             <span class="badge">{event.type}</span>
@@ -147,8 +148,8 @@ function EventsView() {
 function Explanation({ of: explanation }: { readonly of: TaskExplanation }) {
   const { cluster } = useLive();
   const { reasons, nodes, fitting, filters } = explanation;
-  const refusing = filters.filter(({ refused }) => refused > 0);
-  if (reasons.length + refusing.length === 0) return null;
+  const rejecting = filters.filter(({ refused }) => refused > 0);
+  if (reasons.length + rejecting.length === 0) return null;
   return (
     <section class="why" aria-label="Why">
       {reasons.length > 0 && (
@@ -158,7 +159,7 @@ function Explanation({ of: explanation }: { readonly of: TaskExplanation }) {
           ))}
         </ul>
       )}
-      {refusing.length > 0 && (
+      {rejecting.length > 0 && (
         <>
           <p class="faint">
             {fitting} of {counted(nodes, 'node')} can run this task.
@@ -166,7 +167,7 @@ function Explanation({ of: explanation }: { readonly of: TaskExplanation }) {
           <Table
             label="Why nodes refuse it"
             columns={[['Rule'], ['Nodes', ({ refused }) => refused], ['Example'], ['What would help']]}
-            rows={refusing}
+            rows={rejecting}
           >
             {({ filter, refused, exampleNodeId, reason, remedy }) => (
               <tr key={filter}>
@@ -185,20 +186,12 @@ function Explanation({ of: explanation }: { readonly of: TaskExplanation }) {
   );
 }
 
-/** The interval of requests, because there is no event for a repeated result. */
-const LOOK_AT_PROBES_MS = 3_000;
-
 /** Shows the last results of the health check. */
 function Probes({ task }: { readonly task: TaskRow }) {
-  const [looks, setLooks] = useState(0);
-  useEffect(() => {
-    const timer = setInterval(() => setLooks((count) => count + 1), LOOK_AT_PROBES_MS);
-    return () => clearInterval(timer);
-  }, []);
-  const { answer } = useAnswer(
+  const { answer } = useFreshAnswer(
     (connection) => connection.call('inspect', { reference: task.id, size: false }),
     task.id,
-    [task.health, looks],
+    [task.health],
   );
   const probes = answer?.healthLog ?? [];
   if (probes.length === 0) return null;

@@ -21,7 +21,6 @@ function Expiry({ atMs }: { readonly atMs: number }) {
   return <time dateTime={new Date(atMs).toISOString()}>in {formatAge(leftMs).toLowerCase()}</time>;
 }
 
-/** Shows the certificates of web sites. */
 export function CertificatesView() {
   const { cluster } = useLive();
   const { answer, refusal } = useFreshAnswer(

@@ -30,7 +30,11 @@ function FieldInput({
   const id = useId();
   const { title, flag, isList, words, example } = field;
   const common = {
-    ...{ id, value: text, placeholder: example, spellcheck: false, 'aria-invalid': fault !== undefined },
+    id,
+    value: text,
+    placeholder: example,
+    spellcheck: false,
+    'aria-invalid': fault !== undefined,
     onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
       onType(currentTarget.value),
   };
@@ -40,7 +44,9 @@ function FieldInput({
       {words !== undefined && (
         <select {...common}>
           {words.map((word) => (
-            <option key={word}>{word}</option>
+            <option key={word} value={word}>
+              {word || example}
+            </option>
           ))}
         </select>
       )}
@@ -69,7 +75,6 @@ export function ServiceInputs({ spec, fields, typed, faults, onType }: InputsPro
   );
 }
 
-/** A dialog that changes some fields of a service. */
 export function EditService({
   service,
   title,
@@ -86,13 +91,13 @@ export function EditService({
   const { networks } = useLive().cluster;
   const [typed, setTyped] = useState<Typed>({});
   const { spec, flags, faults } = editService(service.spec, fields, typed, networks);
-  const isReadable = Object.keys(faults).length === 0;
+  const isValid = Object.keys(faults).length === 0;
   return (
     <PlannedChange
       title={title}
       verb="Update"
-      change={isReadable && flags.length > 0 ? { kind: 'update', service, spec } : undefined}
-      missing={isReadable ? 'Change a field to see what happens.' : 'One of the fields cannot be read yet.'}
+      change={isValid && flags.length > 0 ? { kind: 'update', service, spec } : undefined}
+      missing={isValid ? 'Change a field to see what happens.' : 'Correct the fields marked above.'}
       command={updateCommand(service.spec.name, flags)}
       onClose={onClose}
     >
@@ -102,7 +107,7 @@ export function EditService({
   );
 }
 
-/** Returns the fields that apply to the service. A global service has no number of replicas. */
+/** A global service has no number of replicas. */
 function fieldsFor(spec: ServiceSpec, fields: readonly ServiceField[]): readonly ServiceField[] {
   return fields.filter(({ flag }) => flag !== 'replicas' || replicasOf(spec) !== undefined);
 }

@@ -10,7 +10,7 @@ import { base64Of, bytesOf } from '../state/log-text.ts';
 import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
 
-/** Returns the content in base64, from the text field or the chosen file. */
+/** Two fields for the content: a text, or a file, whose content is passed on in base64. */
 function ContentField({
   text,
   onText,
@@ -121,7 +121,6 @@ function ChangeFile({
   );
 }
 
-/** A table of secrets and configs with the services that use them. */
 export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
   const { cluster, mayAct } = useLive();
   const [opened, setOpened] = useState<{ readonly file: FileRow; readonly isRemoval: boolean }>();

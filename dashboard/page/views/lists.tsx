@@ -10,7 +10,6 @@ import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
 import { FileTable } from './files.tsx';
 
-/** Shows all stacks, or one with its services and networks. */
 export function StacksView({ name }: { readonly name: string }) {
   const { cluster } = useLive();
   const { answer, refusal } = useAnswer((connection) => connection.call('listStacks', {}), 'stacks', [
@@ -195,7 +194,6 @@ function CreateNetwork({ onClose }: { readonly onClose: () => void }) {
   );
 }
 
-/** Shows the networks of the cluster. */
 export function NetworksView() {
   const { cluster, isLoaded, mayAct } = useLive();
   const [isCreating, setCreating] = useState(false);

@@ -12,9 +12,9 @@ import { hasRoomForNames, movesBetween } from '../state/map.ts';
 import { hrefOf } from '../state/route.ts';
 import { stateWord, TONE_WORDS, type Tone, taskLabel, toneOf } from '../state/task-view.ts';
 
-/** With this many nodes, tasks are drawn smaller. */
+/** With more nodes, tasks are drawn smaller. */
 const MANY_NODES = 24;
-const MOST_CONCERNS = 6;
+const MAX_CONCERNS = 6;
 const MOVE_MS = 450;
 
 interface ColumnProps {
@@ -53,7 +53,7 @@ function CellName({ label }: { readonly label: string }) {
   );
 }
 
-/** A node with its tasks. Tasks are not components of their own, because there may be thousands. */
+/** A node with its tasks. There may be thousands of tasks, so they have no separate component. */
 const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) => {
   const note = node === undefined ? 'waiting' : nodeNote(node);
   return (
@@ -66,7 +66,7 @@ const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) =>
         </span>
       </h3>
       <div class={isNamed ? 'cells named' : 'cells'}>
-        {tasks.map((task, at) => {
+        {tasks.map((task, index) => {
           const label = taskLabel(task, services.get(task.serviceId)?.name, node?.name);
           const other = marked !== '' && marked !== task.serviceId ? ' other' : '';
           return (
@@ -76,7 +76,7 @@ const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) =>
               class={`cell ${toneOf(task, node)}${other}`}
               href={hrefOf('tasks', task.id)}
               title={`${label}: ${stateWord(task, node)}${task.message === '' ? '' : `, ${task.message}`}`}
-              tabIndex={at === 0 ? 0 : -1}
+              tabIndex={index === 0 ? 0 : -1}
             >
               {isNamed && <CellName label={label} />}
             </a>
@@ -88,35 +88,35 @@ const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) =>
 });
 
 /** Arrow keys move between tasks, so that the Tab key stops only once for each node. */
-function walkCells(event: KeyboardEvent): void {
+function moveFocus(event: KeyboardEvent): void {
   const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
   const cell = event.target;
   if (step === undefined || !(cell instanceof HTMLElement) || !cell.matches('.cells > .cell')) return;
-  const isAcross = event.key === 'ArrowRight' || event.key === 'ArrowLeft';
-  const mate = step > 0 ? cell.nextElementSibling : cell.previousElementSibling;
+  const isHorizontal = event.key === 'ArrowRight' || event.key === 'ArrowLeft';
+  const sibling = step > 0 ? cell.nextElementSibling : cell.previousElementSibling;
   const column = cell.closest('.column');
   const neighbor = step > 0 ? column?.nextElementSibling : column?.previousElementSibling;
-  const next = isAcross ? neighbor?.querySelector('.cells > .cell') : mate;
+  const next = isHorizontal ? neighbor?.querySelector('.cells > .cell') : sibling;
   if (!(next instanceof HTMLElement)) return;
   event.preventDefault();
   next.focus();
 }
 
-/** Animates a task from the node of the task that it replaced. */
+/** Moves the icon of a new task on the screen from the node of the task that it replaces. */
 function useMoves({ groups }: Live): void {
   const before = useRef(groups);
   useLayoutEffect(() => {
     const moves = movesBetween(before.current, groups);
     before.current = groups;
     if (matchMedia('(prefers-reduced-motion: reduce)').matches) return;
-    const ways = moves.flatMap(({ taskId, fromNodeId }) => {
+    const paths = moves.flatMap(({ taskId, fromNodeId }) => {
       const cell = document.getElementById(`task-${taskId}`);
       const from = document.getElementById(`node-${fromNodeId}`);
       if (cell === null || from === null) return [];
       const [end, start] = [cell.getBoundingClientRect(), from.getBoundingClientRect()];
       return [{ cell, x: start.x - end.x, y: start.y - end.y }];
     });
-    for (const { cell, x, y } of ways) {
+    for (const { cell, x, y } of paths) {
       cell.animate([{ transform: `translate(${x}px, ${y}px)`, opacity: 0.3 }, { transform: 'none' }], {
         duration: MOVE_MS,
         easing: 'ease-out',
@@ -128,7 +128,7 @@ function useMoves({ groups }: Live): void {
 function Concerns({ of: concerns }: { readonly of: readonly Concern[] }) {
   const [isOpen, setOpen] = useState(false);
   if (concerns.length === 0) return <p class="calm">Everything is running as configured.</p>;
-  const shown = isOpen ? concerns : concerns.slice(0, MOST_CONCERNS);
+  const shown = isOpen ? concerns : concerns.slice(0, MAX_CONCERNS);
   return (
     <section class="concerns" aria-label="What needs attention">
       <ul>
@@ -149,7 +149,7 @@ function Concerns({ of: concerns }: { readonly of: readonly Concern[] }) {
           </li>
         ))}
       </ul>
-      {concerns.length > MOST_CONCERNS && (
+      {concerns.length > MAX_CONCERNS && (
         <button type="button" class="quiet" onClick={() => setOpen(!isOpen)}>
           {isOpen ? 'Show fewer' : `Show all ${concerns.length}`}
         </button>
@@ -213,20 +213,20 @@ export function MapView() {
   const nodes = useMemo(() => byName(cluster.nodes), [cluster.nodes]);
   const services = useMemo(() => byName(cluster.services), [cluster.services]);
   const concerns = useMemo(() => concernsOf(cluster, groups), [cluster, groups]);
-  const names = useMemo(
+  const nameList = useMemo(
     () => JSON.stringify([...cluster.services.values()].map(({ id, name }) => [id, name])),
     [cluster.services],
   );
-  // The tasks need only the names of services, which change less often than their counts.
-  const named = useMemo(() => cluster.services, [names]);
+  // Columns are only rendered again when a service has a new name, not when its number of tasks changes.
+  const namedServices = useMemo(() => cluster.services, [nameList]);
   const columns = nodes.map((node) => ({ node, tasks: groups.byNode.get(node.id) ?? [] }));
   const window = useWindowSize();
   const fullest = Math.max(...columns.map(({ tasks }) => tasks.length));
   const isNamed = hasRoomForNames({ nodes: nodes.length, tasks: fullest, ...window });
   const underused = underusedNodes(cluster, groups);
   const density = isNamed ? 'named' : nodes.length > MANY_NODES ? 'dense' : '';
-  const homeless = groups.byNode.get('') ?? [];
-  const common = { services: named, isNamed, marked };
+  const unassigned = groups.byNode.get('') ?? [];
+  const common = { services: namedServices, isNamed, marked };
   return (
     <>
       <h1 class="hidden">Map</h1>
@@ -259,8 +259,8 @@ export function MapView() {
               </span>
             ))}
           </div>
-          <ul class={`columns ${density}`} onKeyDown={walkCells}>
-            {homeless.length > 0 && <Column node={undefined} tasks={homeless} {...common} />}
+          <ul class={`columns ${density}`} onKeyDown={moveFocus}>
+            {unassigned.length > 0 && <Column node={undefined} tasks={unassigned} {...common} />}
             {columns.map(({ node, tasks }) => (
               <Column key={node.id} node={node} tasks={tasks} {...common} />
             ))}

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Node, NodeImage } from '../../../lib/domain/objects.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { formatPorts } from '../../../lib/network/ports.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { HeldContainer, HeldNetwork, HeldVolume } from '../../../proto/generated/skep.js';
@@ -12,17 +12,17 @@ import { Empty, Waiting } from '../parts/notices.tsx';
 import { type Column, Lines, Table } from '../parts/tables.tsx';
 import { Sign } from '../parts/task-signs.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
-import { containerWords, sinceMs, toneOfContainer } from '../state/container-view.ts';
+import { containerStateText, sinceMs, toneOfContainer } from '../state/container-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { hasEnded, userLabel } from '../state/task-view.ts';
 
-interface OfNode {
+interface NodeProps {
   readonly node: NodeRow;
 }
 
 const CONTAINER_COLUMNS: readonly Column<HeldContainer>[] = [
   ['Container', ({ name }) => name],
-  ['State', containerWords],
+  ['State', containerStateText],
   ['Since', sinceMs],
   ['Image', ({ image }) => image],
   ['Ports'],
@@ -47,8 +47,8 @@ const NETWORK_COLUMNS: readonly Column<HeldNetwork>[] = [
   ['Driver', ({ driver }) => driver],
 ];
 
-/** Says that the node has more items than the list. */
-function Rest({ shown, total, command }: { shown: number; total: number; command: string }) {
+/** Shows how many items the node has if the list is incomplete. */
+function Unlisted({ shown, total, command }: { shown: number; total: number; command: string }) {
   if (total <= shown) return null;
   return (
     <p class="faint">
@@ -67,17 +67,17 @@ function Part({ title, about, children }: { title: string; about: string; childr
   );
 }
 
-function OwnContainers({ node }: OfNode) {
-  const asked = useFreshAnswer(
+function OwnContainers({ node }: NodeProps) {
+  const result = useFreshAnswer(
     (connection) => connection.call('nodeContainers', { reference: node.id }),
     node.id,
     [node.state],
   );
-  const { containers = [], total = 0 } = asked.answer ?? {};
+  const { containers = [], total = 0 } = result.answer ?? {};
   return (
     <>
-      <Waiting asked={asked} />
-      {asked.answer !== undefined && total === 0 && (
+      <Waiting result={result} />
+      {result.answer !== undefined && total === 0 && (
         <Empty command="skep run --detach --name db postgres">No other containers run on this node.</Empty>
       )}
       {containers.length > 0 && (
@@ -87,7 +87,7 @@ function OwnContainers({ node }: OfNode) {
               <th scope="row">{container.name}</th>
               <td class="long">
                 <span class="state">
-                  <Sign tone={toneOfContainer(container)} /> {containerWords(container)}
+                  <Sign tone={toneOfContainer(container)} /> {containerStateText(container)}
                 </span>
                 {container.error !== '' && <small class="reason">{container.error}</small>}
               </td>
@@ -102,13 +102,12 @@ function OwnContainers({ node }: OfNode) {
           )}
         </Table>
       )}
-      <Rest shown={containers.length} total={total} command="skep ps --all" />
+      <Unlisted shown={containers.length} total={total} command="skep ps --all" />
     </>
   );
 }
 
-/** Shows the tasks and the standalone containers of a node. */
-export function Containers({ node }: OfNode) {
+export function Containers({ node }: NodeProps) {
   const { groups } = useLive();
   const tasks = groups.byNode.get(node.id) ?? [];
   return (
@@ -167,21 +166,21 @@ export function Images({ node }: { readonly node: Node | undefined }) {
  * Shows the volumes and folders that the tasks of a node use. This comes from the managers, so it also works for a lost
  * node.
  */
-function Mounts({ node }: OfNode) {
+function Mounts({ node }: NodeProps) {
   const { groups } = useLive();
   const tasks = (groups.byNode.get(node.id) ?? []).filter((task) => !hasEnded(task));
   const ids = tasks.map(({ id }) => id);
-  const asked = useAnswer(
+  const result = useAnswer(
     (connection) => askEach(ids, (reference) => connection.call('getTask', { reference })),
     `${node.id} ${ids.join()}`,
   );
-  const mounts = (asked.answer ?? []).flatMap((task) =>
+  const mounts = (result.answer ?? []).flatMap((task) =>
     task.spec.container.mounts.map((mount) => ({ task, mount, key: `${task.id} ${mount.target}` })),
   );
   return (
     <>
-      <Waiting asked={asked} />
-      {asked.answer !== undefined && mounts.length === 0 && <Empty>No task on this node has a mount.</Empty>}
+      <Waiting result={result} />
+      {result.answer !== undefined && mounts.length === 0 && <Empty>No task on this node has a mount.</Empty>}
       {mounts.length > 0 && (
         <Table
           label="Mounts of tasks"
@@ -209,32 +208,32 @@ function Mounts({ node }: OfNode) {
   );
 }
 
-function HeldVolumes({ node }: OfNode) {
-  const [looks, setLooks] = useState(0);
-  const asked = useAnswer((connection) => connection.call('nodeVolumes', { reference: node.id }), node.id, [
+function HeldVolumes({ node }: NodeProps) {
+  const [refreshes, setRefreshes] = useState(0);
+  const result = useAnswer((connection) => connection.call('nodeVolumes', { reference: node.id }), node.id, [
     node.state,
-    looks,
+    refreshes,
   ]);
-  const { volumes = [], total = 0 } = asked.answer ?? {};
+  const { volumes = [], total = 0 } = result.answer ?? {};
   const bytes = volumes.reduce((sum, { usedBytes = 0 }) => sum + usedBytes, 0);
-  const isWhole = volumes.length === total && volumes.every(({ usedBytes }) => usedBytes !== undefined);
+  const isComplete = volumes.length === total && volumes.every(({ usedBytes }) => usedBytes !== undefined);
   return (
     <>
-      <Waiting asked={asked} />
-      {asked.answer !== undefined && (
+      <Waiting result={result} />
+      {result.answer !== undefined && (
         <div class="bar">
           {total > 0 && (
             <p>
-              {counted(total, 'volume')}, {isWhole ? '' : 'at least '}
+              {counted(total, 'volume')}, {isComplete ? '' : 'at least '}
               {formatByteSize(bytes)}
             </p>
           )}
-          <button type="button" onClick={() => setLooks(looks + 1)}>
+          <button type="button" onClick={() => setRefreshes(refreshes + 1)}>
             Refresh
           </button>
         </div>
       )}
-      {asked.answer !== undefined && total === 0 && (
+      {result.answer !== undefined && total === 0 && (
         <Empty command="skep volume create data">There are no volumes on this node.</Empty>
       )}
       {volumes.length > 0 && (
@@ -253,7 +252,7 @@ function HeldVolumes({ node }: OfNode) {
                 )}
               </td>
               <td class="long">
-                {fewOf(users.map((user) => userLabel(user, node))) || <span class="faint">unused</span>}
+                {shortList(users.map((user) => userLabel(user, node))) || <span class="faint">unused</span>}
               </td>
               <td>{driver}</td>
               <td>
@@ -263,13 +262,12 @@ function HeldVolumes({ node }: OfNode) {
           )}
         </Table>
       )}
-      <Rest shown={volumes.length} total={total} command="skep volume ls" />
+      <Unlisted shown={volumes.length} total={total} command="skep volume ls" />
     </>
   );
 }
 
-/** Shows the volumes of a node, and the tasks that use them. */
-export function Volumes({ node }: OfNode) {
+export function Volumes({ node }: NodeProps) {
   return (
     <>
       <Part title="Volumes" about="Data that outlives containers. It exists on this node only.">
@@ -282,8 +280,8 @@ export function Volumes({ node }: OfNode) {
   );
 }
 
-/** The volumes known to the managers, for a node that does not answer. */
-function KnownNetworks({ node }: OfNode) {
+/** Shows the networks of a node that does not answer, as known to the managers. */
+function KnownNetworks({ node }: NodeProps) {
   const { cluster } = useLive();
   const ids = [...cluster.networks.keys()];
   const { answer = [] } = useAnswer(
@@ -321,22 +319,21 @@ function KnownNetworks({ node }: OfNode) {
   );
 }
 
-/** Shows the networks of a node, with their members on it. */
-export function Networks({ node }: OfNode) {
-  const asked = useFreshAnswer(
+export function Networks({ node }: NodeProps) {
+  const result = useFreshAnswer(
     (connection) => connection.call('nodeNetworks', { reference: node.id }),
     node.id,
     [node.state],
   );
-  const { networks = [], total = 0 } = asked.answer ?? {};
+  const { networks = [], total = 0 } = result.answer ?? {};
   // Built-in networks are only shown when they have members.
   const shown = networks
     .filter(({ driver, totalMembers }) => totalMembers > 0 || (driver !== 'host' && driver !== 'none'))
     .sort((left, right) => Number(right.ofCluster) - Number(left.ofCluster));
   return (
     <>
-      <Waiting asked={asked} />
-      {asked.refusal !== undefined && <KnownNetworks node={node} />}
+      <Waiting result={result} />
+      {result.refusal !== undefined && <KnownNetworks node={node} />}
       {shown.length > 0 && (
         <Table label="Networks" columns={NETWORK_COLUMNS} rows={shown}>
           {({ id, name, ofCluster, problem, members, totalMembers, subnets, driver }) => (
@@ -360,7 +357,7 @@ export function Networks({ node }: OfNode) {
           )}
         </Table>
       )}
-      <Rest shown={networks.length} total={total} command="skep network ls" />
+      <Unlisted shown={networks.length} total={total} command="skep network ls" />
     </>
   );
 }

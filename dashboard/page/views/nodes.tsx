@@ -1,5 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
-import { managerCountWarning, nodeName } from '../../../lib/cluster/node-loss.ts';
+import { managerCountWarning, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { formatByteSize, formatMemory, NANO_PER_CPU } from '../../../lib/text/units.ts';
@@ -15,7 +15,7 @@ import { Sign } from '../parts/task-signs.tsx';
 import { byName, findRow } from '../state/cluster.ts';
 import { type DiskPart, fullPercent, partsOfDisk } from '../state/disk-view.ts';
 import { hrefOf } from '../state/route.ts';
-import { hasEnded, isMeant } from '../state/task-view.ts';
+import { hasEnded, isDesired } from '../state/task-view.ts';
 import { commandLine, labelsOf, linesOf } from '../state/wanted.ts';
 import { Containers, Images, Networks, Volumes } from './node-holdings.tsx';
 
@@ -36,7 +36,7 @@ export function NodesView() {
   const { cluster, groups } = useLive();
   const nodes = useMemo(() => byName(cluster.nodes), [cluster.nodes]);
   const tasksOf = ({ id }: NodeRow) =>
-    (groups.byNode.get(id) ?? []).filter((task) => !hasEnded(task) && isMeant(task)).length;
+    (groups.byNode.get(id) ?? []).filter((task) => !hasEnded(task) && isDesired(task)).length;
   const columns: readonly Column<NodeRow>[] = [
     ['Name', ({ name }) => name],
     ['State', ({ state, availability }) => `${state} ${availability}`],
@@ -155,7 +155,7 @@ function ChangeLabels({ node, onClose }: ActionProps) {
         </label>
       </div>
       <p class="faint">
-        A service asks for them with a constraint such as <code>node.labels.disk==ssd</code>.
+        A service selects nodes by their labels with a constraint such as <code>node.labels.disk==ssd</code>.
       </p>
     </PlannedChange>
   );
@@ -176,7 +176,7 @@ function RemoveNode({ node, onClose }: ActionProps) {
       onClose={onClose}
     >
       <p>
-        The cluster forgets the node. Only a node that is down can be removed: run{' '}
+        The node is deleted from the cluster. Only a node that is down can be removed: run{' '}
         <code>skep swarm leave</code> on it first, or switch it off.
       </p>
     </CallDialog>
@@ -269,7 +269,7 @@ export function NodeView({ reference, part }: { readonly reference: string; read
       <Facts of={factsOf(row, answer)} />
       <Tabs
         base={['nodes', row.name]}
-        present={part}
+        current={part}
         parts={[
           ['', 'Containers'],
           ['images', 'Images'],
@@ -287,19 +287,19 @@ export function NodeView({ reference, part }: { readonly reference: string; read
   );
 }
 
-const WIDTH = 1_000;
+const BAR_WIDTH = 1_000;
 
 /** A bar for the whole disk. The table below has the same numbers. */
-function Bar({ parts }: { readonly parts: readonly DiskPart[] }) {
+function DiskBar({ parts }: { readonly parts: readonly DiskPart[] }) {
   const total = Math.max(
     1,
     parts.reduce((sum, { bytes = 0 }) => sum + bytes, 0),
   );
   let at = 0;
   return (
-    <svg class="disk" viewBox={`0 0 ${WIDTH} 1`} preserveAspectRatio="none" aria-hidden="true">
+    <svg class="disk" viewBox={`0 0 ${BAR_WIDTH} 1`} preserveAspectRatio="none" aria-hidden="true">
       {parts.map(({ kind, bytes = 0 }) => {
-        const width = (bytes / total) * WIDTH;
+        const width = (bytes / total) * BAR_WIDTH;
         at += width;
         return <rect key={kind} class={`share of-${kind}`} x={at - width} width={width} height={1} />;
       })}
@@ -307,15 +307,14 @@ function Bar({ parts }: { readonly parts: readonly DiskPart[] }) {
   );
 }
 
-/** Shows the disk usage of a node by category. */
 function Disk({ node }: { readonly node: NodeRow }) {
-  const [looks, setLooks] = useState(0);
-  const asked = useAnswer((connection) => connection.call('nodeDisk', { reference: node.id }), node.id, [
+  const [refreshes, setRefreshes] = useState(0);
+  const result = useAnswer((connection) => connection.call('nodeDisk', { reference: node.id }), node.id, [
     node.state,
-    looks,
+    refreshes,
   ]);
-  const disk = asked.answer;
-  if (disk === undefined) return <Waiting asked={asked} />;
+  const disk = result.answer;
+  if (disk === undefined) return <Waiting result={result} />;
   const parts = partsOfDisk(disk);
   return (
     <>
@@ -324,11 +323,11 @@ function Disk({ node }: { readonly node: NodeRow }) {
           <b>{fullPercent(disk)} % full</b>: {formatByteSize(disk.freeBytes)} of{' '}
           {formatByteSize(disk.sizeBytes)} are free on the disk that holds <code>{disk.folder}</code>.
         </p>
-        <button type="button" onClick={() => setLooks(looks + 1)}>
+        <button type="button" onClick={() => setRefreshes(refreshes + 1)}>
           Refresh
         </button>
       </div>
-      <Bar parts={parts} />
+      <DiskBar parts={parts} />
       <Table
         label="Disk usage"
         columns={[

@@ -12,7 +12,8 @@ import { DomainLinks } from '../parts/domain-links.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Command, Empty, Refused } from '../parts/notices.tsx';
 import { Differences, PlannedChange } from '../parts/plan.tsx';
-import { Facts } from '../parts/tables.tsx';
+import { ScheduleOf } from '../parts/schedule.tsx';
+import { Facts, Lines } from '../parts/tables.tsx';
 import { Tabs } from '../parts/tabs.tsx';
 import { Count } from '../parts/task-signs.tsx';
 import { TaskTable } from '../parts/task-table.tsx';
@@ -20,7 +21,7 @@ import { isUpdating, replacedTasks, updateWord } from '../state/attention.ts';
 import { findRow } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { SECTIONS } from '../state/service-fields.ts';
-import { hasContainer, isMeant, slotsOf } from '../state/task-view.ts';
+import { currentTasks, hasContainer, isDesired, slotsOf } from '../state/task-view.ts';
 import {
   commandLine,
   readReplicas,
@@ -36,26 +37,34 @@ function takesConnections(endpoint: ServiceEndpoint | undefined): boolean {
   return endpoint !== undefined && endpoint.vips.length + endpoint.ports.length > 0;
 }
 
-/** The limit for tasks with their own curves, because each needs a stream. */
-const MOST_MEASURED = 12;
+/** The limit for tasks whose usage is shown, because each needs a stream. */
+const MAX_WITH_USAGE = 12;
 
 function Tasks({ service, endpoint }: { service: ServiceRow; endpoint: ServiceEndpoint | undefined }) {
   const { groups } = useLive();
   const [withFormer, setFormer] = useState(false);
   const tasks = groups.byService.get(service.id) ?? [];
-  const running = tasks.filter((task) => hasContainer(task) && isMeant(task)).map(({ id }) => id);
-  const former = tasks.length - slotsOf(tasks).length;
+  const running = tasks.filter((task) => hasContainer(task) && isDesired(task)).map(({ id }) => id);
+  const former = tasks.length - slotsOf(tasks).flatMap(currentTasks).length;
   return (
     <>
       <UsageCurves
-        taskIds={running.slice(0, MOST_MEASURED)}
+        taskIds={running.slice(0, MAX_WITH_USAGE)}
         serviceId={takesConnections(endpoint) ? service.id : undefined}
       />
-      {running.length > MOST_MEASURED && (
-        <p class="faint">Usage of the first {MOST_MEASURED} tasks. Connections are counted for all tasks.</p>
+      {running.length > MAX_WITH_USAGE && (
+        <p class="faint">Usage of the first {MAX_WITH_USAGE} tasks. Connections are counted for all tasks.</p>
       )}
       {tasks.length === 0 ? (
-        <Empty command={`skep service scale ${service.name}=1`}>This service has no tasks.</Empty>
+        <Empty
+          command={
+            service.schedule === undefined
+              ? `skep service scale ${service.name}=1`
+              : `skep service run-now ${service.name}`
+          }
+        >
+          This service has no tasks.
+        </Empty>
       ) : (
         <>
           {former > 0 && (
@@ -71,8 +80,7 @@ function Tasks({ service, endpoint }: { service: ServiceRow; endpoint: ServiceEn
   );
 }
 
-/** Shows the differences between a revision and the previous one. */
-function Changed({ service, from, to }: { service: ServiceRow; from: number; to: number }) {
+function RevisionChanges({ service, from, to }: { service: ServiceRow; from: number; to: number }) {
   const { networks } = useLive().cluster;
   const { answer, refusal } = useAnswer(async (connection) => {
     const read = (number: number) => connection.call('getRevision', { reference: service.id, number });
@@ -100,7 +108,7 @@ function Revisions({ row, service }: { readonly row: ServiceRow; readonly servic
     <>
       <ol class="revisions" reversed>
         {revisions
-          .map((revision, at) => ({ ...revision, former: revisions[at - 1]?.number }))
+          .map((revision, index) => ({ ...revision, former: revisions[index - 1]?.number }))
           .reverse()
           .map(({ number, current, askedAtMs, author, outcome, image, former }) => (
             <li key={number} class={current ? 'current' : ''}>
@@ -128,7 +136,7 @@ function Revisions({ row, service }: { readonly row: ServiceRow; readonly servic
                 )}
               </div>
               {opened === number && former !== undefined && (
-                <Changed service={row} from={former} to={number} />
+                <RevisionChanges service={row} from={former} to={number} />
               )}
             </li>
           ))}
@@ -161,9 +169,56 @@ function UpdateLine({ service }: { readonly service: ServiceRow }): ComponentChi
   );
 }
 
+/** The buttons that promote or abort a canary or blue-green update. */
+function ReleaseActions({ service }: { readonly service: Service }): ComponentChildren {
+  const [chosen, choose] = useState<'promote' | 'abort'>();
+  const state = service.release?.state;
+  if (state !== 'starting' && state !== 'watching' && state !== 'keeping') return null;
+  const { name } = service.spec;
+  const close = () => choose(undefined);
+  return (
+    <p class="bar">
+      {state !== 'starting' && (
+        <button type="button" onClick={() => choose('promote')}>
+          Promote …
+        </button>
+      )}
+      <button type="button" onClick={() => choose('abort')}>
+        Abort …
+      </button>
+      {chosen === 'promote' && (
+        <CallDialog
+          title={`Promote the new version of ${name}`}
+          verb="Promote"
+          command={commandLine('skep', 'service', 'promote', name)}
+          act={(connection) => connection.call('promoteService', { reference: service.id, full: false })}
+          onClose={close}
+        >
+          <p>
+            {state === 'keeping'
+              ? 'The old tasks stop now.'
+              : 'The new version gets its next share of the traffic when its tasks are ready.'}
+          </p>
+        </CallDialog>
+      )}
+      {chosen === 'abort' && (
+        <CallDialog
+          title={`Abort the update of ${name}`}
+          verb="Abort"
+          command={commandLine('skep', 'service', 'abort', name)}
+          act={(connection) => connection.call('abortService', { reference: service.id })}
+          onClose={close}
+        >
+          <p>The old version gets all the traffic at once, and the new tasks stop.</p>
+        </CallDialog>
+      )}
+    </p>
+  );
+}
+
 /** Shows a service: its tasks, resource usage, configuration, logs and revisions. */
 export function ServiceView({ reference, part }: { readonly reference: string; readonly part: string }) {
-  const { cluster, isLoaded } = useLive();
+  const { cluster, isLoaded, mayAct } = useLive();
   const row = findRow(cluster.services, reference);
   const { answer: service, refusal } = useAnswer(
     (connection) =>
@@ -176,6 +231,9 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
   if (row === undefined) {
     return isLoaded ? <Empty command="skep service ls">There is no service {reference}.</Empty> : null;
   }
+  const sidecars = (service?.spec.task.sidecars?.items ?? []).map(
+    ({ name, container }) => `${name}: ${imageWithoutDigest(container.image)}`,
+  );
   return (
     <>
       <header class="head">
@@ -184,19 +242,27 @@ export function ServiceView({ reference, part }: { readonly reference: string; r
         {service !== undefined && <ServiceActions service={service} />}
       </header>
       <UpdateLine service={row} />
+      {service !== undefined && mayAct && <ReleaseActions service={service} />}
+      {row.scaling !== undefined && (
+        <p class="update">
+          Scaled <Ago ms={row.scaling.changedAtMs} /> from {row.scaling.text}
+        </p>
+      )}
       {refusal !== undefined && <Refused refusal={refusal} />}
       <Facts
         of={[
           ['Image', row.image],
+          ['Sidecars', sidecars.length > 0 && <Lines of={sidecars} />],
           ['Mode', row.mode],
           ['Ports', row.ports.join(', ')],
           ['Domains', row.domains.length > 0 && <DomainLinks of={row.domains} />],
           ['Stack', row.stack !== '' && <a href={hrefOf('stacks', row.stack)}>{row.stack}</a>],
         ]}
       />
+      <ScheduleOf row={row} service={service} />
       <Tabs
         base={['services', row.name]}
-        present={part}
+        current={part}
         parts={[
           ['', 'Tasks'],
           ['configuration', 'Configuration'],
@@ -218,8 +284,8 @@ interface ActionProps {
 }
 
 function Scale({ service, onClose }: ActionProps) {
-  const present = replicasOf(service.spec) ?? 0;
-  const [text, setText] = useState(String(present));
+  const current = replicasOf(service.spec) ?? 0;
+  const [text, setText] = useState(String(current));
   const replicas = readReplicas(text);
   return (
     <PlannedChange
@@ -248,7 +314,7 @@ function Scale({ service, onClose }: ActionProps) {
 }
 
 /** The fields that are changed most often. */
-const UPDATED = ['image', 'env'];
+const UPDATE_FIELDS = ['image', 'env'];
 
 function Update({ service, onClose }: ActionProps) {
   const { name } = service.spec;
@@ -256,7 +322,7 @@ function Update({ service, onClose }: ActionProps) {
     <EditService
       service={service}
       title={`Update ${name}`}
-      fields={SECTIONS.flatMap(({ fields }) => fields).filter(({ flag }) => UPDATED.includes(flag))}
+      fields={SECTIONS.flatMap(({ fields }) => fields).filter(({ flag }) => UPDATE_FIELDS.includes(flag))}
       onClose={onClose}
     >
       <p class="faint">
@@ -301,7 +367,6 @@ function Rebalance({ service, onClose }: ActionProps) {
   );
 }
 
-/** A dialog that restores the specification of an earlier revision. */
 function RollBack({ service, number, onClose }: ActionProps & { readonly number: number }) {
   return (
     <PlannedChange
@@ -359,7 +424,7 @@ function ServiceActions({ service }: { readonly service: Service }) {
           </button>
         ))}
       {opened !== undefined && Action !== undefined && (
-        // Uses the version that the user saw, so that a change by somebody else is not overwritten.
+        // Uses the version that the user saw, so that it does not overwrite a change by someone else.
         <Action service={opened.service} onClose={() => setOpened(undefined)} />
       )}
     </div>

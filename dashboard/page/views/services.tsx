@@ -6,6 +6,7 @@ import { TextField } from '../parts/dialog.tsx';
 import { DomainLinks } from '../parts/domain-links.tsx';
 import { Empty } from '../parts/notices.tsx';
 import { PlannedChange } from '../parts/plan.tsx';
+import { scheduleLines } from '../parts/schedule.tsx';
 import { type Column, Lines, Table } from '../parts/tables.tsx';
 import { Count } from '../parts/task-signs.tsx';
 import { isUpdating, updateWord } from '../state/attention.ts';
@@ -20,8 +21,8 @@ function matches({ name, image, stack }: ServiceRow, wanted: string): boolean {
   return `${name} ${image} ${stack}`.toLowerCase().includes(wanted.toLowerCase());
 }
 
-const CREATED = ['replicas', 'publish', 'domain', 'env'];
-const MORE_CREATED = [
+const FIRST_FIELDS = ['replicas', 'publish', 'domain', 'env'];
+const MORE_FIELDS = [
   'mount',
   'network',
   'secret',
@@ -32,7 +33,7 @@ const MORE_CREATED = [
   'args',
 ];
 
-/** The fields for a new service, in this order. */
+/** Returns the fields with these flags, in the same order. */
 function fieldsNamed(flags: readonly string[]): readonly ServiceField[] {
   const all = SECTIONS.flatMap(({ fields }) => fields);
   return flags.flatMap((wanted) => all.filter(({ flag }) => flag === wanted));
@@ -44,16 +45,16 @@ function CreateService({ onClose }: { readonly onClose: () => void }) {
   const [image, setImage] = useState('');
   const [typed, setTyped] = useState<Typed>({});
   const blank = blankServiceSpec(name, { kind: 'replicated', replicas: 1 }, image);
-  const [first, more] = [fieldsNamed(CREATED), fieldsNamed(MORE_CREATED)];
+  const [first, more] = [fieldsNamed(FIRST_FIELDS), fieldsNamed(MORE_FIELDS)];
   const { spec, flags, faults } = editService(blank, [...first, ...more], typed, networks);
-  const isReadable = Object.keys(faults).length === 0;
+  const isValid = Object.keys(faults).length === 0;
   const inputs = { spec: blank, typed, faults, onType: setTyped };
   return (
     <PlannedChange
       title="Create a service"
       verb="Create"
-      change={name !== '' && image !== '' && isReadable ? { kind: 'create', spec } : undefined}
-      missing={isReadable ? 'Enter a name and an image.' : 'Correct the fields marked above.'}
+      change={name !== '' && image !== '' && isValid ? { kind: 'create', spec } : undefined}
+      missing={isValid ? 'Enter a name and an image.' : 'Correct the fields marked above.'}
       command={createCommand(spec, flags)}
       onClose={onClose}
     >
@@ -121,7 +122,10 @@ export function ServicesView() {
               <td>
                 <Count running={service.running} desired={service.desired} />
               </td>
-              <td>{service.mode}</td>
+              <td>
+                {service.mode}
+                {service.schedule !== undefined && <Lines of={scheduleLines(service)} />}
+              </td>
               <td class="long" title={service.image}>
                 {service.image}
               </td>

@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'preact/hooks';
 import type { Volume } from '../../../lib/domain/objects.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { HeldVolume } from '../../../proto/generated/skep.js';
 import type { NodeRow } from '../../protocol.ts';
@@ -17,13 +17,13 @@ import { userLabel } from '../state/task-view.ts';
 import { commandLine } from '../state/wanted.ts';
 
 /** A volume on one node. Its size and users are unknown when the node does not answer. */
-interface Placed {
+interface VolumeOnNode {
   readonly node: NodeRow;
   readonly name: string;
   readonly held: HeldVolume | undefined;
 }
 
-interface Answered {
+interface NodeAnswer {
   readonly node: NodeRow;
   readonly volumes: readonly HeldVolume[];
   readonly total: number;
@@ -31,7 +31,7 @@ interface Answered {
   readonly problem: string;
 }
 
-async function askNode(connection: Connection, node: NodeRow): Promise<Answered> {
+async function askNode(connection: Connection, node: NodeRow): Promise<NodeAnswer> {
   try {
     const { volumes, total } = await connection.call('nodeVolumes', { reference: node.id });
     return { node, volumes, total, problem: '' };
@@ -78,7 +78,7 @@ function CreateVolume({ onClose, onDone }: { readonly onClose: () => void; reado
 }
 
 interface VolumeDialog {
-  readonly volume: Placed;
+  readonly volume: VolumeOnNode;
   readonly onClose: () => void;
   readonly onDone: () => void;
 }
@@ -127,7 +127,7 @@ function RemoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog)
       isDangerous
       command={commandLine('skep', 'volume', 'rm', name)}
       act={async (connection) => {
-        await connection.call('removeNodeVolume', { reference: node.id, name: name });
+        await connection.call('removeNodeVolume', { reference: node.id, name });
         onDone();
       }}
       onClose={onClose}
@@ -150,17 +150,17 @@ function moveText(volume: Volume | undefined, nodeNameOf: (id: string) => string
 /** Shows the volumes of all nodes that answer. */
 export function VolumesView() {
   const { cluster, groups, mayAct } = useLive();
-  const [looks, setLooks] = useState(0);
+  const [refreshes, setRefreshes] = useState(0);
   const [isCreating, setCreating] = useState(false);
-  const [removed, setRemoved] = useState<Placed>();
-  const [moved, setMoved] = useState<Placed>();
+  const [opened, setOpened] = useState<{ Dialog: typeof MoveVolume; volume: VolumeOnNode }>();
+  const refresh = () => setRefreshes((count) => count + 1);
   const nodes = useMemo(() => byName(cluster.nodes), [cluster.nodes]);
-  const asked = useAnswer((connection) => askEach(nodes, (node) => askNode(connection, node)), 'volumes', [
-    looks,
+  const result = useAnswer((connection) => askEach(nodes, (node) => askNode(connection, node)), 'volumes', [
+    refreshes,
     nodes.map(({ id, state }) => id + state).join(),
   ]);
   const known = useAnswer((connection) => connection.call('listClusterVolumes', {}), 'cluster volumes', [
-    looks,
+    refreshes,
   ]);
   const movesOf = new Map(
     (known.answer?.volumes ?? []).flatMap(({ name, nodeId, volume }) =>
@@ -168,15 +168,15 @@ export function VolumesView() {
     ),
   );
   const nodeNameOf = (id: string): string => cluster.nodes.get(id)?.name ?? id;
-  const answers = asked.answer ?? [];
+  const answers = result.answer ?? [];
   const services = byName(cluster.services);
-  const placed = answers.flatMap(({ node, volumes, problem }): readonly Placed[] =>
+  const listed = answers.flatMap(({ node, volumes, problem }): readonly VolumeOnNode[] =>
     problem === ''
       ? volumes.filter(({ anonymous }) => !anonymous).map((held) => ({ node, name: held.name, held }))
       : knownVolumes(node.id, services, groups).map((name) => ({ node, name, held: undefined })),
   );
-  const usersOf = ({ name }: Placed) => services.filter(({ volumes }) => volumes.includes(name));
-  const columns: readonly Column<Placed>[] = [
+  const usersOf = ({ name }: VolumeOnNode) => services.filter(({ volumes }) => volumes.includes(name));
+  const columns: readonly Column<VolumeOnNode>[] = [
     ['Volume', ({ name }) => name],
     ['Node', ({ node }) => node.name],
     ['Services', (volume) => usersOf(volume).length],
@@ -190,7 +190,7 @@ export function VolumesView() {
       <header class="head">
         <h1>Volumes</h1>
         <div class="actions">
-          <button type="button" onClick={() => setLooks(looks + 1)}>
+          <button type="button" onClick={refresh}>
             Refresh
           </button>
           {mayAct && (
@@ -200,29 +200,23 @@ export function VolumesView() {
           )}
         </div>
       </header>
-      {isCreating && (
-        <CreateVolume onClose={() => setCreating(false)} onDone={() => setLooks((count) => count + 1)} />
-      )}
-      {asked.answer === undefined && <p class="faint">Asking the nodes …</p>}
-      {answers.map(({ node, problem, volumes, total }) => (
-        <>
-          {problem !== '' && (
-            <p key={node.id} class="warning">
-              {problem}. Volumes that services used there are listed without their size.
-            </p>
-          )}
-          {total > volumes.length && (
-            <p class="faint">
-              {node.name} has {total} volumes, of which {volumes.length} are listed.
-            </p>
-          )}
-        </>
-      ))}
-      {asked.answer !== undefined && placed.length === 0 && (
+      {isCreating && <CreateVolume onClose={() => setCreating(false)} onDone={refresh} />}
+      {result.answer === undefined && <p class="faint">Asking the nodes …</p>}
+      {answers.map(({ node, problem, volumes, total }) => {
+        if (problem === '' && total === volumes.length) return null;
+        return (
+          <p key={node.id} class={problem === '' ? 'faint' : 'warning'}>
+            {problem === ''
+              ? `${node.name} has ${total} volumes, of which ${volumes.length} are listed.`
+              : `${problem}. Volumes that services used there are listed without their size.`}
+          </p>
+        );
+      })}
+      {result.answer !== undefined && listed.length === 0 && (
         <Empty command="skep volume create data">There are no volumes with a name yet.</Empty>
       )}
-      {placed.length > 0 && (
-        <Table label="Volumes" columns={columns} rows={placed}>
+      {listed.length > 0 && (
+        <Table label="Volumes" columns={columns} rows={listed}>
           {(volume) => {
             const { node, name, held } = volume;
             return (
@@ -237,7 +231,7 @@ export function VolumesView() {
                 <td class="long">
                   <ServiceLinks of={usersOf(volume)} />
                 </td>
-                <td class="long">{fewOf((held?.users ?? []).map((user) => userLabel(user, node)))}</td>
+                <td class="long">{shortList((held?.users ?? []).map((user) => userLabel(user, node)))}</td>
                 <td>{held?.usedBytes === undefined ? '' : formatByteSize(held.usedBytes)}</td>
                 <td>{held !== undefined && <Ago ms={held.createdAtMs} />}</td>
                 {mayAct && (
@@ -247,7 +241,7 @@ export function VolumesView() {
                         type="button"
                         class="quiet"
                         aria-label={`Move ${name} from ${node.name}`}
-                        onClick={() => setMoved(volume)}
+                        onClick={() => setOpened({ Dialog: MoveVolume, volume })}
                       >
                         Move …
                       </button>
@@ -257,7 +251,7 @@ export function VolumesView() {
                         type="button"
                         class="quiet"
                         aria-label={`Remove ${name} from ${node.name}`}
-                        onClick={() => setRemoved(volume)}
+                        onClick={() => setOpened({ Dialog: RemoveVolume, volume })}
                       >
                         Remove …
                       </button>
@@ -269,19 +263,8 @@ export function VolumesView() {
           }}
         </Table>
       )}
-      {moved !== undefined && (
-        <MoveVolume
-          volume={moved}
-          onClose={() => setMoved(undefined)}
-          onDone={() => setLooks((count) => count + 1)}
-        />
-      )}
-      {removed !== undefined && (
-        <RemoveVolume
-          volume={removed}
-          onClose={() => setRemoved(undefined)}
-          onDone={() => setLooks((count) => count + 1)}
-        />
+      {opened !== undefined && (
+        <opened.Dialog volume={opened.volume} onClose={() => setOpened(undefined)} onDone={refresh} />
       )}
     </>
   );

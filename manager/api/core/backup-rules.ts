@@ -1,37 +1,34 @@
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
-import { nextTimeMs, requireSchedule } from '../../../lib/backups/schedule.ts';
+import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Backup, BackupSpec, Change } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
 import { requireVolumeName } from '../../../lib/validation/name.ts';
 import type { BackUpVolumeRequest, Storage } from '../../../proto/backup-messages.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
-import { requireHome } from '../../store/core/volume-holds.ts';
+import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findFile } from './references.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 
-/** Reads a secret with the credentials of a storage. */
 function credentialsIn(view: StoreView, secret: string): Storage['environment'] {
   return parseCredentials(new TextDecoder().decode(findFile(view.secrets, 'secret', secret).data));
 }
 
 function checkedSpec(view: StoreView, spec: BackupSpec, nowMs: number): BackupSpec {
   requireVolumeName('volume', spec.volume);
-  const { schedule, timeZone, before, secret } = spec;
-  if (schedule !== '') requireSchedule(schedule, timeZone, nowMs);
+  const { before, secret } = spec;
+  const schedule = scheduleOfBackup(spec);
+  if (schedule !== undefined) requireSchedule(schedule, nowMs);
   if (before.length > MAX_COMMAND_LENGTH) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the command before the backup has more than ${MAX_COMMAND_LENGTH} characters`,
-      {
-        help: 'put it into a script in the image',
-      },
-    );
+    throw invalidArgument(`the pre-backup command has more than ${MAX_COMMAND_LENGTH} characters`, {
+      help: 'put it into a script in the image',
+    });
   }
   if (secret !== '') credentialsIn(view, secret);
   return { ...spec, to: formatDestination(parseDestination(spec.to)) };
@@ -45,18 +42,18 @@ function backupsOf(view: Pick<StoreView, 'backups'>, volume: string, to: string)
   );
 }
 
-/** Returns the backup of a volume. Throws when there is none, or several and the storage is not given. */
+/** Throws when the volume has no backup, or when it has several and `to` is empty. */
 export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to: string): Backup {
   const found = backupsOf(view, volume, to);
   const [backup] = found;
   if (backup === undefined) {
-    throw new SkepError('NOT_FOUND', `volume ${volume} has no backup${to === '' ? '' : ` in ${to}`}`, {
+    throw notFound(`volume ${volume} has no backup${to === '' ? '' : ` in ${to}`}`, {
       help: `skep volume backup ls lists all; skep volume backup ${volume} --to STORAGE makes one`,
     });
   }
   if (found.length === 1) return backup;
   const places = found.map(({ spec }) => spec.to).join(', ');
-  throw new SkepError('FAILED_PRECONDITION', `volume ${volume} has backups in several places: ${places}`, {
+  throw failedPrecondition(`volume ${volume} has backups in several places: ${places}`, {
     help: 'choose one with --from',
   });
 }
@@ -65,40 +62,32 @@ export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to:
 export function backUpVolumeRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
-  { spec: asked, environment, now }: BackUpVolumeRequest,
+  request: BackUpVolumeRequest,
 ): Outcome<{ readonly backup: Backup; readonly newKey?: string }> {
   requireFormat(view, 'backups of volumes', THIRD_FORMAT);
-  if (asked === undefined) throw new SkepError('INVALID_ARGUMENT', 'the backup is missing');
-  const spec = checkedSpec(view, asked, nowMs);
-  if (now) requireHome(view, spec.volume);
+  const { environment, now } = request;
+  if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
+  const spec = checkedSpec(view, request.spec, nowMs);
+  if (now) requireNodeOfVolume(view, spec.volume);
   const [before] = backupsOf(view, spec.volume, spec.to);
   if (now && before?.run !== undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `volume ${spec.volume} is already being backed up to ${spec.to}`,
-      {
-        help: 'skep volume backup ls shows the progress',
-      },
-    );
+    throw failedPrecondition(`volume ${spec.volume} is already being backed up to ${spec.to}`, {
+      help: 'skep volume backup ls shows the progress',
+    });
   }
-  const blank: Backup = {
+  const { nextAtMs: _, ...stored }: Backup = before ?? {
     kind: 'backup',
-    id: newId(),
-    version: 0,
-    createdAtMs: nowMs,
-    updatedAtMs: nowMs,
+    ...newObject({ nowMs, newId }),
     spec,
     environment: {},
   };
-  const { nextAtMs: _, ...known } = before ?? blank;
   const isSameSchedule = before?.spec.schedule === spec.schedule && before.spec.timeZone === spec.timeZone;
-  const { schedule, timeZone } = spec;
-  const next = () => (schedule === '' ? undefined : nextTimeMs(schedule, timeZone, nowMs));
-  const nextAtMs = isSameSchedule ? before.nextAtMs : next();
+  const schedule = scheduleOfBackup(spec);
+  const nextAtMs = isSameSchedule ? before.nextAtMs : schedule && nextTimeMs(schedule, nowMs);
   const backup: Backup = {
-    ...known,
+    ...stored,
     spec,
-    environment: Object.keys(environment).length === 0 ? known.environment : environment,
+    environment: Object.keys(environment).length === 0 ? stored.environment : environment,
     ...(nextAtMs === undefined ? {} : { nextAtMs }),
     ...(now ? { run: { id: newId(), startedAtMs: nowMs } } : {}),
   };
@@ -140,7 +129,7 @@ export function stackBackupsRule(
   return { changes, result: { isKeyNew } };
 }
 
-/** Removes a backup schedule. Existing data in the storage is not deleted. */
+/** Existing data in the storage is not deleted. */
 export function removeBackupRule(view: StoreView, volume: string, to: string): Outcome<Backup> {
   const backup = findBackup(view, volume, to);
   return { changes: [{ kind: 'remove', objectKind: 'backup', id: backup.id }], result: backup };
@@ -151,9 +140,8 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
   requireFormat(view, 'backups of volumes', THIRD_FORMAT);
   const cluster = requireCluster(view);
   if (!/^[\x21-\x7e]{8,200}$/.test(key)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      'invalid key for backups: it has 8 to 200 characters without spaces',
+    throw invalidArgument(
+      `invalid key for backups with ${key.length} characters: use 8 to 200 printable ASCII characters without spaces`,
     );
   }
   if (key === cluster.backupKey) return { changes: [], result: key };
@@ -163,12 +151,9 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
   );
   if (used !== undefined) {
     const { volume, to } = used.spec;
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the current key opens the backups of volume ${volume} in ${to}`,
-      {
-        help: `write that key down, then remove the schedule: skep volume backup rm ${volume}`,
-      },
+    throw failedPrecondition(
+      `the key for backups cannot be replaced: the backups of volume ${volume} in ${to} need the current key`,
+      { help: `write the current key down, then remove the schedule: skep volume backup rm ${volume}` },
     );
   }
   return { changes: [{ kind: 'put', object: { ...cluster, backupKey: key } }], result: key };
@@ -177,24 +162,26 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
 /** Returns how to open a storage: with the credentials of the request, of a secret, or those stored with the backup. */
 export function storageOf(
   view: StoreView,
-  place: { readonly volume: string; readonly to: string },
-  given: { readonly secret: string; readonly environment: Storage['environment'] },
+  destination: { readonly volume: string; readonly to: string },
+  credentials: { readonly secret: string; readonly environment: Storage['environment'] },
 ): Storage {
   const key = view.cluster?.backupKey;
   if (key === undefined) {
-    throw new SkepError('FAILED_PRECONDITION', 'this cluster has no key for backups yet', {
-      help: 'give it the key that encrypted them: skep volume backup key --set',
+    throw failedPrecondition('this cluster has no key for backups yet', {
+      help: 'set the key that encrypted them: skep volume backup key --set',
     });
   }
   const [known] =
-    place.to === '' ? [findBackup(view, place.volume, '')] : backupsOf(view, place.volume, place.to);
-  const to = known?.spec.to ?? formatDestination(parseDestination(place.to));
-  const secret = given.secret === '' ? (known?.spec.secret ?? '') : given.secret;
-  const ofSecret = secret === '' ? {} : credentialsIn(view, secret);
+    destination.to === ''
+      ? [findBackup(view, destination.volume, '')]
+      : backupsOf(view, destination.volume, destination.to);
+  const to = known?.spec.to ?? formatDestination(parseDestination(destination.to));
+  const secret = credentials.secret === '' ? (known?.spec.secret ?? '') : credentials.secret;
+  const fromSecret = secret === '' ? {} : credentialsIn(view, secret);
   return {
-    volume: place.volume,
+    volume: destination.volume,
     to,
     key,
-    environment: { ...known?.environment, ...ofSecret, ...given.environment },
+    environment: { ...known?.environment, ...fromSecret, ...credentials.environment },
   };
 }

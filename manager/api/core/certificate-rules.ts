@@ -1,8 +1,8 @@
+import { newObject } from '../../../lib/domain/new-object.ts';
 import type { ServiceSpec, SiteCertificate } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { adviceFor } from '../../../lib/ingress/site-certificates.ts';
-import { hostsOf, isNameFor } from '../../../lib/ingress/site-names.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import { isHostname } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -15,7 +15,6 @@ import { findCertificate } from './references.ts';
 /** Minimum time between orders for the same names, because authorities limit their number. */
 const MIN_BETWEEN_ORDERS_MS = 3_600_000;
 
-/** The name of a certificate for users. */
 export function nameOfCertificate({ name, names }: SiteCertificate): string {
   return name ?? names[0] ?? '';
 }
@@ -89,7 +88,7 @@ export function certificateWarnings(view: StoreView, spec: ServiceSpec): readonl
     if (advice !== '') hostsByAdvice.set(advice, [...(hostsByAdvice.get(advice) ?? []), host]);
   }
   return [...hostsByAdvice].map(
-    ([advice, hosts]) => `browsers will not trust the certificate of ${fewOf(hosts)}: ${advice}`,
+    ([advice, hosts]) => `browsers will not trust the certificate of ${shortList(hosts)}: ${advice}`,
   );
 }
 
@@ -99,32 +98,25 @@ export type OwnCertificate = Pick<
   'names' | 'chainPem' | 'keyPem' | 'notBeforeMs' | 'notAfterMs'
 >;
 
-/** Stores a certificate of a user. One with the same name is replaced, so that its sites always have one. */
+/** Stores a certificate of a user. It replaces the user's certificate with the same name. */
 export function addCertificateRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
   name: string,
-  given: OwnCertificate,
+  uploaded: OwnCertificate,
 ): Outcome<{ readonly certificate: SiteCertificate; readonly created: boolean }> {
   requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
   if (!isHostname(name)) {
-    throw new SkepError('INVALID_ARGUMENT', `the certificate name "${name}" is not allowed`, {
+    throw invalidArgument(`the certificate name "${name}" is not allowed`, {
       help: 'use letters, digits, ".", "-" and "_", such as shop or shop.example.com',
     });
   }
   const before = [...view.certificates.values()].find(
-    (one) => one.source === 'own' && isSameName(nameOfCertificate(one), name),
+    (certificate) => certificate.source === 'own' && isSameName(nameOfCertificate(certificate), name),
   );
-  const blank = {
-    kind: 'certificate',
-    id: newId(),
-    version: 0,
-    createdAtMs: nowMs,
-    updatedAtMs: nowMs,
-  } as const;
   const certificate: SiteCertificate = {
-    ...(before ?? blank),
-    ...given,
+    ...(before ?? { kind: 'certificate', ...newObject({ nowMs, newId }) }),
+    ...uploaded,
     name,
     source: 'own',
     issuedAtMs: nowMs,
@@ -139,10 +131,10 @@ export function addCertificateRule(
 export function removeCertificateRule(view: StoreView, reference: string): Outcome<SiteCertificate> {
   const certificate = findCertificate(view, reference);
   if (certificate.source !== 'own' && certificate.unusedSinceMs === undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `service ${fewOf(servicesOf(view, certificate))} needs the certificate ${nameOfCertificate(certificate)}`,
-      { help: 'the cluster removes it when no service has this domain' },
+    const users = shortList(servicesOf(view, certificate));
+    throw failedPrecondition(
+      `the certificate ${nameOfCertificate(certificate)} cannot be removed: service ${users} needs it`,
+      { help: 'the cluster removes the certificate when no service has this domain' },
     );
   }
   const { id } = certificate;
@@ -158,8 +150,8 @@ export function renewCertificateRule(
   const certificate = findCertificate(view, reference);
   const name = nameOfCertificate(certificate);
   const { source, order, server, issuedAtMs = 0, names } = certificate;
-  const refuse = (why: string, help: string) =>
-    new SkepError('FAILED_PRECONDITION', `the certificate ${name} ${why}`, { help });
+  const refuse = (reason: string, help: string) =>
+    failedPrecondition(`the certificate ${name} cannot be renewed: it ${reason}`, { help });
   if (source === 'own') {
     throw refuse(
       'was added by a user',
@@ -168,7 +160,7 @@ export function renewCertificateRule(
   }
   if (source === 'local') {
     const advice = adviceFor(names[0] ?? '', view.cluster?.spec.acme);
-    throw refuse('is signed by the cluster, which renews it in time', advice);
+    throw refuse('is signed by the cluster, which renews it automatically', advice);
   }
   if (order !== undefined) return { changes: [], result: certificate };
   if (server === view.cluster?.spec.acme?.server && nowMs < issuedAtMs + MIN_BETWEEN_ORDERS_MS) {

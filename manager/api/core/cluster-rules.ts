@@ -1,5 +1,5 @@
 import type { Change, Cluster, ClusterSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -32,7 +32,6 @@ export function showCluster(cluster: Cluster): ClusterResponse {
 }
 
 export interface NewSecrets {
-  /** Returns a new join token with the hash of this root. */
   readonly newJoinToken: (rootCertificatePem: string) => string;
   readonly newUnlockKey: () => string;
 }
@@ -41,7 +40,7 @@ export interface NewSecrets {
 function nextUnlockKey(cluster: Cluster, spec: ClusterSpec, rotate: boolean, newKey: () => string): string {
   if (spec.autolockManagers) return rotate || cluster.unlockKey === '' ? newKey() : cluster.unlockKey;
   if (!rotate) return '';
-  throw new SkepError('FAILED_PRECONDITION', 'cluster: there is no unlock key to rotate: autolock is off', {
+  throw failedPrecondition('cluster: there is no unlock key to rotate: autolock is off', {
     help: 'turn it on with skep swarm update --autolock=true',
   });
 }
@@ -58,7 +57,7 @@ export function updateClusterRule(
   validateClusterSpec(spec);
   for (const [field, option] of FIXED_FIELDS) {
     if (isSameData(spec[field], cluster.spec[field])) continue;
-    throw new SkepError('INVALID_ARGUMENT', `cluster: ${option} cannot be changed`, {
+    throw invalidArgument(`cluster: ${option} cannot be changed`, {
       help: 'it can only be set by skep swarm init',
     });
   }
@@ -74,8 +73,8 @@ export function updateClusterRule(
   const next: Cluster = { ...cluster, spec, joinTokens, unlockKey, ...accounts };
   if (isSameData(next, cluster)) return { changes: [], result: cluster };
   const isSameAuthority = isSameData(spec.acme, cluster.spec.acme) && request.acmeBinding === undefined;
-  const attempts = isSameAuthority ? [] : newAttempts(view);
-  return { changes: [{ kind: 'put', object: next }, ...attempts], result: next };
+  const retries = isSameAuthority ? [] : retryFailedOrders(view);
+  return { changes: [{ kind: 'put', object: next }, ...retries], result: next };
 }
 
 /** Returns the accounts with the credentials for the next registration at the authority. */
@@ -85,13 +84,14 @@ function boundAccounts(
   { keyId, key }: AcmeBinding,
 ): Pick<Cluster, 'acmeAccounts'> {
   if (acme === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', 'cluster: there is no authority for these credentials', {
+    throw invalidArgument('cluster: there is no authority for these credentials', {
       help: 'set it with --acme-server URL',
     });
   }
   if (keyId === '' || !/^[A-Za-z0-9_-]+=*$/.test(key)) {
-    throw new SkepError('INVALID_ARGUMENT', 'cluster: the credentials for the authority are incomplete', {
-      help: 'the authority shows a key ID and a key in base64url',
+    const problem = keyId === '' ? 'the key ID is missing' : 'the key is not in base64url';
+    throw invalidArgument(`cluster: invalid credentials for the authority: ${problem}`, {
+      help: 'copy the key ID and the key that the authority shows for your account',
     });
   }
   const { server } = acme;
@@ -101,8 +101,8 @@ function boundAccounts(
   return { acmeAccounts: { items: [...items.filter((account) => account !== known), bound] } };
 }
 
-/** Orders that failed are tried again at once with other settings, which are the usual reason. */
-function newAttempts({ certificates }: StoreView): readonly Change[] {
+/** Retries failed orders at once after a change of the settings, because wrong settings are the usual reason. */
+function retryFailedOrders({ certificates }: StoreView): readonly Change[] {
   const failed = [...certificates.values()].filter(({ problem }) => problem !== undefined);
-  return failed.map(({ problem: _problem, renewAtMs: _time, ...object }) => ({ kind: 'put', object }));
+  return failed.map(({ problem: _problem, renewAtMs: _renewAtMs, ...object }) => ({ kind: 'put', object }));
 }

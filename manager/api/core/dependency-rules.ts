@@ -1,9 +1,9 @@
 import type { ServiceSpec, Task } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
 import { dependencyCycle, formatDependency, unmetDependency } from '../../../lib/services/dependencies.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
-import { awayVolume } from './volume-rules.ts';
+import { volumeWaitReason } from './volume-rules.ts';
 
 /** Throws INVALID_ARGUMENT for a circular dependency. */
 export function requirePossibleDependencies(view: StoreView, spec: ServiceSpec): void {
@@ -11,8 +11,8 @@ export function requirePossibleDependencies(view: StoreView, spec: ServiceSpec):
   if (dependsOn === undefined) return;
   const cycle = dependencyCycle(view.servicesBy, spec);
   if (cycle !== undefined) {
-    const way = cycle.join(' → ');
-    throw new SkepError('INVALID_ARGUMENT', `service "${name}" has a circular dependency: ${way}`, {
+    const path = cycle.join(' → ');
+    throw invalidArgument(`service "${name}" has a circular dependency: ${path}`, {
       help: 'remove one of these dependencies',
     });
   }
@@ -30,12 +30,12 @@ export function dependencyWarnings(view: StoreView, { dependsOn }: ServiceSpec):
   );
 }
 
-/** Adds what a task waits for: a service that it depends on, or the node of its volume. */
+/** Returns a function that adds what a task waits for: a service that it depends on, or the node of its volume. */
 export function withWaitingReason(view: StoreView): (task: Task) => Task {
   const reasons = new Map<string, string | undefined>();
   return (task) => {
-    const away = awayVolume(view, task);
-    if (away !== undefined) return { ...task, status: { ...task.status, error: away } };
+    const volumeProblem = volumeWaitReason(view, task);
+    if (volumeProblem !== undefined) return { ...task, status: { ...task.status, error: volumeProblem } };
     if (task.desiredState !== 'READY' || task.status.error !== undefined) return task;
     const { serviceId } = task;
     const service = view.services.get(serviceId);

@@ -1,4 +1,5 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
   Change,
   Config,
@@ -9,8 +10,8 @@ import type {
   Secret,
   Service,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/services/file-versions.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
@@ -41,7 +42,6 @@ import { findFile, requireVersion } from './references.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
-/** Returns all versions of all secrets or configs by ID. */
 export function filesOf(view: StoreView, kind: FileKind): Files {
   return kind === 'secret' ? view.secrets : view.configs;
 }
@@ -88,24 +88,19 @@ export function createFileRule(
 ): Outcome<StoredFile> {
   validateStoredFile(kind, spec, data);
   requireFormat(view, `${kind}s`);
-  for (const { id, spec: held } of filesOf(view, kind).values()) {
-    if (!isSameName(held.name, spec.name)) continue;
-    const hint = spellingHint(held.name, spec.name);
+  for (const { id, spec: existing } of filesOf(view, kind).values()) {
+    if (!isSameName(existing.name, spec.name)) continue;
+    const hint = spellingHint(existing.name, spec.name);
     throw new SkepError(
       'ALREADY_EXISTS',
-      `a ${kind} named "${held.name}" already exists (${fileIdOf(id)})${hint}`,
-      {
-        help: `skep ${kind} update ${held.name} FILE gives it new content`,
-      },
+      `a ${kind} named "${existing.name}" already exists (${fileIdOf(id)})${hint}`,
+      { help: `skep ${kind} update ${existing.name} FILE gives it new content` },
     );
   }
-  const { nowMs } = context;
-  const file = { id: context.newId(), version: 0, createdAtMs: nowMs, updatedAtMs: nowMs, spec, data };
-  const object: Secret | Config = kind === 'secret' ? { kind, ...file } : { kind, ...file };
+  const object: Secret | Config = { kind, ...newObject(context), spec, data };
   return { changes: [{ kind: 'put', object }], result: showFile(object) };
 }
 
-/** Returns the changes that remove all versions of a secret or config. */
 export function removalOf(view: StoreView, { kind, id }: Secret | Config): readonly Change[] {
   return versionsOf(filesOf(view, kind), id).map((file) => ({
     kind: 'remove',
@@ -121,9 +116,8 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
   const users = services.map(({ spec }) => spec.name);
   if (users.length > 0) {
     const isNamed = services.some(({ spec }) => isNamedBy(spec.task.container, file));
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `${kind} "${file.spec.name}" is in use by ${users.length === 1 ? 'service' : 'services'} ${fewOf(users)}`,
+    throw failedPrecondition(
+      `${kind} "${file.spec.name}" is in use by ${users.length === 1 ? 'service' : 'services'} ${shortList(users)}`,
       {
         help: isNamed
           ? `remove it there first: skep service update --${kind}-rm ${file.spec.name} ${users.length === 1 ? users[0] : 'SERVICE'}`
@@ -134,18 +128,18 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
   return { changes: removalOf(view, file), result: showFile(file) };
 }
 
-/** Returns the version fixed by a reference. Throws NOT_FOUND with the available versions. */
+/** Throws NOT_FOUND with the available versions. */
 function findVersion(files: Files, kind: FileKind, name: string, version: number): Secret | Config {
   const newest = findFile(files, kind, name);
   const found = files.get(versionId(fileIdOf(newest.id), version));
   if (found !== undefined) return found;
   const kept = versionsOf(files, newest.id).map(versionOf);
-  throw new SkepError('NOT_FOUND', `${kind} "${newest.spec.name}" has no version ${version}`, {
-    help: `kept ${kept.length === 1 ? 'is' : 'are'} ${kept.join(', ')}`,
+  throw notFound(`${kind} "${newest.spec.name}" has no version ${version}`, {
+    help: `existing versions: ${kept.join(', ')}`,
   });
 }
 
-/** A reference with an ID keeps its version. The service follows later changes, and can be rolled back. */
+/** A reference that already has an ID keeps its version. */
 function resolveReference(
   view: StoreView,
   subject: string,
@@ -155,11 +149,9 @@ function resolveReference(
   const files = filesOf(view, kind);
   try {
     const isFixed = fixed === true;
-    const found =
-      files.get(id ?? '') ??
-      (isFixed
-        ? findVersion(files, kind, reference.name, version ?? 1)
-        : (newestNamed(files, reference.name) ?? findFile(files, kind, reference.name)));
+    let found = files.get(id ?? '');
+    if (isFixed) found ??= findVersion(files, kind, reference.name, version ?? 1);
+    else found ??= newestNamed(files, reference.name) ?? findFile(files, kind, reference.name);
     const number = versionOf(found);
     return {
       ...reference,
@@ -189,7 +181,7 @@ export function resolveFiles(view: StoreView, subject: string, container: Contai
 }
 
 function hasContent({ data }: Secret | Config, other: Uint8Array): boolean {
-  return data.length === other.length && data.every((byte, place) => byte === other[place]);
+  return data.length === other.length && data.every((byte, index) => byte === other[index]);
 }
 
 /** Returns the changes for new labels and content; different content creates a new version. */
@@ -200,9 +192,9 @@ function changeFile(
 ): Outcome<Secret | Config> {
   const { kind } = current;
   validateStoredFile(kind, spec, data);
-  const isSameText = hasContent(current, data) && current.spec.templateDriver === spec.templateDriver;
-  if (isSameText && isSameData(current.spec, spec)) return { changes: [], result: current };
-  if (isSameText) {
+  const isSameContent = hasContent(current, data) && current.spec.templateDriver === spec.templateDriver;
+  if (isSameContent && isSameData(current.spec, spec)) return { changes: [], result: current };
+  if (isSameContent) {
     const object = { ...current, spec };
     return { changes: [{ kind: 'put', object }], result: object };
   }
@@ -210,7 +202,12 @@ function changeFile(
   const object: Secret | Config = {
     kind,
     id: versionId(fileIdOf(current.id), number),
-    ...{ version: 0, createdAtMs: nowMs, updatedAtMs: nowMs, spec, data, number },
+    version: 0,
+    createdAtMs: nowMs,
+    updatedAtMs: nowMs,
+    spec,
+    data,
+    number,
     firstCreatedAtMs: current.firstCreatedAtMs ?? current.createdAtMs,
     spreading: true,
   };
@@ -224,16 +221,15 @@ function actionOf(service: Service, { fixed, onChange = 'restart', signal }: Fil
   return signal === undefined ? { serviceName, action: onChange } : { serviceName, action: onChange, signal };
 }
 
-/** Returns by name how each service that uses the file reacts to new content. */
+/** Returns how each service that uses the file reacts to new content, sorted by service name. */
 function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly FileFollower[] {
   const fileId = fileIdOf(id);
   return [...view.services.values()]
     .flatMap((service) => {
-      const own = filesOfSpec(service.spec.task.container, kind);
-      const actions = own
+      const actions = filesOfSpec(service.spec.task.container, kind)
         .filter((reference) => fileIdOf(reference.id ?? '') === fileId)
         .map((reference) => actionOf(service, reference));
-      // A restart also loads all other files.
+      // A restart for one reference also updates the others.
       return actions.find(({ action }) => action === 'restart') ?? actions[0] ?? [];
     })
     .sort((left, right) => (left.serviceName < right.serviceName ? -1 : 1));

@@ -1,11 +1,13 @@
+import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Attachment, Network, NetworkAttachmentSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import {
   blockContains,
+  blockContains6,
   embeddedAddress,
   formatAddress,
   formatAddress6,
-  isHoldable,
+  isAssignable,
   parseAddress,
   parseAddress6,
   parseBlock,
@@ -20,7 +22,7 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { findNetwork } from './references.ts';
 
 /** Throws INVALID_ARGUMENT unless the IPv4 address can be used in the network. */
-function requireHoldable(subject: string, network: Network, text: string): void {
+function requireUsableAddress(subject: string, network: Network, text: string): void {
   const { name, subnet: wanted } = network.spec;
   const address = parseAddress(text);
   if (address === undefined) throw invalid(subject, `${quote(text)} is not an IPv4 address`);
@@ -31,7 +33,7 @@ function requireHoldable(subject: string, network: Network, text: string): void 
   // The network has no subnet yet: the allocator will check the address.
   if (subnet === undefined) return;
   const usable = usableOfNetwork({ ...network, subnet });
-  if (usable.some((part) => isHoldable(part, address))) return;
+  if (usable.some((part) => isAssignable(part, address))) return;
   const all = usable.map(({ block }) => `${formatAddress(block.first)}/${block.prefixLength}`).join(', ');
   const isReserved = usable.some(({ block }) => blockContains(block, address));
   if (isReserved)
@@ -44,15 +46,15 @@ function requireHoldable(subject: string, network: Network, text: string): void 
 }
 
 /**
- * Returns the IPv6 address in canonical form. Throws INVALID_ARGUMENT unless it can be used with the IPv4 address
- * `own`: an IPv6 address that ends in an IPv4 address of the networks belongs to that one.
+ * Returns the IPv6 address in canonical form. Throws INVALID_ARGUMENT unless it can be used with `address4`, the IPv4
+ * address of the same request: an IPv6 address that ends in another IPv4 address of the networks is reserved for that.
  */
-function requireHoldable6(
+function requireUsableAddress6(
   subject: string,
   network: Network,
   view: StoreView,
   text: string,
-  own: string | undefined,
+  address4: string | undefined,
 ): string {
   const { name, subnet6: wanted } = network.spec;
   const address = parseAddress6(text);
@@ -62,33 +64,32 @@ function requireHoldable6(
   }
   const subnet = network.subnet6 ?? wanted;
   const block = parseBlock6(subnet ?? '');
+  // The network has no subnet yet: the allocator will check the address.
   if (block === undefined) return formatAddress6(address);
-  const embedded = embeddedAddress(block, address);
-  if (embedded === undefined && formatAddress6(address) !== formatAddress6(block.first)) {
-    const isInside =
-      address >= block.first &&
-      address >> BigInt(128 - block.prefixLength) === block.first >> BigInt(128 - block.prefixLength);
-    if (isInside) return formatAddress6(address);
+  if (!blockContains6(block, address)) {
     throw invalid(subject, `the address ${text} is not in network "${name}"`, `choose one of ${subnet}`);
   }
-  if (embedded === undefined || embedded === 0) {
+  const embedded = embeddedAddress(block, address);
+  if (embedded === undefined) return formatAddress6(address);
+  // This is the first address of the subnet.
+  if (embedded === 0) {
     throw invalid(
       subject,
       `the address ${text} of network "${name}" is reserved`,
       `choose another of ${subnet}`,
     );
   }
-  if (own !== undefined && parseAddress(own) === embedded) return formatAddress6(address);
-  if (!isGivenOut(network, view, embedded)) return formatAddress6(address);
+  if (address4 !== undefined && parseAddress(address4) === embedded) return formatAddress6(address);
+  if (!mayBeAssigned(network, view, embedded)) return formatAddress6(address);
   throw invalid(
     subject,
-    `the address ${text} belongs to the holder of ${formatAddress(embedded)} in network "${name}"`,
-    'request both, or an address that does not end in an IPv4 address of the network',
+    `the address ${text} is paired with ${formatAddress(embedded)}, which is in use in network "${name}"`,
+    'request both addresses, or an IPv6 address that does not end in an IPv4 address of the network',
   );
 }
 
 /** Reports whether the IPv4 address may be assigned in this network, now or after it grows. */
-function isGivenOut(network: Network, view: StoreView, address: number): boolean {
+function mayBeAssigned(network: Network, view: StoreView, address: number): boolean {
   const blocks = [
     network.subnet,
     network.spec.subnet ?? '',
@@ -108,15 +109,15 @@ export function requireFixedAddresses(
   attachment: NetworkAttachmentSpec,
 ): NetworkAttachmentSpec {
   const { address, address6, vip, vip6 } = attachment;
-  for (const text of [address, vip]) if (text !== undefined) requireHoldable(subject, network, text);
+  for (const text of [address, vip]) if (text !== undefined) requireUsableAddress(subject, network, text);
   if (address !== undefined && address === vip) {
     throw invalid(subject, `its task and its virtual address cannot both be ${address}`);
   }
   const canonical = {
     ...(address6 === undefined
       ? {}
-      : { address6: requireHoldable6(subject, network, view, address6, address) }),
-    ...(vip6 === undefined ? {} : { vip6: requireHoldable6(subject, network, view, vip6, vip) }),
+      : { address6: requireUsableAddress6(subject, network, view, address6, address) }),
+    ...(vip6 === undefined ? {} : { vip6: requireUsableAddress6(subject, network, view, vip6, vip) }),
   };
   if (canonical.address6 !== undefined && canonical.address6 === canonical.vip6) {
     throw invalid(subject, `its task and its virtual address cannot both be ${canonical.address6}`);
@@ -128,15 +129,16 @@ export function requireFixedAddresses(
 const MAX_ATTACHMENTS_PER_NODE = 4_096;
 /** Longer than any container ID or name. */
 const MAX_ID_LENGTH = 128;
+const ID_HELP = `use 1 to ${MAX_ID_LENGTH} characters`;
 
 function requireAttachable(subject: string, network: Network): void {
   const { name, driver, attachable, ingress } = network.spec;
   if (driver === 'overlay' && attachable && !ingress) return;
   const problem = `${subject} cannot join network "${name}"`;
   if (driver !== 'overlay') {
-    throw new SkepError('FAILED_PRECONDITION', `${problem}: its driver is ${driver}, not overlay`);
+    throw failedPrecondition(`${problem}: its driver is ${driver}, not overlay`);
   }
-  throw new SkepError('FAILED_PRECONDITION', `${problem}: only services may use it`, {
+  throw failedPrecondition(`${problem}: only services may use it`, {
     help: 'create a network with skep network create --attachable',
   });
 }
@@ -146,8 +148,7 @@ function requireKeys(subject: string, network: Network, view: StoreView, nodeId:
   const description = view.nodes.get(nodeId)?.description;
   if (network.spec.encrypted !== true || (description?.encryptionKeys ?? []).length > 0) return;
   const { name } = network.spec;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `${subject} cannot join network "${name}": it is encrypted, and this node has no WireGuard`,
     { help: 'modprobe wireguard, or run it on a node that has it' },
   );
@@ -156,9 +157,9 @@ function requireKeys(subject: string, network: Network, view: StoreView, nodeId:
 function requireRequest(subject: string, request: AttachRequest): void {
   const { containerId, containerName, aliases } = request;
   if (containerId === '' || containerId.length > MAX_ID_LENGTH)
-    throw invalid(subject, 'invalid container ID');
+    throw invalid(subject, `invalid container ID ${quote(containerId)}`, ID_HELP);
   if (containerName === '' || containerName.length > MAX_ID_LENGTH) {
-    throw invalid(subject, `${quote(containerName)} is not a valid container name`);
+    throw invalid(subject, `invalid container name ${quote(containerName)}`, ID_HELP);
   }
   requireShortList(subject, 'network aliases', aliases);
   for (const alias of aliases) {
@@ -167,11 +168,11 @@ function requireRequest(subject: string, request: AttachRequest): void {
 }
 
 /** Returns the requested addresses in canonical form. Throws INVALID_ARGUMENT for unusable ones. */
-function wantedOf(subject: string, network: Network, view: StoreView, request: AttachRequest) {
+function requestedAddresses(subject: string, network: Network, view: StoreView, request: AttachRequest) {
   const { address, address6 } = request;
-  if (address !== undefined) requireHoldable(subject, network, address);
+  if (address !== undefined) requireUsableAddress(subject, network, address);
   const wanted6 =
-    address6 === undefined ? undefined : requireHoldable6(subject, network, view, address6, address);
+    address6 === undefined ? undefined : requireUsableAddress6(subject, network, view, address6, address);
   return {
     ...(address === undefined ? {} : { wantedAddress: address }),
     ...(wanted6 === undefined ? {} : { wantedAddress6: wanted6 }),
@@ -179,10 +180,12 @@ function wantedOf(subject: string, network: Network, view: StoreView, request: A
 }
 
 /** Container IDs are keys in the shared network state, so an ID can only belong to one node. */
-function requireOwnId(view: StoreView, nodeId: string, containerId: string, subject: string): void {
+function requireFreeId(view: StoreView, nodeId: string, containerId: string, subject: string): void {
   const isTaken =
     view.tasks.has(containerId) ||
-    [...view.attachments.values()].some((one) => one.containerId === containerId && one.nodeId !== nodeId);
+    [...view.attachments.values()].some(
+      (other) => other.containerId === containerId && other.nodeId !== nodeId,
+    );
   if (isTaken) throw new SkepError('ALREADY_EXISTS', `${subject}: its ID ${containerId} is already in use`);
 }
 
@@ -205,11 +208,13 @@ export function attachRule(
   const network = findNetwork(view, request.network);
   requireAttachable(subject, network);
   requireKeys(subject, network, view, nodeId);
-  const wanted = wantedOf(subject, network, view, request);
-  requireOwnId(view, nodeId, request.containerId, subject);
+  const wanted = requestedAddresses(subject, network, view, request);
+  requireFreeId(view, nodeId, request.containerId, subject);
   const existing = attachmentsOfNode(view, nodeId);
   const { containerId, containerName, aliases } = request;
-  const before = existing.find((one) => one.containerId === containerId && one.networkId === network.id);
+  const before = existing.find(
+    (other) => other.containerId === containerId && other.networkId === network.id,
+  );
   if (before === undefined && existing.length >= MAX_ATTACHMENTS_PER_NODE) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
@@ -223,10 +228,8 @@ export function attachRule(
     before.wantedAddress6 === wanted.wantedAddress6;
   const attachment: Attachment = {
     kind: 'attachment',
-    id: before?.id ?? context.newId(),
-    version: 0,
-    createdAtMs: context.nowMs,
-    updatedAtMs: context.nowMs,
+    ...newObject(context),
+    ...(before === undefined ? {} : { id: before.id }),
     networkId: network.id,
     nodeId,
     containerId,
@@ -245,11 +248,11 @@ export function detachRule(
   nodeId: string,
   request: { readonly containerId: string; readonly networkId: string },
 ): Outcome<readonly Attachment[]> {
-  const gone = attachmentsOfNode(view, nodeId).filter(
+  const detached = attachmentsOfNode(view, nodeId).filter(
     ({ containerId, networkId }) =>
       containerId === request.containerId && (request.networkId === '' || networkId === request.networkId),
   );
-  return removal(gone);
+  return removal(detached);
 }
 
 /** Detaches all containers of the node that are not in `containerIds`. */
@@ -262,6 +265,9 @@ export function keepAttachmentsRule(
   return removal(attachmentsOfNode(view, nodeId).filter(({ containerId }) => !kept.has(containerId)));
 }
 
-function removal(gone: readonly Attachment[]): Outcome<readonly Attachment[]> {
-  return { changes: gone.map(({ id }) => ({ kind: 'remove', objectKind: 'attachment', id })), result: gone };
+function removal(detached: readonly Attachment[]): Outcome<readonly Attachment[]> {
+  return {
+    changes: detached.map(({ id }) => ({ kind: 'remove', objectKind: 'attachment', id })),
+    result: detached,
+  };
 }

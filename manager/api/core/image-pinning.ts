@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { ImageTracking, NodeImage, Service } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument, notFound } from '../../../lib/errors.ts';
 import {
   formatReference,
   imageWithoutDigest,
@@ -12,7 +12,6 @@ import { replaceSpec, revisionChanges } from '../../store/core/service-revisions
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 
-/** The limit of tags in a warning. */
 const MAX_TAGS_SHOWN = 8;
 
 /** A registry's response to the question for the digest of a reference. */
@@ -42,8 +41,8 @@ interface LocalName {
 }
 
 /** How a container's image is found. */
-type Way =
-  | { readonly kind: 'asItIs'; readonly image: string }
+type ImageLookup =
+  | { readonly kind: 'unchanged'; readonly image: string }
   | { readonly kind: 'id'; readonly imageId: string }
   | { readonly kind: 'local'; readonly named: readonly LocalName[] }
   | { readonly kind: 'registry'; readonly reference: string };
@@ -52,14 +51,14 @@ function nodeCount(count: number): string {
   return `${count} ${count === 1 ? 'node' : 'nodes'}`;
 }
 
-/** Counts the nodes by the result of `found` for their images. */
+/** Counts the nodes by the value that `keyOf` returns for their images. */
 function countNodes(
   view: StoreView,
-  found: (images: readonly NodeImage[]) => string | undefined,
+  keyOf: (images: readonly NodeImage[]) => string | undefined,
 ): Map<string, number> {
   const counts = new Map<string, number>();
   for (const node of view.nodes.values()) {
-    const value = found(node.description?.images ?? []);
+    const value = keyOf(node.description?.images ?? []);
     if (value !== undefined) counts.set(value, (counts.get(value) ?? 0) + 1);
   }
   return counts;
@@ -78,37 +77,41 @@ function relatedReferences(view: StoreView, reference: string): string[] {
   const related = new Set<string>();
   for (const node of view.nodes.values()) {
     for (const { references } of node.description?.images ?? []) {
-      for (const each of references) if (each.startsWith(`${repository}:`)) related.add(each);
+      for (const other of references) if (other.startsWith(`${repository}:`)) related.add(other);
     }
   }
   return [...related].sort();
 }
 
-function isHeld(view: StoreView, wanted: string): boolean {
+function isOnNode(view: StoreView, wanted: string): boolean {
   return [...view.nodes.values()].some(({ description }) =>
     description?.images.some(({ imageId }) => imageId === wanted),
   );
 }
 
 /** Returns the requested image ID, unless it was only copied from the previous specification. */
-function namedId(view: StoreView, { imageId }: ContainerSpec, before?: ContainerSpec): string | undefined {
+function requestedImageId(
+  view: StoreView,
+  { imageId }: ContainerSpec,
+  before?: ContainerSpec,
+): string | undefined {
   if (imageId === undefined || imageId === before?.imageId) return undefined;
-  return isHeld(view, imageId) ? imageId : undefined;
+  return isOnNode(view, imageId) ? imageId : undefined;
 }
 
 function localNames(view: StoreView, reference: string): readonly LocalName[] {
   return [...view.nodes.values()].flatMap(({ description }) => {
     for (const { imageId, localReferences, localNamedAtMs } of description?.images ?? []) {
-      const at = localReferences.indexOf(reference);
-      if (at !== -1) return [{ imageId, namedAtMs: localNamedAtMs[at] ?? 0 }];
+      const index = localReferences.indexOf(reference);
+      if (index !== -1) return [{ imageId, namedAtMs: localNamedAtMs[index] ?? 0 }];
     }
     return [];
   });
 }
 
 /**
- * Reports whether the container keeps its image. With forced replacement, a name without digest is looked up again: it
- * may have a new image, or the registry may be available now.
+ * With forced replacement, a name without digest is looked up again: it may have a new image, or the registry
+ * may be available now.
  */
 function isUnchanged(view: StoreView, container: ContainerSpec, { before, isForced }: PinningFacts): boolean {
   if (before === undefined) return false;
@@ -119,20 +122,20 @@ function isUnchanged(view: StoreView, container: ContainerSpec, { before, isForc
   return imageId !== undefined && localNames(view, image).length === 0;
 }
 
-function wayOf(view: StoreView, container: ContainerSpec, before?: ContainerSpec): Way {
+function lookupOf(view: StoreView, container: ContainerSpec, before?: ContainerSpec): ImageLookup {
   const { image, imagePolicy = 'pinned' } = container;
   if (isDigest(image)) return { kind: 'id', imageId: image };
   const parsed = parseReference(image);
   if (imagePolicy !== 'pinned' && parsed.tag === null) {
-    throw new SkepError('INVALID_ARGUMENT', `image ${image} has no tag to follow`, {
+    throw invalidArgument(`image ${image} has no tag to follow`, {
       help: `add a tag, or omit --image-policy ${imagePolicy}`,
     });
   }
   if (imagePolicy === 'always')
-    return { kind: 'asItIs', image: formatReference({ ...parsed, digest: null }) };
-  if (parsed.digest !== null) return { kind: 'asItIs', image };
-  const givenId = imagePolicy === 'pinned' ? namedId(view, container, before) : undefined;
-  if (givenId !== undefined) return { kind: 'id', imageId: givenId };
+    return { kind: 'unchanged', image: formatReference({ ...parsed, digest: null }) };
+  if (parsed.digest !== null) return { kind: 'unchanged', image };
+  const requestedId = imagePolicy === 'pinned' ? requestedImageId(view, container, before) : undefined;
+  if (requestedId !== undefined) return { kind: 'id', imageId: requestedId };
   // A tracked image must come from a registry, even if nodes have a local image with the same name.
   const named = imagePolicy === 'pinned' ? localNames(view, image) : [];
   if (named.length > 0) return { kind: 'local', named };
@@ -143,24 +146,24 @@ function wayOf(view: StoreView, container: ContainerSpec, before?: ContainerSpec
  * Returns the reference whose digest a registry should provide before pinning; null when unnecessary. `container` must
  * be complete. Throws INVALID_ARGUMENT like {@link pinContainer}.
  */
-export function registryQuestion(
+export function referenceToResolve(
   view: StoreView,
   container: ContainerSpec,
   facts: Omit<PinningFacts, 'answer'>,
 ): string | null {
   if (isUnchanged(view, container, facts)) return null;
-  const way = wayOf(view, container, facts.before);
-  return way.kind === 'registry' ? way.reference : null;
+  const lookup = lookupOf(view, container, facts.before);
+  return lookup.kind === 'registry' ? lookup.reference : null;
 }
 
-function requireHeldId(view: StoreView, wanted: string): void {
-  if (isHeld(view, wanted)) return;
-  throw new SkepError('NOT_FOUND', `No such image: ${wanted}`, {
+function requireImageOnNode(view: StoreView, wanted: string): void {
+  if (isOnNode(view, wanted)) return;
+  throw notFound(`No such image: ${wanted}`, {
     help: 'no node has an image with this ID; use its name, or load it on a node with skep image load',
   });
 }
 
-/** Selects the image that got the name last. Without that time from earlier versions, the most frequent one. */
+/** Selects the image that got the name last, or the most frequent one if nodes with earlier versions report no times. */
 function pinNamed(container: ContainerSpec, named: readonly LocalName[]): PinnedContainer {
   const lastMs = Math.max(...named.map(({ namedAtMs }) => namedAtMs));
   const counts = new Map<string, number>();
@@ -173,13 +176,11 @@ function pinNamed(container: ContainerSpec, named: readonly LocalName[]): Pinned
 function pinLocal(container: ContainerSpec, counts: ReadonlyMap<string, number>): PinnedContainer {
   const [[imageId, count] = ['', 0], ...others] = byCount(counts);
   const otherNodes = others.reduce((sum, [, nodes]) => sum + nodes, 0);
-  const warnings =
-    others.length === 0
-      ? []
-      : [
-          `${container.image} is not the same image on all nodes: using that of ${nodeCount(count)}; ${nodeCount(otherNodes)} ${otherNodes === 1 ? 'has' : 'have'} another`,
-        ];
-  return { container: { ...container, imageId }, warnings };
+  const pinned = { ...container, imageId };
+  if (others.length === 0) return { container: pinned, warnings: [] };
+  const verb = otherNodes === 1 ? 'has' : 'have';
+  const warning = `${container.image} is not the same image on all nodes: using that of ${nodeCount(count)}; ${nodeCount(otherNodes)} ${verb} another`;
+  return { container: pinned, warnings: [warning] };
 }
 
 /** Returns the digest that most nodes pulled for this name. */
@@ -210,14 +211,14 @@ function pinWithoutRegistry(
       warnings: [`${inaccessible}. Using the image that ${nodeCount(count)} pulled earlier`],
     };
   }
-  const held = countNodes(
+  const nodeImages = countNodes(
     view,
-    (images) => images.find((each) => each.references.includes(reference))?.imageId,
+    (images) => images.find(({ references }) => references.includes(reference))?.imageId,
   );
-  if (held.size > 0) {
-    const { container: pinned, warnings } = pinLocal(container, held);
-    const said = `${inaccessible}. Using the image on the nodes`;
-    return { container: pinned, warnings: [said, ...warnings] };
+  if (nodeImages.size > 0) {
+    const { container: pinned, warnings } = pinLocal(container, nodeImages);
+    const warning = `${inaccessible}. Using the image on the nodes`;
+    return { container: pinned, warnings: [warning, ...warnings] };
   }
   const related = relatedReferences(view, reference);
   const shown = related.slice(0, MAX_TAGS_SHOWN).join(', ');
@@ -242,28 +243,28 @@ export function pinContainer(
   facts: PinningFacts = {},
 ): PinnedContainer {
   if (isUnchanged(view, container, facts)) return { container, warnings: [] };
-  const { imageId: _pinnedBefore, ...open } = container;
-  const way = wayOf(view, container, facts.before);
-  switch (way.kind) {
-    case 'asItIs':
-      return { container: { ...open, image: way.image }, warnings: [] };
+  const { imageId: _pinnedBefore, ...unpinned } = container;
+  const lookup = lookupOf(view, container, facts.before);
+  switch (lookup.kind) {
+    case 'unchanged':
+      return { container: { ...unpinned, image: lookup.image }, warnings: [] };
     case 'id':
-      requireHeldId(view, way.imageId);
-      return { container: { ...open, imageId: way.imageId }, warnings: [] };
+      requireImageOnNode(view, lookup.imageId);
+      return { container: { ...unpinned, imageId: lookup.imageId }, warnings: [] };
     case 'local':
-      return pinNamed(open, way.named);
+      return pinNamed(unpinned, lookup.named);
     case 'registry': {
       const { answer } = facts;
-      if (answer === undefined || answer.reference !== way.reference)
-        return { container: open, warnings: [] };
-      if (answer.kind === 'failed') return pinWithoutRegistry(view, open, answer);
-      return { container: { ...open, image: `${way.reference}@${answer.digest}` }, warnings: [] };
+      if (answer === undefined || answer.reference !== lookup.reference)
+        return { container: unpinned, warnings: [] };
+      if (answer.kind === 'failed') return pinWithoutRegistry(view, unpinned, answer);
+      return { container: { ...unpinned, image: `${lookup.reference}@${answer.digest}` }, warnings: [] };
     }
   }
 }
 
 /** Records a registry's response; a new digest replaces the one in the specification. */
-function follow(service: Service, answer: RegistryAnswer, nowMs: number): Service {
+function withRegistryAnswer(service: Service, answer: RegistryAnswer, nowMs: number): Service {
   const { imageTracking, spec } = service;
   const { container } = spec.task;
   const known = imageTracking?.digest ?? '';
@@ -271,15 +272,15 @@ function follow(service: Service, answer: RegistryAnswer, nowMs: number): Servic
     answer.kind === 'failed'
       ? { lookedAtMs: nowMs, digest: known, error: answer.reason }
       : { lookedAtMs: nowMs, digest: answer.digest, error: '' };
-  const noted = { ...service, imageTracking: found };
+  const tracked = { ...service, imageTracking: found };
   // A known digest is not rolled out again, because the service may have been rolled back from it.
-  if (answer.kind === 'failed' || answer.digest === known) return noted;
-  if (parseReference(container.image).digest === answer.digest) return noted;
+  if (answer.kind === 'failed' || answer.digest === known) return tracked;
+  if (parseReference(container.image).digest === answer.digest) return tracked;
   const image = formatReference({ ...parseReference(answer.reference), digest: answer.digest });
-  const { imageId: _before, ...open } = container;
+  const { imageId: _before, ...unpinned } = container;
   const message = `${answer.reference} refers to a new image in its registry`;
   return {
-    ...replaceSpec(noted, { ...spec, task: { ...spec.task, container: { ...open, image } } }),
+    ...replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } }),
     updateStatus: { state: 'updating', startedAtMs: nowMs, message, reason: message },
   };
 }
@@ -300,7 +301,7 @@ export function trackImageRule(
     return { changes: [], result: { isUpdated: false } };
   if (imageWithoutDigest(container.image) !== answer.reference)
     return { changes: [], result: { isUpdated: false } };
-  const next = follow(service, answer, context.nowMs);
+  const next = withRegistryAnswer(service, answer, context.nowMs);
   const authorship = { nowMs: context.nowMs, author: 'new image in the registry' };
   return {
     changes: [{ kind: 'put', object: next }, ...revisionChanges(view, service, next, authorship)],

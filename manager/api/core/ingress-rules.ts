@@ -1,5 +1,5 @@
 import type { Ingress, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import {
   BLANK_INGRESS,
   claimedAddresses,
@@ -13,7 +13,6 @@ import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
 
-/** The ports on which the nodes accept web requests. */
 const WEB_PORTS: readonly number[] = [80, 443];
 
 function webPortsOf({ endpoint }: ServiceSpec): readonly PortConfig[] {
@@ -44,8 +43,7 @@ function isOnHostNetwork({ networks }: StoreView, { task }: ServiceSpec): boolea
 function requireReachable(view: StoreView, spec: ServiceSpec): void {
   const { name, ingress } = spec;
   if (ingress === undefined || !isOnHostNetwork(view, spec)) return;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `service "${name}": a service on the network "host" cannot have domains: its tasks have no addresses of their own`,
     { help: 'use another network' },
   );
@@ -53,28 +51,27 @@ function requireReachable(view: StoreView, spec: ServiceSpec): void {
 
 /**
  * Throws FAILED_PRECONDITION when another service has one of the domains. Services keep domains that they already share.
- * `wayOut` is a hint for a certain other service.
+ * `hintFor` may return a hint about the service that has the domain.
  */
 export function requireFreeDomains(
   view: StoreView,
   spec: ServiceSpec,
   before?: Service,
-  wayOut?: (holder: Service) => string | undefined,
+  hintFor?: (holder: Service) => string | undefined,
 ): void {
   const current = new Set(before === undefined ? [] : claimedAddresses(before.spec));
   for (const address of claimedAddresses(spec)) {
     if (current.has(address)) continue;
     const other = view.servicesBy.onDomain(address).find(({ id }) => id !== before?.id);
     if (other === undefined) continue;
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `service "${spec.name}": ${address} is already a domain of service "${other.spec.name}"`,
-      { help: wayOut?.(other) ?? 'use another domain or path, or remove it there first with --domain-rm' },
+      { help: hintFor?.(other) ?? 'use another domain or path, or remove it there first with --domain-rm' },
     );
   }
 }
 
-/** Throws FAILED_PRECONDITION when the service newly publishes a port on which others get requests for their domains. */
+/** Throws FAILED_PRECONDITION when the service newly publishes a port that the domains of services need. */
 export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec, before?: Service): void {
   const known = before === undefined ? [] : webPortsOf(before.spec).map(({ publishedPort }) => publishedPort);
   const port = webPortsOf(spec).find(({ publishedPort }) => !known.includes(publishedPort));
@@ -86,8 +83,7 @@ export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec
     (service) => service.spec.name !== other.name && service.id !== before?.id,
   ).length;
   const holders = `service "${other.name}"${more === 0 ? '' : ` and ${counted(more, 'other')}`}`;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `service "${spec.name}": port ${port.publishedPort} cannot be published: it would take the requests for the domains of ${holders}`,
     { help: 'give this service a domain instead: --domain' },
   );
@@ -113,7 +109,7 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec): readonly st
   );
   const own = webPortsOf(spec).map(({ publishedPort }) => ({ name: spec.name, publishedPort }));
   const publishers = [...others.filter(({ name }) => name !== spec.name), ...own];
-  // With labels alone, that service is usually Traefik, which serves them.
+  // If the domains are only in labels, the publishing service is usually Traefik, which serves them.
   if (publishers.length > 0 && !hasOwnDomains(spec)) return warnings;
   for (const { name, publishedPort } of publishers) {
     warnings.push(

@@ -1,15 +1,15 @@
-import { asksSecurityModules } from '../../../lib/containers/security-modules.ts';
+import { changesSecurityModules } from '../../../lib/containers/security-modules.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { LOG_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** Throws FAILED_PRECONDITION while the version of a manager would lose settings of the service. */
+/** Throws FAILED_PRECONDITION if a manager has an earlier version of Skep, which would drop settings of the service. */
 export function requireKnownSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
   const { task, priority, minAvailable, rebalance, onPartition, dependsOn } = spec;
   const { secrets, configs } = task.container;
   const { affinity, antiAffinity, strategy, preferences } = task.placement;
-  const later = Object.entries({
+  const newSetting = Object.entries({
     priority,
     affinity,
     'anti-affinity': antiAffinity,
@@ -21,17 +21,22 @@ export function requireKnownSettings(view: Pick<StoreView, 'nodes'>, spec: Servi
     'depends-on': dependsOn,
     secret: secrets,
     config: configs,
-    'AppArmor profiles and SELinux labels': asksSecurityModules(task.container) || undefined,
+    'AppArmor profiles and SELinux labels': changesSecurityModules(task.container) || undefined,
   }).find(([, value]) => value !== undefined);
-  if (later !== undefined) requireFormat(view, later[0]);
+  if (newSetting !== undefined) requireFormat(view, newSetting[0]);
   const hasDriver = task.container.mounts.some(
     (mount) => mount.kind === 'volume' && mount.driver !== undefined,
   );
   if (hasDriver) requireFormat(view, 'options of volumes', LOG_FORMAT);
+  if (spec.release !== undefined) requireFormat(view, `${spec.release.kind} updates`, THIRD_FORMAT);
   if (spec.ingress !== undefined) requireFormat(view, 'domains', THIRD_FORMAT);
+  if (spec.deployCommands !== undefined) requireFormat(view, 'commands for deploys', THIRD_FORMAT);
+  if (spec.schedule !== undefined) requireFormat(view, 'schedules', THIRD_FORMAT);
+  if (spec.autoscale !== undefined) requireFormat(view, 'services that scale themselves', THIRD_FORMAT);
+  if (task.sidecars !== undefined) requireFormat(view, 'sidecars', THIRD_FORMAT);
 }
 
-/** The same for new settings of nodes. */
+/** Like {@link requireKnownSettings}, for the settings of a node. */
 export function requireKnownNodeSettings(
   view: Pick<StoreView, 'nodes'>,
   { name, drainDeadlineMs }: NodeSpec,

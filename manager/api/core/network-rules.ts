@@ -1,4 +1,5 @@
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { newObject } from '../../../lib/domain/new-object.ts';
 import {
   isTerminal,
   type Network,
@@ -6,26 +7,22 @@ import {
   type Node,
   type ServiceSpec,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { fewOf } from '../../../lib/lists.ts';
+import { shortList } from '../../../lib/lists.ts';
 import {
-  type AddressBlock,
-  type AddressBlock6,
   blockContains,
-  blocksOverlap,
-  blocksOverlap6,
   formatBlock,
   parseAddress,
   parseAddress6,
-  parseBlock,
-  parseBlock6,
+  parseSubnet,
+  subnetsOverlap,
   usableOfNetwork,
 } from '../../../lib/network/ip-address.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { validateNetworkSpec } from '../../../lib/validation/network-spec.ts';
 import type { NetworkServiceUse, NetworkUse, NetworkUser } from '../../../proto/messages.ts';
-import { isBeingLeft, networkUsers, usersInWords } from '../../store/network-users.ts';
+import { describeUsers, isSoonUnused, networkUsers } from '../../store/network-users.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findNetwork } from './references.ts';
@@ -35,13 +32,13 @@ function requireSubnets(view: StoreView, subject: string, spec: NetworkSpec): vo
   for (const subnet of [spec.subnet, spec.subnet6]) {
     const other = subnet === undefined ? undefined : overlapOf(view, subnet);
     if (other === undefined) continue;
-    throw new SkepError('FAILED_PRECONDITION', `${subject}: the subnet ${subnet} overlaps ${other}`, {
+    throw failedPrecondition(`${subject}: the subnet ${subnet} overlaps ${other}`, {
       help: 'choose another subnet, or omit it to get a free one',
     });
   }
   if (spec.ipv6 !== true || spec.subnet6 !== undefined) return;
   if (view.cluster?.spec.defaultAddressPool6 !== undefined) return;
-  throw new SkepError('FAILED_PRECONDITION', `${subject}: this cluster has no IPv6 address pool`, {
+  throw failedPrecondition(`${subject}: this cluster has no IPv6 address pool`, {
     help: 'specify an IPv6 subnet with --subnet',
   });
 }
@@ -68,41 +65,36 @@ export function createNetworkRule(
       throw new SkepError(
         'ALREADY_EXISTS',
         `${subject}: the ingress network already exists: "${network.spec.name}"`,
-        {
-          help: 'there can only be one; remove the other first',
-        },
+        { help: 'there can only be one; remove the other first' },
       );
     }
   }
   if (spec.driver === 'host') {
-    throw new SkepError('INVALID_ARGUMENT', `${subject}: networks with driver host cannot be created`, {
+    throw invalidArgument(`${subject}: networks with driver host cannot be created`, {
       help: 'use the existing network "host"',
     });
   }
   requireSubnets(view, subject, spec);
   const network: Network = {
     kind: 'network',
-    id: context.newId(),
-    version: 0,
-    createdAtMs: context.nowMs,
-    updatedAtMs: context.nowMs,
+    ...newObject(context),
     spec,
     subnet: '',
   };
   return { changes: [{ kind: 'put', object: network }], result: network };
 }
 
-/** Removes an unused network. Throws FAILED_PRECONDITION with its users. */
+/** Throws FAILED_PRECONDITION with the users of the network. */
 export function removeNetworkRule(view: StoreView, reference: string): Outcome<Network> {
   const network = findNetwork(view, reference);
   const { name } = network.spec;
   if (network.spec.driver === 'host') {
-    throw new SkepError('FAILED_PRECONDITION', `network "${name}" is predefined and cannot be removed`);
+    throw failedPrecondition(`network "${name}" is predefined and cannot be removed`);
   }
-  const users = usersInWords(networkUsers(view, network));
+  const users = describeUsers(networkUsers(view, network));
   if (users !== '') {
-    throw new SkepError('FAILED_PRECONDITION', `network "${name}" is in use by ${users}`, {
-      help: isBeingLeft(view, network)
+    throw failedPrecondition(`network "${name}" is in use by ${users}`, {
+      help: isSoonUnused(view, network)
         ? 'its last tasks are stopping; skep service ps shows them'
         : 'remove these or detach them from the network first',
     });
@@ -113,36 +105,22 @@ export function removeNetworkRule(view: StoreView, reference: string): Outcome<N
 /** The limit of listed tasks and containers; all are counted. */
 const MAX_USERS_LISTED = 1_000;
 
-/** Returns everything with an address in the network, containers first. */
 function usersOf(view: StoreView, networkId: string): readonly NetworkUser[] {
   const users: NetworkUser[] = [];
   for (const attachment of view.attachments.values()) {
     const { containerId, containerName, nodeId, address, address6 } = attachment;
     if (attachment.networkId !== networkId || address === '') continue;
-    const user = {
-      kind: 'container' as const,
-      id: containerId,
-      name: containerName,
-      nodeId,
-      serviceId: '',
-      address,
-    };
-    users.push(address6 === undefined ? user : { ...user, address6 });
+    const container = { id: containerId, name: containerName, nodeId, serviceId: '', address };
+    users.push({ kind: 'container', ...container, ...(address6 === undefined ? {} : { address6 }) });
   }
   for (const task of view.tasksOfNetwork(networkId)) {
     if (isTerminal(task.status.state)) continue;
     const held = task.attachments.find((attachment) => attachment.networkId === networkId);
     if (held === undefined) continue;
     const { id, nodeId, serviceId } = task;
-    const user = {
-      kind: 'task' as const,
-      id,
-      name: taskName(task),
-      nodeId,
-      serviceId,
-      address: held.address,
-    };
-    users.push(held.address6 === undefined ? user : { ...user, address6: held.address6 });
+    const { address, address6 } = held;
+    const user = { id, name: taskName(task), nodeId, serviceId, address };
+    users.push({ kind: 'task', ...user, ...(address6 === undefined ? {} : { address6 }) });
   }
   return users;
 }
@@ -166,7 +144,6 @@ function servicesOf(view: StoreView, network: Network, users: readonly NetworkUs
   return services;
 }
 
-/** Returns a network's users and the usage of its subnets. */
 export function networkUse(view: StoreView, network: Network): NetworkUse {
   const users = usersOf(view, network.id);
   const services = servicesOf(view, network, users);
@@ -186,12 +163,11 @@ export function networkUse(view: StoreView, network: Network): NetworkUse {
   };
 }
 
-function named(nodes: readonly Node[]): string {
-  return fewOf(nodes.map((node) => `"${nodeName(node)}"`).sort());
+function formatNodes(nodes: readonly Node[]): string {
+  return shortList(nodes.map((node) => `"${nodeName(node)}"`).sort());
 }
 
-/** Returns the available nodes without a WireGuard key. */
-function withoutEncryption(view: StoreView): readonly Node[] {
+function nodesWithoutEncryption(view: StoreView): readonly Node[] {
   return [...view.nodes.values()].filter(
     ({ status, description }) => status.state === 'ready' && (description?.encryptionKeys ?? []).length === 0,
   );
@@ -205,53 +181,34 @@ function requireEncryption(view: StoreView, spec: NetworkSpec): void {
   if (spec.encrypted !== true) return;
   const subject = `network "${spec.name}"`;
   if (spec.driver !== 'overlay') {
-    throw new SkepError('INVALID_ARGUMENT', `${subject}: only overlay networks can be encrypted`, {
+    throw invalidArgument(`${subject}: only overlay networks can be encrypted`, {
       help: 'other networks send no packets between nodes',
     });
   }
   if (spec.ingress) {
-    throw new SkepError('INVALID_ARGUMENT', `${subject}: the ingress network cannot be encrypted`, {
+    throw invalidArgument(`${subject}: the ingress network cannot be encrypted`, {
       help: 'use TLS for clients, and a separate encrypted network between services',
     });
   }
-  const unable = withoutEncryption(view);
+  const unable = nodesWithoutEncryption(view);
   const isReady = (node: Node) => node.status.state === 'ready';
   if (unable.length === 0 || unable.length < [...view.nodes.values()].filter(isReady).length) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `${subject}: no node supports encryption: ${named(unable)} have no WireGuard`,
-    {
-      help: 'load the kernel module: modprobe wireguard',
-    },
+  throw failedPrecondition(
+    `${subject}: no node supports encryption: ${formatNodes(unable)} ${unable.length === 1 ? 'has' : 'have'} no WireGuard`,
+    { help: 'load the kernel module: modprobe wireguard' },
   );
 }
 
-/** Returns a warning about nodes that cannot run tasks on an encrypted network without WireGuard. */
 export function encryptionWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const networks = spec.task.networks.map(({ target }) => view.networks.get(target));
   const encrypted = networks.find((network) => network?.spec.encrypted === true);
-  const unable = withoutEncryption(view);
+  const unable = nodesWithoutEncryption(view);
   if (encrypted === undefined || unable.length === 0) return [];
-  const count = unable.length === 1 ? '1 node' : `${unable.length} nodes`;
-  return [
-    `network "${encrypted.spec.name}" is encrypted, and ${count} without WireGuard get no tasks: ${named(unable)}`,
-  ];
-}
-
-/** A block of either family. */
-type AnyBlock = { readonly v4: AddressBlock } | { readonly v6: AddressBlock6 };
-
-function readBlock(text: string): AnyBlock | undefined {
-  const v4 = parseBlock(text);
-  if (v4 !== undefined) return { v4 };
-  const v6 = parseBlock6(text);
-  return v6 === undefined ? undefined : { v6 };
-}
-
-function overlaps(left: AnyBlock, right: AnyBlock | undefined): boolean {
-  if (right === undefined) return false;
-  if ('v4' in left) return 'v4' in right && blocksOverlap(left.v4, right.v4);
-  return 'v6' in right && blocksOverlap6(left.v6, right.v6);
+  const getNoTasks =
+    unable.length === 1
+      ? '1 node without WireGuard gets no tasks'
+      : `${unable.length} nodes without WireGuard get no tasks`;
+  return [`network "${encrypted.spec.name}" is encrypted, and ${getNoTasks}: ${formatNodes(unable)}`];
 }
 
 /** Returns every block that a new network must not overlap, with its name. */
@@ -275,8 +232,11 @@ function* takenBlocks(view: StoreView): Generator<readonly [text: string, name: 
 
 /** Returns what a subnet of either family overlaps; undefined when it is free. */
 function overlapOf(view: StoreView, wanted: string): string | undefined {
-  const block = readBlock(wanted);
-  if (block === undefined) return undefined;
-  for (const [text, name] of takenBlocks(view)) if (overlaps(block, readBlock(text))) return name;
+  const subnet = parseSubnet(wanted);
+  if (subnet === undefined) return undefined;
+  for (const [text, name] of takenBlocks(view)) {
+    const other = parseSubnet(text);
+    if (other !== undefined && subnetsOverlap(subnet, other)) return name;
+  }
   return undefined;
 }

@@ -1,7 +1,8 @@
-import { nodeName, refuseManagerLoss } from '../../../lib/cluster/node-loss.ts';
+import { nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
 import type { Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { validateNodeSpec } from '../../../lib/validation/node-spec.ts';
+import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
+import { requireLabels } from '../../../lib/validation/name.ts';
+import { invalid, requireDuration, requireOneOf } from '../../../lib/validation/rule.ts';
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
@@ -21,7 +22,7 @@ function refuseLoss(view: StoreView, leaving: Node, verb: 'demoted' | 'removed')
   return refuseManagerLoss({ leaving, nodes: view.nodes.values(), verb, managersVote });
 }
 
-/** Returns the node with a new specification. A drain deadline starts now. */
+/** A new drain deadline starts now; an unchanged one continues. */
 function withSpec(node: Node, spec: NodeSpec, nowMs: number): Node {
   const { drainUntilMs, ...rest } = node;
   const { drainDeadlineMs } = spec;
@@ -35,7 +36,7 @@ export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowM
   const node = findNode(view, request.reference);
   const subject = `node "${nodeName(node)}"`;
   requireVersion(subject, request.version, node.version);
-  if (!request.spec) throw new SkepError('INVALID_ARGUMENT', `${subject}: the new specification is missing`);
+  if (!request.spec) throw invalidArgument(`${subject}: the new specification is missing`);
   validateNodeSpec(request.spec, subject);
   checkRoleChange(view, node, request.spec.role);
   requireKnownNodeSettings(view, request.spec);
@@ -48,8 +49,7 @@ export function removeNodeRule(view: StoreView, reference: string, force: boolea
   const node = findNode(view, reference);
   if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
   if (node.status.state !== 'down' && !force) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `node "${nodeName(node)}" is still up; only a node that is down can be removed`,
       { help: 'run skep swarm leave on it first, or remove it with --force' },
     );
@@ -61,35 +61,35 @@ export function removeNodeRule(view: StoreView, reference: string, force: boolea
   );
   if (volumes.length > 0 && !force) {
     const names = volumes.map(({ spec }) => spec.name).join(', ');
-    const what = volumes.length === 1 ? 'volume' : 'volumes';
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `node "${nodeName(node)}" has the only copy of ${what} ${names}`,
-      { help: 'bring it back and move them with skep volume move, or remove it with --force' },
-    );
+    const noun = volumes.length === 1 ? 'volume' : 'volumes';
+    throw failedPrecondition(`node "${nodeName(node)}" has the only copy of ${noun} ${names}`, {
+      help: 'bring it back and move them with skep volume move, or remove it with --force',
+    });
   }
   return { changes: [{ kind: 'remove', objectKind: 'node', id: node.id }], result: node };
 }
 
 function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void {
   const subject = `node "${nodeName(node)}"`;
-  if (node.spec.role !== 'manager' && !isGone(node)) {
-    throw new SkepError('FAILED_PRECONDITION', `${subject} is still a manager and cannot be removed yet`, {
+  if (node.spec.role !== 'manager' && !isUnreachable(node)) {
+    throw failedPrecondition(`${subject} is still a manager and cannot be removed yet`, {
       help: 'it was demoted and will leave the quorum shortly: try again in a moment',
     });
   }
-  if (!force || !isGone(node)) {
+  if (!force || !isUnreachable(node)) {
     const demote = `skep node demote ${node.id}`;
-    throw new SkepError('FAILED_PRECONDITION', `${subject} is a manager and cannot be removed`, {
-      help: isGone(node) ? `it does not respond: ${demote}, or remove it with --force` : `first: ${demote}`,
+    throw failedPrecondition(`${subject} is a manager and cannot be removed`, {
+      help: isUnreachable(node)
+        ? `it does not respond: ${demote}, or remove it with --force`
+        : `first: ${demote}`,
     });
   }
   const refusal = refuseLoss(view, node, 'removed');
   if (refusal !== undefined) throw refusal;
 }
 
-/** Reports whether a manager is unreachable for the others and, before it joined them, for the dispatcher. */
-function isGone({ manager, status }: Node): boolean {
+/** Reports whether the other managers cannot reach this one; until they know, whether the node is down. */
+function isUnreachable({ manager, status }: Node): boolean {
   if (manager === undefined) return status.state === 'down';
   if (manager.leader || manager.reachability === 'reachable') return false;
   return manager.reachability === 'unreachable' || status.state === 'down';
@@ -103,4 +103,14 @@ export function listNodes(view: StoreView): readonly Node[] {
       nodeName(left).localeCompare(nodeName(right), 'en', { numeric: true }) ||
       (left.id < right.id ? -1 : 1),
   );
+}
+
+export function validateNodeSpec(spec: NodeSpec, subject = 'node'): void {
+  requireOneOf(subject, 'role', spec.role, ['worker', 'manager']);
+  requireOneOf(subject, 'availability', spec.availability, ['active', 'pause', 'drain']);
+  requireLabels(subject, 'labels', spec.labels);
+  if (spec.drainDeadlineMs === undefined) return;
+  requireDuration(subject, 'the drain deadline', spec.drainDeadlineMs);
+  if (spec.availability === 'drain') return;
+  throw invalid(subject, `a drain deadline needs availability drain, not ${spec.availability}`);
 }

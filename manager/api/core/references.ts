@@ -3,14 +3,16 @@ import type {
   FileKind,
   Network,
   Node,
+  Repository,
   Secret,
   Service,
   ServiceSpec,
   SiteCertificate,
   Task,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isSameButForContents } from '../../../lib/services/file-versions.ts';
 import { findNamed } from '../../../lib/text/same-name.ts';
 import { newestFiles } from '../../store/core/file-users.ts';
@@ -25,9 +27,9 @@ interface Kind<T> {
   readonly help: string;
 }
 
-function ambiguous(word: string, reference: string, count: number, what: string, shown: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${word} "${reference}" is ambiguous: ${count} ${what}`, {
-    help: `use a longer part of the ID, one of: ${shown}`,
+function ambiguous(word: string, reference: string, reason: string, ids: string): SkepError {
+  return invalidArgument(`${word} "${reference}" is ambiguous: ${reason}`, {
+    help: `use a longer part of the ID, one of: ${ids}`,
   });
 }
 
@@ -41,21 +43,21 @@ function listIds(objects: readonly { readonly id: string }[]): string {
 
 function find<T extends { readonly id: string }>(kind: Kind<T>, reference: string): T {
   const { word, objects, nameOf, help } = kind;
-  if (reference === '') throw new SkepError('INVALID_ARGUMENT', `missing ${word} ID or name`, { help });
+  if (reference === '') throw invalidArgument(`missing ${word} ID or name`, { help });
   const exact = objects.get(reference);
   if (exact !== undefined) return exact;
   const named = findNamed(objects.values(), nameOf, reference);
   if (named.length > 1) {
-    throw ambiguous(word, reference, named.length, `${word}s have this name`, listIds(named));
+    throw ambiguous(word, reference, `${named.length} ${word}s have this name`, listIds(named));
   }
   const prefixed =
     named.length === 1 ? named : [...objects.values()].filter(({ id }) => id.startsWith(reference));
   if (prefixed.length > 1) {
-    throw ambiguous(word, reference, prefixed.length, 'IDs begin with it', listIds(prefixed));
+    throw ambiguous(word, reference, `${prefixed.length} IDs begin with it`, listIds(prefixed));
   }
   const [found] = prefixed;
   if (found === undefined) {
-    throw new SkepError('NOT_FOUND', `No such ${word}: ${reference}`, { help, subject: reference });
+    throw notFound(`No such ${word}: ${reference}`, { help, subject: reference });
   }
   return found;
 }
@@ -98,12 +100,23 @@ export function findFile(
   return find({ word, objects, nameOf: ({ file }) => file.spec.name, help }, reference).file;
 }
 
-/** Finds a certificate by ID, name, host name or unique ID prefix. One of a user has priority. Throws like {@link findService}. */
+/** Finds a certificate by ID, name, host name or unique ID prefix, first among those of users. Throws like {@link findService}. */
 export function findCertificate({ certificates }: StoreView, reference: string): SiteCertificate {
   const help = 'skep certificate ls lists the certificates';
   const nameOf = ({ name, names }: SiteCertificate) => name ?? names[0];
-  const own = [...certificates.values()].find((one) => one.source === 'own' && nameOf(one) === reference);
-  return own ?? find({ word: 'certificate', objects: certificates, nameOf, help }, reference);
+  const uploaded = [...certificates.values()].find(
+    (certificate) => certificate.source === 'own' && nameOf(certificate) === reference,
+  );
+  return uploaded ?? find({ word: 'certificate', objects: certificates, nameOf, help }, reference);
+}
+
+/** Finds a repository by ID, name of its stack or unique ID prefix. Throws like {@link findService}. */
+export function findRepository({ repositories }: StoreView, reference: string): Repository {
+  const help = 'skep gitops ls lists the repositories';
+  return find(
+    { word: 'repository', objects: repositories, nameOf: ({ spec }) => spec.name, help },
+    reference,
+  );
 }
 
 /** Finds a task by ID, name (`web.3.<id>`) or unique ID prefix. Throws like {@link findService}. */
@@ -113,11 +126,11 @@ export function findTask(view: StoreView, reference: string): Task {
 }
 
 /** Throws CONFLICT when the caller read a version other than the stored one; version 0 skips the check. */
-export function requireVersion(what: string, read: number, stored: number): void {
+export function requireVersion(subject: string, read: number, stored: number): void {
   if (read === 0 || read === stored) return;
   throw new SkepError(
     'CONFLICT',
-    `${what}: update out of sequence: version ${read} was read, but ${stored} is stored now`,
+    `${subject}: update out of sequence: version ${read} was read, but ${stored} is stored now`,
     { help: 'it was changed by someone else; read it again and repeat the change' },
   );
 }
@@ -128,7 +141,8 @@ export function requireVersion(what: string, read: number, stored: number): void
  */
 export function requireServiceVersion(view: StoreView, service: Service, read: number): ServiceSpec {
   const spec = read === 0 ? service.spec : specInVersion(view, service, read);
-  if (spec !== undefined && isSameButForContents(spec, service.spec)) return spec;
+  if (spec !== undefined && isSameButForContents(withReplicasOf(service.spec, spec), service.spec))
+    return spec;
   requireVersion(`service "${service.spec.name}"`, read, service.version);
   return service.spec;
 }

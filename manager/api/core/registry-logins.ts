@@ -1,7 +1,7 @@
 import { emptyBudget, isBudgetSpent, putWithin } from '../../../lib/cluster/change-budget.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { Change, Service } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -14,7 +14,6 @@ const MAX_NAME_CHARACTERS = 1_024;
 /** A cache that returns the same object for the same service, because callers compare lists by identity. */
 const SHOWN = new WeakMap<Service, Service>();
 
-/** Returns the service for users, without its registry login. */
 export function withoutLogin(service: Service): Service {
   if (service.registryLogin === undefined) return service;
   const known = SHOWN.get(service);
@@ -26,8 +25,8 @@ export function withoutLogin(service: Service): Service {
 
 function requireLogin(login: RegistryLogin): void {
   const { server, username, password, identityToken } = login;
-  const refuse = (why: string) => new SkepError('INVALID_ARGUMENT', `the login for the registry ${why}`);
-  if (server === '') throw refuse('names no registry');
+  const refuse = (why: string) => invalidArgument(`the login for the registry ${why}`);
+  if (server === '') throw refuse('has no address of the registry');
   if (password === '' && identityToken === '') throw refuse('has neither a password nor a token');
   if (server.length > MAX_NAME_CHARACTERS || username.length > MAX_NAME_CHARACTERS)
     throw refuse(`has a name of more than ${MAX_NAME_CHARACTERS} characters`);
@@ -35,7 +34,7 @@ function requireLogin(login: RegistryLogin): void {
     throw refuse(`has a secret of more than ${MAX_SECRET_CHARACTERS} characters`);
 }
 
-/** Adds the login of a request to the service. Throws INVALID_ARGUMENT when it is invalid. */
+/** Throws INVALID_ARGUMENT when the login is invalid. */
 export function withLogin(
   outcome: Outcome<ServiceResponse>,
   login: RegistryLogin | undefined,

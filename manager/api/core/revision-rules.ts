@@ -1,5 +1,5 @@
 import type { Revision, Service } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { RollBackServiceRequest, ServiceResponse, ServiceRevision } from '../../../proto/messages.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
@@ -8,14 +8,13 @@ import { outcomeOf, replaceSpec, revisionsOf } from '../../store/core/service-re
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findService, requireServiceVersion } from './references.ts';
-import { goBack } from './service-rules.ts';
+import { rollBackTo } from './service-rules.ts';
 
 function requireRevisions(view: StoreView, service: Service): readonly Revision[] {
   requireFormat(view, 'service revisions');
   return revisionsOf(view, service);
 }
 
-/** Returns the outcome of the current specification, which may still be open. */
 function currentOutcome(view: StoreView, service: Service): ServiceRevision['outcome'] {
   const outcome = outcomeOf(view, service);
   const isOpen = outcome === 'untried' || service.updateStatus?.state === 'updating';
@@ -26,11 +25,13 @@ function currentOutcome(view: StoreView, service: Service): ServiceRevision['out
 export function listRevisions(view: StoreView, reference: string): readonly ServiceRevision[] {
   const service = findService(view, reference);
   const revisions = requireRevisions(view, service);
-  return revisions.map((revision, place) => {
+  return revisions.map((revision, index) => {
     const { number, askedAtMs, author, packedSpec } = revision;
-    const next = revisions[place + 1];
+    const next = revisions[index + 1];
     return {
-      ...{ number, askedAtMs, author },
+      number,
+      askedAtMs,
+      author,
       current: next === undefined,
       outcome: next === undefined ? currentOutcome(view, service) : (next.formerOutcome ?? 'unknown'),
       image: unpackSpec(packedSpec).task.container.image,
@@ -38,19 +39,20 @@ export function listRevisions(view: StoreView, reference: string): readonly Serv
   });
 }
 
-/** Returns a revision with its specification. Throws NOT_FOUND. */
+/** Throws NOT_FOUND. */
 export function getRevision(view: StoreView, reference: string, number: number): ServiceRevision {
   const service = findService(view, reference);
   const { name } = service.spec;
   const revisions = listRevisions(view, service.id);
-  const shown = revisions.find((one) => one.number === number);
-  const revision = requireRevisions(view, service).find((one) => one.number === number);
-  if (shown !== undefined && revision !== undefined) {
-    return { ...shown, spec: unpackSpec(revision.packedSpec) };
+  const summary = revisions.find((revision) => revision.number === number);
+  const stored = requireRevisions(view, service).find((revision) => revision.number === number);
+  if (summary !== undefined && stored !== undefined) {
+    return { ...summary, spec: unpackSpec(stored.packedSpec) };
   }
-  const [first, last] = [revisions[0]?.number, revisions.at(-1)?.number];
+  const first = revisions[0]?.number;
+  const last = revisions.at(-1)?.number;
   const kept = first === last ? `only ${last} exists` : `${first} to ${last} exist`;
-  throw new SkepError('NOT_FOUND', `service "${name}" has no revision ${number}: ${kept}`, {
+  throw notFound(`service "${name}" has no revision ${number}: ${kept}`, {
     help: `skep service history ${name} lists them`,
   });
 }
@@ -66,10 +68,10 @@ export function rollBackServiceRule(
   requireServiceVersion(view, service, version);
   const { spec = service.spec } = getRevision(view, service.id, number);
   if (isSameData(spec, service.spec)) {
-    throw new SkepError('FAILED_PRECONDITION', `service "${name}" already matches revision ${number}`, {
+    throw failedPrecondition(`service "${name}" already matches revision ${number}`, {
       help: `skep service history ${name} lists the others`,
     });
   }
-  // It must prove again that it runs; the next plain rollback returns to the last one that did.
-  return goBack(view, context, service, replaceSpec(service, spec));
+  // The restored version counts as new. If it fails, a rollback returns to the last version that ran.
+  return rollBackTo(view, context, service, replaceSpec(service, spec));
 }

@@ -1,5 +1,5 @@
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { NANO_PER_CPU } from '../../../lib/text/units.ts';
@@ -15,27 +15,26 @@ export function requireFreeServiceName(view: StoreView, name: string): void {
   const [service] = view.servicesBy.named(name);
   if (service === undefined) return;
   const taken = service.spec.name;
-  const what = `a service named "${taken}" already exists (${service.id})${spellingHint(taken, name)}`;
-  throw new SkepError('ALREADY_EXISTS', what, {
+  const problem = `a service named "${taken}" already exists (${service.id})${spellingHint(taken, name)}`;
+  throw new SkepError('ALREADY_EXISTS', problem, {
     help: 'choose another name, or change the service with skep service update',
   });
 }
 
-/** Returns the requested and assigned ports of a service. */
 function publishedPorts(service: Service): readonly PortConfig[] {
   return [...service.spec.endpoint.ports, ...(service.endpoint?.ports ?? [])];
 }
 
 /**
  * Throws FAILED_PRECONDITION when another service publishes one of the ports. Host-mode ports can be shared, because
- * each task uses its own node; ingress ports exist on every node. `wayOut` is a hint for a certain other service; by
- * default another port is suggested.
+ * each task uses its own node; ingress ports exist on every node. `hintFor` may return a hint about the service that has
+ * the port; by default another port is suggested.
  */
 export function requireFreePorts(
   view: StoreView,
   spec: ServiceSpec,
   serviceId?: string,
-  wayOut?: (holder: Service) => string | undefined,
+  hintFor?: (holder: Service) => string | undefined,
 ): void {
   for (const port of spec.endpoint.ports) {
     if (port.publishedPort === 0) continue;
@@ -49,10 +48,9 @@ export function requireFreePorts(
       );
       if (!taken) continue;
       const shown = `${port.publishedPort}/${port.protocol}`;
-      throw new SkepError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `service "${spec.name}": port ${shown} is already published by service "${other.spec.name}"`,
-        { help: wayOut?.(other) ?? 'publish another port, or omit the number to get a free one' },
+        { help: hintFor?.(other) ?? 'publish another port, or omit the number to get a free one' },
       );
     }
   }
@@ -66,15 +64,12 @@ export function resolveNetworks(view: StoreView, spec: ServiceSpec): readonly Ne
     const network = findNetwork(view, attachment.target);
     if (network.spec.ingress) {
       const problem = `cannot be attached to the ingress network "${network.spec.name}" by name`;
-      throw new SkepError('INVALID_ARGUMENT', `${subject}: ${problem}`, {
+      throw invalidArgument(`${subject}: ${problem}`, {
         help: 'publish a port instead; its tasks then get an address there',
       });
     }
     if (seen.has(network.id)) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `${subject}: the network "${network.spec.name}" is attached twice`,
-      );
+      throw invalidArgument(`${subject}: the network "${network.spec.name}" is attached twice`);
     }
     seen.add(network.id);
     const fixed = requireFixedAddresses(subject, network, view, attachment);
@@ -82,33 +77,25 @@ export function resolveNetworks(view: StoreView, spec: ServiceSpec): readonly Ne
   });
   if (resolved.some(({ network }) => network.spec.driver === 'host')) {
     if (resolved.length > 1) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `${subject}: the network "host" cannot be combined with others`,
-      );
+      throw invalidArgument(`${subject}: the network "host" cannot be combined with others`);
     }
     const setting = Object.keys(spec.task.container.sysctls).find(isNetworkSysctl);
     if (setting !== undefined) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
+      throw invalidArgument(
         `${subject}: sysctl ${setting} is not allowed on the network "host", where it would change the node`,
       );
     }
     if (spec.endpoint.ports.length > 0) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `${subject}: a service on the network "host" cannot publish ports`,
-        {
-          help: 'its tasks listen on their nodes directly',
-        },
-      );
+      throw invalidArgument(`${subject}: a service on the network "host" cannot publish ports`, {
+        help: 'its tasks listen on their nodes directly',
+      });
     }
   }
   return resolved.map(({ attachment }) => attachment);
 }
 
 /** Formats a size: `900 GiB`, `23.5 GiB`. */
-function shownMemory(bytes: number): string {
+function formatGib(bytes: number): string {
   const gib = bytes / BYTES_PER_MIB / 1_024;
   return gib >= 1 ? `${Math.floor(gib * 10) / 10} GiB` : `${Math.ceil(bytes / BYTES_PER_MIB)} MiB`;
 }
@@ -121,20 +108,19 @@ export function requirePossibleReservation(view: StoreView, spec: ServiceSpec): 
   );
   if (sizes.length === 0 || (nanoCpus === 0 && memoryBytes === 0)) return;
   if (sizes.some((size) => size.nanoCpus >= nanoCpus && size.memoryBytes >= memoryBytes)) return;
-  const asked: string[] = [];
+  const requested: string[] = [];
   const largest: string[] = [];
   if (nanoCpus > 0) {
-    asked.push(`${nanoCpus / NANO_PER_CPU} CPUs`);
+    requested.push(`${nanoCpus / NANO_PER_CPU} CPUs`);
     largest.push(`${Math.max(...sizes.map((size) => size.nanoCpus)) / NANO_PER_CPU} CPUs`);
   }
   if (memoryBytes > 0) {
-    asked.push(`${shownMemory(memoryBytes)} of memory`);
-    largest.push(shownMemory(Math.max(...sizes.map((size) => size.memoryBytes))));
+    requested.push(`${formatGib(memoryBytes)} of memory`);
+    largest.push(formatGib(Math.max(...sizes.map((size) => size.memoryBytes))));
   }
   const nodes = sizes.length === 1 ? 'the only node has' : 'any node has';
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `service "${spec.name}": a reservation of ${asked.join(' and ')} exceeds what ${nodes}`,
+  throw failedPrecondition(
+    `service "${spec.name}": a reservation of ${requested.join(' and ')} exceeds what ${nodes}`,
     { help: `largest node: ${largest.join(', ')}` },
   );
 }
@@ -149,21 +135,20 @@ export function constraintWarnings(view: StoreView, spec: ServiceSpec): readonly
     const constraint = constraints[index];
     return constraint !== undefined && !nodes.some((node) => nodeMatches([constraint], node));
   });
-  const shown = (broken.length > 0 ? broken : texts).join(', ');
-  const what = broken.length > 0 ? shown : `${shown} together`;
-  return [`no node satisfies ${what}; the tasks wait until one does`];
+  const unmet = broken.length > 0 ? broken.join(', ') : `${texts.join(', ')} together`;
+  return [`no node satisfies ${unmet}; the tasks wait until one does`];
 }
 
 /** Returns warnings about generic resources that no single node has now: the tasks will wait. */
 export function genericWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const nodes = [...view.nodes.values()];
   return (spec.task.reservations.generic?.items ?? []).flatMap(({ kind, count }) => {
-    const most = nodes.map(({ description }) =>
+    const counts = nodes.map(({ description }) =>
       (description?.generic?.items ?? [])
         .filter((item) => item.kind === kind)
         .reduce((sum, item) => sum + item.count, 0),
     );
-    const largest = Math.max(0, ...most);
+    const largest = Math.max(0, ...counts);
     if (largest >= count) return [];
     return [`no node has ${count} ${kind}, the most is ${largest}; the tasks wait until one does`];
   });
@@ -175,26 +160,28 @@ function networksWithAlias(spec: ServiceSpec, name: string): readonly string[] {
     .map(({ target }) => target);
 }
 
-function sharesOne(spec: ServiceSpec, networkIds: readonly string[]): boolean {
+function sharesNetwork(spec: ServiceSpec, networkIds: readonly string[]): boolean {
   return spec.task.networks.some(({ target }) => networkIds.includes(target));
 }
 
 /** Returns warnings about aliases hidden by a service of the same name. `spec` must contain network IDs. */
 export function aliasWarnings({ servicesBy }: StoreView, spec: ServiceSpec): readonly string[] {
   const aliases = new Set(spec.task.networks.flatMap((network) => network.aliases));
-  const meant = [...aliases].flatMap((alias) => servicesBy.named(alias).map((service) => service.spec));
+  const hiddenServices = [...aliases].flatMap((alias) =>
+    servicesBy.named(alias).map((service) => service.spec),
+  );
   const holders = servicesBy.withAlias(spec.name).map((service) => service.spec);
   const pairs = [
-    ...[...new Set(meant)].map((named) => ({ holder: spec, named })),
+    ...[...new Set(hiddenServices)].map((named) => ({ holder: spec, named })),
     ...holders.map((holder) => ({ holder, named: spec })),
   ];
   return pairs
     .filter(
       ({ holder, named }) =>
-        holder.name !== named.name && sharesOne(named, networksWithAlias(holder, named.name)),
+        holder.name !== named.name && sharesNetwork(named, networksWithAlias(holder, named.name)),
     )
     .map(
       ({ holder, named }) =>
-        `the alias "${named.name}" of service "${holder.name}" leads to the service "${named.name}", which is in the same network`,
+        `the alias "${named.name}" of service "${holder.name}" resolves to the service "${named.name}", which is in the same network`,
     );
 }

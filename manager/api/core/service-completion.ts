@@ -5,10 +5,16 @@ import {
   DEFAULT_HEALTH_TIMEOUT_MS,
 } from '../../../lib/defaults.ts';
 import type { ContainerSpec, HealthCheck } from '../../../lib/domain/container-spec.ts';
-import type { FileReferences, Resources, RestartPolicy, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type {
+  FileReferences,
+  Resources,
+  RestartPolicy,
+  ServiceSpec,
+  Sidecars,
+} from '../../../lib/domain/objects.ts';
+import { formatReference, isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { isJob } from '../../../lib/services/service-mode.ts';
-import { completeImageReference } from '../../../lib/validation/image-reference.ts';
+import { jobOf, scheduleOf } from '../../../lib/schedules/schedule.ts';
 
 function completeHealth(health: HealthCheck): HealthCheck {
   return {
@@ -20,6 +26,14 @@ function completeHealth(health: HealthCheck): HealthCheck {
   };
 }
 
+/**
+ * Returns the canonical reference for a specification: `web` becomes `web:latest`. An image ID (`sha256:…`) is
+ * unchanged. Throws INVALID_ARGUMENT when the text is neither.
+ */
+function completeImageReference(image: string): string {
+  return isDigest(image) ? image : formatReference(parseReference(image));
+}
+
 function completeContainer(container: ContainerSpec): ContainerSpec {
   return {
     ...container,
@@ -28,19 +42,29 @@ function completeContainer(container: ContainerSpec): ContainerSpec {
   };
 }
 
+function completeSidecars({ items }: Sidecars): Sidecars {
+  return {
+    items: items.map((sidecar) => ({
+      ...sidecar,
+      ...(sidecar.container === undefined ? {} : { container: completeContainer(sidecar.container) }),
+    })),
+  };
+}
+
 /** Omits resources of zero, which mean "none" on the command line. */
 function completeResources(resources: Resources): Resources {
   return Object.fromEntries(Object.entries(resources).filter(([, amount]) => amount !== 0));
 }
 
-/** A completed job task does not restart. */
-function completeRestart({ mode }: ServiceSpec, restart: RestartPolicy): RestartPolicy {
-  return restart?.condition === 'any' && isJob(mode) ? { ...restart, condition: 'on-failure' } : restart;
+/** Tasks of jobs only restart after a failure, and with a schedule only if the user sets a restart policy. */
+function completeRestart(spec: ServiceSpec, restart: RestartPolicy): RestartPolicy {
+  if (restart?.condition !== 'any' || jobOf(spec) === undefined) return restart;
+  return { ...restart, condition: scheduleOf(spec) === undefined ? 'on-failure' : 'none' };
 }
 
 /**
- * Fills in what the managers decide: the image tag, health check times, and resources of zero. Entirely missing parts
- * are left for the validation. Throws INVALID_ARGUMENT for an invalid image reference.
+ * Adds the defaults that managers decide: the image tag, health check times, and the restart condition of jobs. Entirely
+ * missing parts are left for the validation. Throws INVALID_ARGUMENT for an invalid image reference.
  */
 export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
   const { task } = spec;
@@ -50,6 +74,7 @@ export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
     task: {
       ...task,
       container: completeContainer(task.container),
+      ...(task.sidecars === undefined ? {} : { sidecars: completeSidecars(task.sidecars) }),
       limits: completeResources(task.limits),
       reservations: completeResources(task.reservations),
       restart: completeRestart(spec, task.restart),
@@ -60,8 +85,8 @@ export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
 /** Returns the list in the order of `before` if it has the same items, because the order has no meaning. */
 function inOrderOf<Item>(before: readonly Item[] | undefined, wanted: readonly Item[]): readonly Item[] {
   if (before === undefined) return wanted;
-  const kept = before.filter((item) => wanted.some((one) => isSameData(item, one)));
-  const added = wanted.filter((one) => !kept.some((item) => isSameData(item, one)));
+  const kept = before.filter((item) => wanted.some((other) => isSameData(item, other)));
+  const added = wanted.filter((item) => !kept.some((other) => isSameData(item, other)));
   return kept.length + added.length === wanted.length ? [...kept, ...added] : wanted;
 }
 
@@ -73,7 +98,8 @@ function referencesInOrderOf(before: FileReferences | undefined, wanted: FileRef
 export function withOrderOf(before: ServiceSpec, wanted: ServiceSpec): ServiceSpec {
   const { task, endpoint } = wanted;
   const { container, placement } = task;
-  const [old, oldContainer] = [before.task, before.task.container];
+  const old = before.task;
+  const oldContainer = old.container;
   const { secrets, configs } = container;
   return {
     ...wanted,

@@ -1,4 +1,4 @@
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   isTerminal,
   isWanted,
@@ -9,6 +9,8 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
@@ -29,11 +31,11 @@ export interface Observation {
 }
 
 /** A replica with the failed task, when that will not be restarted. */
-type JudgedSlot = SlotProgress & { readonly failed?: Task };
+type SlotWithFailure = SlotProgress & { readonly failed?: Task };
 
 type Verdict = Pick<ServiceProgress, 'outcome' | 'message' | 'help'>;
 
-/** Judges the progress of the asked services; omits removed ones. */
+/** Returns the progress of the requested services; omits removed ones. */
 export function judgeProgress(
   view: StoreView,
   questions: readonly ProgressQuestion[],
@@ -50,7 +52,7 @@ export function judgeProgress(
 }
 
 /** Reports whether the task ended and will not be restarted. */
-function isLast(task: Task): boolean {
+function isFinal(task: Task): boolean {
   return isTerminal(task.status.state) && !mayRestart(task);
 }
 
@@ -72,7 +74,7 @@ function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[
 }
 
 /**
- * Returns why a slot is not running. `slotTasks` are sorted newest first; failures before the last change are ignored.
+ * Returns why a task is not running, or the error of the task that it replaces. `slotTasks` are sorted newest first.
  */
 function reasonOf(task: Task, slotTasks: readonly Task[]): string {
   if (task.status.state === 'RUNNING') return '';
@@ -84,15 +86,15 @@ function reasonOf(task: Task, slotTasks: readonly Task[]): string {
 }
 
 /** Returns the last task of a slot that will not run again. */
-function lastOf(slotTasks: readonly Task[]): Task | undefined {
-  const isOver = slotTasks.every((task) => !isWanted(task) || isLast(task));
-  return isOver ? slotTasks.slice(0, 1).find(isLast) : undefined;
+function finalTaskOf(slotTasks: readonly Task[]): Task | undefined {
+  const isOver = slotTasks.every((task) => !isWanted(task) || isFinal(task));
+  return isOver ? slotTasks.slice(0, 1).find(isFinal) : undefined;
 }
 
-function slotProgress(label: string, slotTasks: readonly Task[], observation: Observation): JudgedSlot {
+function slotProgress(label: string, slotTasks: readonly Task[], observation: Observation): SlotWithFailure {
   const { isOutdated, service } = observation;
   const wanted = slotTasks.filter(isWanted);
-  const last = lastOf(slotTasks);
+  const last = finalTaskOf(slotTasks);
   const task = last ?? wanted.find((candidate) => !isOutdated(candidate)) ?? wanted[0];
   if (task === undefined) return { label, state: 'NEW', reason: '', done: false };
   const { state } = task.status;
@@ -108,11 +110,11 @@ function compareSlots(left: string, right: string): number {
   return left.localeCompare(right, 'en', { numeric: true });
 }
 
-function slotsOf(observation: Observation): readonly JudgedSlot[] {
+function slotsOf(observation: Observation): readonly SlotWithFailure[] {
   const { service, nodes } = observation;
   const groups = groupBySlot(observation.tasks);
   const isFilled = (slotTasks: readonly Task[]) =>
-    slotTasks.some(isWanted) || lastOf(slotTasks) !== undefined;
+    slotTasks.some(isWanted) || finalTaskOf(slotTasks) !== undefined;
   const live = [...groups.keys()].filter((key) => isFilled(groups.get(key) ?? [])).sort(compareSlots);
   const { mode } = service.spec;
   if (mode.kind === 'global' || mode.kind === 'global-job') {
@@ -150,7 +152,7 @@ function failureOf(
   { question, service }: Observation,
   status: UpdateStatus | undefined,
 ): Verdict | undefined {
-  // The message includes the state.
+  // The message of a status includes the state.
   const failed = (state: string, help = '') =>
     ({ outcome: 'failed', message: `service ${status?.message || state}`, help }) as const;
   if (status?.state === 'paused') {
@@ -160,12 +162,12 @@ function failureOf(
     );
   }
   if (status?.state === 'rollback_paused') return failed('rollback paused');
-  const isUnasked = status?.state === 'rollback_completed' && question.operation !== 'rollback';
-  return isUnasked ? failed('update rolled back') : undefined;
+  const isUnrequested = status?.state === 'rollback_completed' && question.operation !== 'rollback';
+  return isUnrequested ? failed('update rolled back') : undefined;
 }
 
 /** Returns why no node gets a task of a global service; empty when one will. */
-function whyNoNode({ service, nodes }: Observation): string {
+function noNodeReason({ service, nodes }: Observation): string {
   const { constraints } = service.spec.task.placement;
   const parsed = parseConstraints(constraints);
   const fitting = nodes.filter((node) => nodeMatches(parsed, node));
@@ -175,14 +177,17 @@ function whyNoNode({ service, nodes }: Observation): string {
 }
 
 function noteOf(observation: Observation, status: UpdateStatus | undefined, waitsForTasks: boolean): string {
+  const phase = observation.service.deployment?.phase;
+  if (phase === 'before' || phase === 'after') return `the command ${phase} the deploy is running`;
+  if (isReleasing(observation.service)) return releaseText(observation.service);
   if (status?.state === 'rollback_started' && observation.question.operation !== 'rollback') {
     return status.message || 'rolling back';
   }
-  return waitsForTasks ? withMessage('waiting for new tasks', whyNoNode(observation)) : '';
+  return waitsForTasks ? withMessage('waiting for new tasks', noNodeReason(observation)) : '';
 }
 
 /** Returns the problem when a replica will never run; undefined otherwise. */
-function lossOf(slots: readonly JudgedSlot[]): string | undefined {
+function lostReplicaProblem(slots: readonly SlotWithFailure[]): string | undefined {
   const failed = slots.find((slot) => slot.failed !== undefined)?.failed;
   if (failed === undefined) return undefined;
   const why = taskReason(failed) || failed.status.message;
@@ -192,9 +197,13 @@ function lossOf(slots: readonly JudgedSlot[]): string | undefined {
   );
 }
 
-/** Returns the progress to show, and whether the operation is done, in progress or failed. */
 export function assessProgress(observation: Observation): ServiceProgress {
   const { service } = observation;
+  if (scheduleOf(service.spec) !== undefined) {
+    // Users do not wait for the next run of a schedule.
+    const counts = { running: 0, desired: 0, slots: [] };
+    return { serviceId: service.id, ...counts, note: '', outcome: 'settled', message: '', help: '' };
+  }
   const slots = slotsOf(observation);
   const { mode } = service.spec;
   const desired = 'replicas' in mode ? mode.replicas : slots.length;
@@ -209,25 +218,36 @@ export function assessProgress(observation: Observation): ServiceProgress {
     desired,
     slots: slots.map(({ failed: _, ...slot }) => slot),
     note: noteOf(observation, status, waitsForTasks),
-    ...judge(observation, status, slots, isComplete),
+    ...verdictOf(observation, status, slots, isComplete),
   };
 }
 
-function judge(
+function isWaitingForUser({ release }: Service): boolean {
+  return release?.state === 'watching' && release.policy.promote === 'manual';
+}
+
+function verdictOf(
   observation: Observation,
   status: UpdateStatus | undefined,
-  slots: readonly JudgedSlot[],
+  slots: readonly SlotWithFailure[],
   isComplete: boolean,
 ): Verdict {
   const failure = failureOf(observation, status);
   if (failure !== undefined) return failure;
-  const underWay = status?.state === 'updating' || status?.state === 'rollback_started';
+  // The update only continues when the user promotes the new version.
+  if (isWaitingForUser(observation.service)) return { outcome: 'settled', message: '', help: '' };
+  const isUpdating = status?.state === 'updating' || status?.state === 'rollback_started';
   // An update handles its failures itself, and may roll back.
-  const loss = underWay ? undefined : lossOf(slots);
+  const loss = isUpdating ? undefined : lostReplicaProblem(slots);
   if (loss !== undefined) return { outcome: 'failed', message: loss, help: '' };
   // An update that was already paused does not continue, though its failed tasks are restarted.
-  const { updateStatus } = observation.service;
+  const { updateStatus, deployment } = observation.service;
+  const isDeploying = ['before', 'rolling', 'after'].includes(deployment?.phase ?? '');
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);
   if (paused !== undefined && slots.some(({ reason }) => reason !== '')) return paused;
-  return { outcome: isComplete && !underWay ? 'settled' : 'waiting', message: '', help: '' };
+  return {
+    outcome: isComplete && !isUpdating && !isDeploying ? 'settled' : 'waiting',
+    message: '',
+    help: '',
+  };
 }

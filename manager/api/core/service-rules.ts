@@ -1,17 +1,23 @@
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
+import { newObject } from '../../../lib/domain/new-object.ts';
 import {
   type Change,
   isWanted,
+  type Scaling,
   type Service,
   type ServiceSpec,
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { makeUpName } from '../../../lib/made-up-name.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
+import { withReplicasOf, withStateOf } from '../../../lib/services/autoscale.ts';
+import { newDeployment, withDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
-import { isJob } from '../../../lib/services/service-mode.ts';
+import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
+import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
@@ -21,12 +27,13 @@ import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement
 import type { Outcome, RuleContext } from '../rule.ts';
 import { dependencyWarnings, requirePossibleDependencies } from './dependency-rules.ts';
 import { resolveFiles } from './file-rules.ts';
-import { pinContainer, type RegistryAnswer, registryQuestion } from './image-pinning.ts';
+import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
 import { requireKnownSettings } from './later-settings.ts';
 import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
+import { abortRelease, canAbort, requirePossibleRelease } from './release-rules.ts';
 import {
   aliasWarnings,
   constraintWarnings,
@@ -43,7 +50,7 @@ import { volumesOfNewMounts, volumeWarnings } from './volume-rules.ts';
 const FRACTION_DIGITS = 8;
 
 /** Stores the service, and a revision if the specification changed. */
-function put(
+function storeService(
   view: StoreView,
   context: RuleContext,
   before: Service | undefined,
@@ -52,7 +59,8 @@ function put(
   const { nowMs, author = '' } = context;
   const revisions = revisionChanges(view, before, service, { nowMs, author });
   const volumes = volumesOfNewMounts(view, context, service.spec, before?.spec);
-  const known = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
+  const allVolumes = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
+  requirePossibleRelease({ volumes: allVolumes }, service.spec);
   return {
     changes: [
       { kind: 'put', object: service },
@@ -61,7 +69,7 @@ function put(
     ],
     result: {
       service,
-      warnings: [...warnings, ...volumeWarnings({ ...view, volumes: known }, service.spec)],
+      warnings: [...warnings, ...volumeWarnings({ ...view, volumes: allVolumes }, service.spec)],
     },
   };
 }
@@ -69,35 +77,36 @@ function put(
 /** Additional data of a request with a service specification. */
 export interface ServiceExtras {
   readonly registryLogin?: RegistryLogin | undefined;
-  /** The registry's response for the image; absent when not asked. */
+  /** The registry's response for the image; absent without a request to the registry. */
   readonly answer?: RegistryAnswer | undefined;
   /** As in a rule's context. */
   readonly author?: string;
+  /** How a client of Docker's API wrote the specification, to show it the same form. */
   readonly writtenForm?: string | undefined;
 }
 
 /** Returns the reference to look up before storing; null for none. Throws INVALID_ARGUMENT when invalid. */
-export function imageQuestion(view: StoreView, sent: ServiceSpec, before?: Service): string | null {
-  const { task } = completeServiceSpec(sent);
+export function imageQuestion(view: StoreView, requested: ServiceSpec, before?: Service): string | null {
+  const { task } = completeServiceSpec(requested);
   // The validation refuses missing parts.
   if (!task?.container || task.container.image === '') return null;
-  return registryQuestion(view, task.container, pinnedBefore(sent, before));
+  return referenceToResolve(view, task.container, pinnedBefore(requested, before));
 }
 
-function pinnedBefore(sent: ServiceSpec, before: Service | undefined) {
+function pinnedBefore(requested: ServiceSpec, before: Service | undefined) {
   if (before === undefined) return {};
   const { container, forceUpdate } = before.spec.task;
-  return { before: container, isForced: forceUpdate !== sent.task.forceUpdate };
+  return { before: container, isForced: forceUpdate !== requested.task.forceUpdate };
 }
 
 /** Validates a specification against the cluster and returns the version to store. */
-function settle(
+function resolveSpec(
   view: StoreView,
-  sent: ServiceSpec,
+  requested: ServiceSpec,
   answer: RegistryAnswer | undefined,
   before?: Service,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  const completed = completeIngress(completeServiceSpec(sent), before?.spec);
+  const completed = completeIngress(completeServiceSpec(requested), before?.spec);
   validateServiceSpec(completed);
   validateTemplates(completed, before?.spec);
   if (before !== undefined) requireSameIdentity(before, completed);
@@ -128,6 +137,7 @@ function settle(
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec),
+      ...scheduleWarnings(spec),
     ],
   };
 }
@@ -135,20 +145,18 @@ function settle(
 function requireSameIdentity(service: Service, spec: ServiceSpec): void {
   const { name, mode } = service.spec;
   if (spec.name !== name) {
-    throw new SkepError('INVALID_ARGUMENT', `service "${name}" cannot be renamed to "${spec.name}"`, {
+    throw invalidArgument(`service "${name}" cannot be renamed to "${spec.name}"`, {
       help: 'create a service with the new name and remove this one',
     });
   }
   if (spec.mode.kind !== mode.kind) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `service "${name}": the mode cannot be changed from ${mode.kind} to ${spec.mode.kind}`,
       { help: 'create another service with that mode and remove this one' },
     );
   }
 }
 
-/** Returns an unused random name. */
 function freeServiceName(view: StoreView, newId: () => string): string {
   const fraction = (): number => Number.parseInt(newId().slice(-FRACTION_DIGITS), 36) / 36 ** FRACTION_DIGITS;
   return makeUpName(fraction, (name) => view.servicesBy.named(name).length > 0);
@@ -158,31 +166,30 @@ function freeServiceName(view: StoreView, newId: () => string): string {
 export function createServiceRule(
   view: StoreView,
   context: RuleContext,
-  sent: ServiceSpec,
+  requested: ServiceSpec,
   { registryLogin, answer, writtenForm }: ServiceExtras = {},
 ): Outcome<ServiceResponse> {
-  const id = context.newId();
-  const named = sent.name === '' ? { ...sent, name: freeServiceName(view, context.newId) } : sent;
-  const { spec, warnings } = settle(view, named, answer);
+  const named =
+    requested.name === '' ? { ...requested, name: freeServiceName(view, context.newId) } : requested;
+  const { spec, warnings } = resolveSpec(view, named, answer);
+  const deployment = newDeployment(spec.deployCommands);
   const service: Service = {
     kind: 'service',
-    id,
-    version: 0,
-    createdAtMs: context.nowMs,
-    updatedAtMs: context.nowMs,
+    ...newObject(context),
     spec,
     specVersion: 1,
+    ...(deployment === undefined ? {} : { deployment }),
     ...(writtenForm === undefined ? {} : { writtenForm }),
   };
-  return withLogin(put(view, context, undefined, { service, warnings }), registryLogin);
+  return withLogin(storeService(view, context, undefined, { service, warnings }), registryLogin);
 }
 
-/** Returns the service with its current and previous specifications swapped. */
+/** Returns the service with both specifications exchanged. `unproven` still names the one that never ran. */
 function exchangeSpecs(service: Service, previousSpec: ServiceSpec): Service {
   const { unproven: _before, ...next } = replaceSpec(service, previousSpec);
-  const wasUnproven = service.unproven === 'previousSpec';
-  const unproven = isUnproven(service) ? 'previousSpec' : wasUnproven ? 'spec' : undefined;
-  return { ...next, previousSpec: service.spec, ...(unproven === undefined ? {} : { unproven }) };
+  const exchanged = { ...next, previousSpec: service.spec };
+  if (isUnproven(service)) return { ...exchanged, unproven: 'previousSpec' };
+  return service.unproven === 'previousSpec' ? { ...exchanged, unproven: 'spec' } : exchanged;
 }
 
 function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
@@ -191,26 +198,23 @@ function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
 
 function rollBack(view: StoreView, context: RuleContext, service: Service): Outcome<ServiceResponse> {
   const { previousSpec } = service;
+  if (canAbort(service)) return abortRelease(view, context, service);
   if (previousSpec === undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `service "${service.spec.name}" has no previous specification`,
-      {
-        help: 'there is one after an update, until an automatic rollback uses it',
-      },
-    );
+    throw failedPrecondition(`service "${service.spec.name}" has no previous specification`, {
+      help: 'there is one after an update, until an automatic rollback uses it',
+    });
   }
-  return goBack(view, context, service, exchangeSpecs(service, previousSpec));
+  return rollBackTo(view, context, service, exchangeSpecs(service, previousSpec));
 }
 
 /** Rolls out `next`, the service with an earlier specification, which must still be valid. */
-export function goBack(
+export function rollBackTo(
   view: StoreView,
   context: RuleContext,
   service: Service,
   next: Service,
 ): Outcome<ServiceResponse> {
-  const spec = withMaintenanceOf(service.spec, next.spec);
+  const spec = withStateOf(service.spec, next.spec);
   validateServiceSpec(spec);
   validateTemplates(spec, undefined);
   resolveNetworks(view, spec);
@@ -220,9 +224,9 @@ export function goBack(
   requireKnownSettings(view, spec);
   // Referenced objects may have been removed and created again.
   const container = resolveFiles(view, `service "${spec.name}"`, spec.task.container);
-  const settled = { ...next, spec: { ...spec, task: { ...spec.task, container } } };
-  const started = isJob(spec.mode) ? settled : { ...settled, updateStatus: rollbackStatus(context) };
-  return put(view, context, service, { service: started, warnings: constraintWarnings(view, spec) });
+  const restored = { ...withoutCommands(next), spec: { ...spec, task: { ...spec.task, container } } };
+  const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
+  return storeService(view, context, service, { service: started, warnings: constraintWarnings(view, spec) });
 }
 
 /** Stores a changed service, or returns to its previous specification. Throws like {@link createServiceRule}. */
@@ -244,42 +248,52 @@ function changeService(
   const found = findService(view, request.reference);
   const { name } = found.spec;
   const { writtenForm } = request;
-  const isWrittenSo = writtenForm === undefined || writtenForm === found.writtenForm;
-  const service = isWrittenSo ? found : { ...found, writtenForm };
-  const read = requireServiceVersion(view, service, request.version);
+  const isSameForm = writtenForm === undefined || writtenForm === found.writtenForm;
+  const service = isSameForm ? found : { ...found, writtenForm };
+  const readSpec = requireServiceVersion(view, service, request.version);
   if (request.rollback) {
     if (request.spec !== undefined) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `service "${name}": a rollback does not accept a specification`,
-      );
+      throw invalidArgument(`service "${name}": a rollback does not accept a specification`);
     }
     return rollBack(view, context, service);
   }
   if (request.spec === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `service "${name}": the new specification is missing`);
+    throw invalidArgument(`service "${name}": the new specification is missing`);
   }
-  const sent = withCurrentContents(request.spec, read, service.spec);
-  const { spec, warnings } = settle(view, sent, answer, service);
+  const requested = withCurrentContents(request.spec, readSpec, service.spec);
+  const resolved = resolveSpec(view, requested, answer, service);
+  const chosen = chosenReplicas(service, resolved.spec, request);
+  const { spec } = chosen;
+  const warnings = [...resolved.warnings, ...chosen.warnings];
   if (isSameData(spec, service.spec)) {
-    // Without a change to roll back, a paused update continues if it left tasks unchanged.
-    const isOpen = view
-      .tasksOfService(service.id)
-      .some((task) => isWanted(task) && task.specVersion !== service.specVersion);
-    const { updateStatus, ...rest } = service;
-    // Docker clients would mistake the result of an earlier update for that of this one.
-    const isMistaken = writtenForm !== undefined && /completed$/.test(updateStatus?.state ?? '');
-    const isTaken = updateStatus !== undefined && (isOpen || isMistaken);
-    if (!isTaken && isWrittenSo) return { changes: [], result: { service, warnings } };
-    return put(view, context, service, { service: isTaken ? rest : service, warnings });
+    const next = withClearedStatus(view, service, writtenForm !== undefined);
+    if (next === service && isSameForm) return { changes: [], result: { service, warnings } };
+    return storeService(view, context, service, { service: next, warnings });
   }
   const next = replaceSpec(isSameImage(service.spec, spec) ? service : untracked(service), spec);
-  return put(view, context, service, { service: next, warnings });
+  const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
+  return storeService(view, context, service, { service: scaled, warnings });
+}
+
+/**
+ * Returns the service without the status of its last update if an update with the same specification has to do
+ * something: to continue a paused update, or to repeat the command before a deploy. Otherwise returns the same object.
+ */
+function withClearedStatus(view: StoreView, service: Service, isFromDocker: boolean): Service {
+  const { updateStatus, ...rest } = service;
+  if (updateStatus === undefined) return service;
+  if (service.deployment?.phase === 'failed') return withDeployment(rest, service, true);
+  const hasOutdatedTasks = view
+    .tasksOfService(service.id)
+    .some((task) => isWanted(task) && task.specVersion !== service.specVersion);
+  // Docker clients would mistake the result of an earlier update for that of this one.
+  const isStale = isFromDocker && updateStatus.state.endsWith('completed');
+  return hasOutdatedTasks || isStale ? rest : service;
 }
 
 function isSameImage(left: ServiceSpec, right: ServiceSpec): boolean {
-  const [before, after] = [left.task.container, right.task.container];
-  return before.image === after.image && before.imagePolicy === after.imagePolicy;
+  const { image, imagePolicy } = left.task.container;
+  return image === right.task.container.image && imagePolicy === right.task.container.imagePolicy;
 }
 
 /** Removes the tracking state of the previous image. */
@@ -292,4 +306,48 @@ function untracked(service: Service): Service {
 export function removeServiceRule(view: StoreView, reference: string): Outcome<Service> {
   const service = findService(view, reference);
   return { changes: [{ kind: 'remove', objectKind: 'service', id: service.id }], result: service };
+}
+
+/** A specification with the number of replicas that a user chose for a service that scales itself. */
+interface ChosenReplicas {
+  readonly spec: ServiceSpec;
+  /** True when the number changes. */
+  readonly isScaled: boolean;
+  readonly warnings: readonly string[];
+}
+
+/** Limits a chosen number of replicas to the range of the service. Zero stops the service. */
+function chosenReplicas(
+  service: Service,
+  spec: ServiceSpec,
+  { version, writtenForm }: UpdateServiceRequest,
+): ChosenReplicas {
+  const kept = withReplicasOf(service.spec, spec);
+  const { mode, autoscale } = spec;
+  if (kept === spec || mode.kind !== 'replicated' || autoscale === undefined) {
+    return { spec, isScaled: false, warnings: [] };
+  }
+  const current = replicasOf(kept.mode);
+  const { replicas } = mode;
+  // Clients send the whole specification. This one was read before the service scaled itself.
+  if (version !== 0 && version !== service.version && replicas === service.scaling?.from) {
+    return { spec: kept, isScaled: false, warnings: [] };
+  }
+  // `docker stack deploy` always sends the number in the file.
+  if (writtenForm !== undefined && stackOf(service) !== undefined && replicas < current) {
+    const help = `skep service scale ${spec.name}=${replicas} lowers the number`;
+    const warning = `service "${spec.name}" scales itself, and keeps its ${current} replicas: ${help}`;
+    return { spec: kept, isScaled: false, warnings: [warning] };
+  }
+  const { minReplicas, maxReplicas } = autoscale;
+  const allowed = replicas === 0 ? 0 : Math.min(maxReplicas, Math.max(minReplicas, replicas));
+  return {
+    spec: { ...spec, mode: { ...mode, replicas: allowed } },
+    isScaled: allowed !== current,
+    warnings: [`service "${spec.name}" ${formatChoice(autoscale, replicas, allowed)}`],
+  };
+}
+
+function scalingByUser(service: Service, { mode }: ServiceSpec, changedAtMs: number): Scaling {
+  return { changedAtMs, from: replicasOf(service.spec.mode), to: replicasOf(mode), cause: 'user' };
 }

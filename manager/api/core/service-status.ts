@@ -1,5 +1,7 @@
 import { compareTaskStates, isTerminal, type Service } from '../../../lib/domain/objects.ts';
-import { isJob } from '../../../lib/services/service-mode.ts';
+import { runVersion } from '../../../lib/schedules/runs.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import type { ListServicesResponse, ServiceStatus } from '../../../proto/messages.ts';
 import { createDirtyCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
@@ -18,8 +20,9 @@ export function serviceStatus(
   let completed = 0;
   let wanted = 0;
   const wantedNodes = new Set<string>();
+  const version = runVersion(service);
   for (const task of view.tasksOfService(service.id)) {
-    if (task.status.state === 'COMPLETE' && task.specVersion === service.specVersion) completed += 1;
+    if (task.status.state === 'COMPLETE' && task.specVersion === version) completed += 1;
     if (compareTaskStates(task.desiredState, 'RUNNING') > 0) continue;
     if (!isTerminal(task.status.state)) wanted += 1;
     const node = view.nodes.get(task.nodeId);
@@ -30,16 +33,17 @@ export function serviceStatus(
     wantedNodes.add(task.nodeId);
   }
   const { mode } = service.spec;
-  if (isJob(mode)) return { serviceId: service.id, running, desired: wanted, completed };
+  if (jobOf(service.spec) !== undefined)
+    return { serviceId: service.id, running, desired: wanted, completed };
   const desired = mode.kind === 'replicated' ? mode.replicas : wantedNodes.size;
   return { serviceId: service.id, running, desired, ...(outdated === 0 ? {} : { outdated }) };
 }
 
 export function listServices(view: StoreView): ListServicesResponse {
   const placement = createPlacementCheck();
-  const services = [...view.services.values()].sort((left, right) =>
-    left.spec.name < right.spec.name ? -1 : 1,
-  );
+  const services = [...view.services.values()]
+    .filter((service) => !isCommandJob(service))
+    .sort((left, right) => (left.spec.name < right.spec.name ? -1 : 1));
   return {
     services: services.map(withoutLogin),
     statuses: services.map((service) => serviceStatus(view, service, placement)),

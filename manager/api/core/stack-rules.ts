@@ -1,4 +1,5 @@
 import { emptyBudget, isBudgetSpent, putWithin } from '../../../lib/cluster/change-budget.ts';
+import { newObject } from '../../../lib/domain/new-object.ts';
 import type {
   Change,
   Config,
@@ -8,7 +9,7 @@ import type {
   Service,
   Stack,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
@@ -21,9 +22,14 @@ import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type 
 import { stackBackupsRule } from './backup-rules.ts';
 import { createNetworkRule } from './network-rules.ts';
 import { removeServiceRule } from './service-rules.ts';
-import { deployFiles, deployServices, filesOfStack, leftFiles, type StackAnswers } from './stack-services.ts';
+import {
+  deployFiles,
+  deployServices,
+  filesOfStack,
+  otherFiles,
+  type StackAnswers,
+} from './stack-services.ts';
 
-/** Returns the services and networks with the label of the stack. */
 function partsOf<Part extends Service | Network>(
   parts: ReadonlyMap<string, Part>,
   name: string,
@@ -46,7 +52,7 @@ function requireExternal(view: StoreView, { name, externalNetworks }: DeployStac
   for (const wanted of externalNetworks) {
     const found = findOneNamed(view.networks.values(), ({ spec }) => spec.name, wanted);
     if (found !== undefined) continue;
-    throw new SkepError('NOT_FOUND', `stack "${name}": the external network "${wanted}" does not exist`, {
+    throw notFound(`stack "${name}": the external network "${wanted}" does not exist`, {
       help: `create it with skep network create --driver overlay ${wanted}, or remove external`,
       subject: wanted,
     });
@@ -69,25 +75,25 @@ const SETTINGS: readonly (readonly [keyof NetworkSpec, string])[] = [
 ];
 
 /** Returns for example `subnet 10.1.0.0/24 instead of none`. */
-function sayChange(word: string, before: unknown, sent: unknown): string {
-  const isFlag = typeof before === 'boolean' || typeof sent === 'boolean';
-  const say = (value: unknown): string => {
+function describeChange(word: string, before: unknown, requested: unknown): string {
+  const isFlag = typeof before === 'boolean' || typeof requested === 'boolean';
+  const textOf = (value: unknown): string => {
     if (value === undefined) return isFlag ? 'false' : 'none';
     return typeof value === 'string' ? value : JSON.stringify(value);
   };
-  return `${word} ${say(sent)} instead of ${say(before)}`;
+  return `${word} ${textOf(requested)} instead of ${textOf(before)}`;
 }
 
 /** Throws FAILED_PRECONDITION with the differences between the file and the existing network. */
-function requireSameSettings(stack: string, before: NetworkSpec, sent: NetworkSpec): void {
-  const changes = SETTINGS.filter(([field]) => !isSameData(before[field], sent[field])).map(([field, word]) =>
-    sayChange(word, before[field], sent[field]),
+function requireSameSettings(stack: string, before: NetworkSpec, requested: NetworkSpec): void {
+  const changes = SETTINGS.filter(([field]) => !isSameData(before[field], requested[field])).map(
+    ([field, word]) => describeChange(word, before[field], requested[field]),
   );
   if (changes.length === 0) return;
   // The old network keeps its addresses until the last task has left it.
-  const needed = sent.subnet !== undefined && sent.subnet === before.subnet ? 'name and subnet' : 'name';
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  const needed =
+    requested.subnet !== undefined && requested.subnet === before.subnet ? 'name and subnet' : 'name';
+  throw failedPrecondition(
     `stack "${stack}": the existing network "${before.name}" cannot be changed: the file has ${changes.join(', ')}`,
     {
       help: `change its ${needed} in the file, such as name: ${before.name}_2; the services move to the new network`,
@@ -95,9 +101,9 @@ function requireSameSettings(stack: string, before: NetworkSpec, sent: NetworkSp
   );
 }
 
-/** Creates or updates a network of the stack. Only the labels of an existing one can change. */
-function deployNetwork(draft: Draft, context: RuleContext, stack: string, sent: NetworkSpec): StackPart {
-  const spec = { ...sent, labels: { ...sent.labels, [STACK_LABEL]: stack } };
+/** Only the labels of an existing network can change. */
+function deployNetwork(draft: Draft, context: RuleContext, stack: string, requested: NetworkSpec): StackPart {
+  const spec = { ...requested, labels: { ...requested.labels, [STACK_LABEL]: stack } };
   const before = partsOf(draft.view.networks, stack).find((network) =>
     isSameName(network.spec.name, spec.name),
   );
@@ -112,35 +118,27 @@ function deployNetwork(draft: Draft, context: RuleContext, stack: string, sent: 
   return partOf(before, 'updated');
 }
 
-/** Handles parts that were not sent. `prune` removes the services at once, and their networks later. */
-function leftParts(draft: Draft, { name, services, networks, prune }: DeployStackRequest): StackPart[] {
+/** Returns the parts that the request no longer contains. `prune` removes services now, and networks once unused. */
+function otherParts(draft: Draft, { name, services, networks, prune }: DeployStackRequest): StackPart[] {
   const outcome = prune ? 'removed' : 'left';
-  const sentServices = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
-  const sentNetworks = new Set(networks.map((spec) => spec.name.toLowerCase()));
+  const requestedServices = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
+  const requestedNetworks = new Set(networks.map((spec) => spec.name.toLowerCase()));
   const { view } = draft;
-  const left = [
-    ...partsOf(view.services, name).filter(({ spec }) => !sentServices.has(spec.name.toLowerCase())),
-    ...partsOf(view.networks, name).filter(({ spec }) => !sentNetworks.has(spec.name.toLowerCase())),
+  const remaining = [
+    ...partsOf(view.services, name).filter(({ spec }) => !requestedServices.has(spec.name.toLowerCase())),
+    ...partsOf(view.networks, name).filter(({ spec }) => !requestedNetworks.has(spec.name.toLowerCase())),
   ];
-  for (const { kind, id } of left) {
+  for (const { kind, id } of remaining) {
     if (prune && kind === 'service') draft.add(removeServiceRule(view, id).changes);
   }
-  return left.map((part) => partOf(part, outcome));
+  return remaining.map((part) => partOf(part, outcome));
 }
 
-/** Returns the changes of the stack object; none if it exists. */
-function stackChanges(before: Stack | undefined, context: RuleContext, next: Partial<Stack>): Change[] {
-  const { nowMs } = context;
-  const blank = { name: '', removing: false, leavingServices: [], leavingNetworks: [] };
-  const meta = { version: 0, createdAtMs: nowMs, updatedAtMs: nowMs };
-  const stack: Stack = {
-    kind: 'stack',
-    id: before?.id ?? context.newId(),
-    ...meta,
-    ...blank,
-    ...before,
-    ...next,
-  };
+type StackState = Pick<Stack, 'name' | 'removing' | 'leavingServices' | 'leavingNetworks'>;
+
+/** Returns the change that stores the state of a stack; none if it is stored already. */
+function stackChanges(before: Stack | undefined, context: RuleContext, next: StackState): Change[] {
+  const stack: Stack = { kind: 'stack', ...newObject(context), ...before, ...next };
   return before !== undefined && isSameData(before, stack) ? [] : [{ kind: 'put', object: stack }];
 }
 
@@ -153,8 +151,7 @@ function requireOnce({ name, services, networks, files }: DeployStackRequest): v
     ...files.map(({ kind, spec }) => [kind, spec.name]),
   ]) {
     const key = part.join(' ').toLowerCase();
-    if (seen.has(key))
-      throw new SkepError('INVALID_ARGUMENT', `stack "${name}": duplicate ${part.join(' ')}`);
+    if (seen.has(key)) throw invalidArgument(`stack "${name}": duplicate ${part.join(' ')}`);
     seen.add(key);
   }
 }
@@ -171,8 +168,8 @@ function inOneEntry(changes: readonly Change[]): readonly Change[] {
       newest.set(change.object.serviceId, change.object.id);
   }
   if (!isBudgetSpent(budget)) return changes;
-  const spared = new Set(newest.values());
-  return changes.filter((change) => change.kind === 'remove' || !spared.has(change.object.id));
+  const omitted = new Set(newest.values());
+  return changes.filter((change) => change.kind === 'remove' || !omitted.has(change.object.id));
 }
 
 const NEW_KEY =
@@ -198,29 +195,35 @@ export function* deployStackSteps(
   }
   const draft = createDraft(view);
   // Removed parts release their names and ports for new ones.
-  const left = leftParts(draft, request);
+  const remaining = otherParts(draft, request);
   const networks = request.networks.map((spec) =>
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),
   );
   const files = deployFiles(draft, context, request);
   const { parts, warnings } = yield* deployServices(draft, context, request, answers);
-  const unsent = leftFiles(draft, request);
+  const remainingFiles = otherFiles(draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
-  const notes = backups.result.isKeyNew ? [NEW_KEY] : [];
-  const goes = left.filter(({ kind, outcome }) => kind === 'network' && outcome === 'removed');
+  const keyWarnings = backups.result.isKeyNew ? [NEW_KEY] : [];
+  const removedNetworks = remaining.filter(
+    ({ kind, outcome }) => kind === 'network' && outcome === 'removed',
+  );
   const wanted = new Set(networks.map(({ id }) => id));
-  const leavingNetworks = [...new Set([...(before?.leavingNetworks ?? []), ...goes.map(({ id }) => id)])];
+  const leavingNetworks = [
+    ...new Set([...(before?.leavingNetworks ?? []), ...removedNetworks.map(({ id }) => id)]),
+  ];
   const next = {
-    ...{ name, removing: false, leavingServices: [] },
+    name,
+    removing: false,
+    leavingServices: [],
     leavingNetworks: leavingNetworks.filter((id) => !wanted.has(id)),
   };
   draft.add(stackChanges(before, context, next));
   return {
     changes: inOneEntry(draft.changes),
     result: {
-      parts: [...networks, ...files, ...parts, ...left, ...unsent],
-      warnings: [...warnings, ...notes],
+      parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
+      warnings: [...warnings, ...keyWarnings],
     },
     isCurrent: (current) => draft.isCurrent(current),
   };
@@ -229,23 +232,22 @@ export function* deployStackSteps(
 /** Removes the services of a stack; orchestrator/stacks.ts removes the rest after their tasks have ended. */
 export function removeStackRule(view: StoreView, context: RuleContext, name: string): Outcome<StackResponse> {
   const before = findStack(view, name);
-  const known = before?.name ?? name;
-  const services = partsOf(view.services, known);
-  const others = [...partsOf(view.networks, known), ...filesOfStack(view, known)];
+  const stackName = before?.name ?? name;
+  const services = partsOf(view.services, stackName);
+  const others = [...partsOf(view.networks, stackName), ...filesOfStack(view, stackName)];
   if (before === undefined && services.length + others.length === 0) {
-    throw new SkepError('NOT_FOUND', `Nothing found in stack: ${name}`, {
-      help: 'skep stack ls lists the stacks',
-    });
+    throw notFound(`Nothing found in stack: ${name}`, { help: 'skep stack ls lists the stacks' });
   }
   requireFormat(view, 'stacks');
   const next = {
-    ...{ name: known, removing: true },
+    name: stackName,
+    removing: true,
     leavingServices: [...(before?.leavingServices ?? []), ...services.map(({ id }) => id)],
     leavingNetworks: others.flatMap(({ kind, id }) => (kind === 'network' ? id : [])),
   };
   const changes = [
     ...services.flatMap(({ id }) => removeServiceRule(view, id).changes),
-    ...stackBackupsRule(view, context, known, []).changes,
+    ...stackBackupsRule(view, context, stackName, []).changes,
     ...stackChanges(before, context, next),
   ];
   const parts = [...services, ...others].map((part) => partOf(part, 'removed'));

@@ -4,6 +4,7 @@ import type { Config, Network, Secret, Service, ServiceSpec } from '../../../lib
 import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
 import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -29,7 +30,6 @@ export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
 
 type ResolveImage = DeployStackRequest['resolveImage'];
 
-/** Returns the services of a stack by lowercase name. */
 export function servicesOfStack(view: StoreView, stack: string): ReadonlyMap<string, Service> {
   const own = [...view.services.values()].filter((service) => stackOf(service) === stack);
   return new Map(own.map((service) => [service.spec.name.toLowerCase(), service]));
@@ -40,8 +40,8 @@ function withoutDigest(image: string): string {
 }
 
 /** Reports whether the file has the same image name as the stored service, whatever its tag refers to now. */
-function isImageAsBefore({ spec }: Service, sent: ServiceSpec): boolean {
-  const { container } = completeServiceSpec(sent).task;
+function isImageAsBefore({ spec }: Service, requested: ServiceSpec): boolean {
+  const { container } = completeServiceSpec(requested).task;
   const before = spec.task.container;
   return (
     before.imagePolicy === container.imagePolicy &&
@@ -49,36 +49,39 @@ function isImageAsBefore({ spec }: Service, sent: ServiceSpec): boolean {
   );
 }
 
-/** Keeps what a file does not specify: the pinned image, the number of forced restarts and the maintenance page. */
+/**
+ * Keeps what a file does not specify: the pinned image, the number of forced restarts, the maintenance page, and the
+ * replicas of a service that scales itself.
+ */
 export function keepUnspecified(
   before: Service,
-  sent: ServiceSpec,
+  requested: ServiceSpec,
   resolveImage: ResolveImage,
   answer?: RegistryAnswer,
 ): ServiceSpec {
   const { forceUpdate, container } = before.spec.task;
-  // An ID with the name is that of an image built for this deployment.
+  // A specification with an image ID refers to an image that was built for this deployment.
   const keepsImage =
-    sent.task.container.imageId === undefined &&
+    requested.task.container.imageId === undefined &&
     (resolveImage !== 'always' || answer?.kind === 'failed') &&
-    isImageAsBefore(before, sent);
+    isImageAsBefore(before, requested);
   const { image, imageId } = container;
-  const pinned = { ...sent.task.container, image, ...(imageId === undefined ? {} : { imageId }) };
-  const rested = sent.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, sent) : sent;
+  const pinned = { ...requested.task.container, image, ...(imageId === undefined ? {} : { imageId }) };
+  const scaled = withReplicasOf(before.spec, requested);
+  const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
   return {
-    ...rested,
-    task: { ...sent.task, forceUpdate, container: keepsImage ? pinned : sent.task.container },
+    ...next,
+    task: { ...requested.task, forceUpdate, container: keepsImage ? pinned : requested.task.container },
   };
 }
 
 /** A tag to look up in a registry before a stack is deployed. */
 export interface ImageQuestion {
-  /** The service name. */
   readonly service: string;
   readonly reference: string;
   readonly login: RegistryLogin | undefined;
   /** True when the service already has the image, and its tag is only refreshed. */
-  readonly isAgain: boolean;
+  readonly isRefresh: boolean;
 }
 
 /** Returns the tags to look up for a stack. Throws INVALID_ARGUMENT for an invalid image reference. */
@@ -94,26 +97,25 @@ export function imageQuestions(
     const reference = imageQuestion(view, next, before);
     const login = registryLogin ?? before?.registryLogin;
     if (reference === null) return [];
-    const isAgain = before !== undefined && isImageAsBefore(before, spec);
-    return [{ service: spec.name, reference, login, isAgain }];
+    const isRefresh = before !== undefined && isImageAsBefore(before, spec);
+    return [{ service: spec.name, reference, login, isRefresh }];
   });
 }
 
-/** Sorts services after their dependencies. */
-function inOrder(services: readonly CreateServiceRequest[]): readonly CreateServiceRequest[] {
+function sortByDependencies(services: readonly CreateServiceRequest[]): readonly CreateServiceRequest[] {
   const byName = new Map(services.map((service) => [service.spec.name.toLowerCase(), service]));
   const ordered = new Set<CreateServiceRequest>();
-  const entered = new Set<CreateServiceRequest>();
-  const open = [...services].reverse();
-  for (let service = open.at(-1); service !== undefined; service = open.at(-1)) {
-    const items = entered.has(service) ? [] : (service.spec.dependsOn?.items ?? []);
-    entered.add(service);
-    const first = items.flatMap((item) => byName.get(item.service.toLowerCase()) ?? []);
-    const missing = first.filter((one) => !entered.has(one));
-    if (missing.length > 0) open.push(...missing);
+  const visited = new Set<CreateServiceRequest>();
+  const stack = [...services].reverse();
+  for (let service = stack.at(-1); service !== undefined; service = stack.at(-1)) {
+    const items = visited.has(service) ? [] : (service.spec.dependsOn?.items ?? []);
+    visited.add(service);
+    const dependencies = items.flatMap((item) => byName.get(item.service.toLowerCase()) ?? []);
+    const missing = dependencies.filter((dependency) => !visited.has(dependency));
+    if (missing.length > 0) stack.push(...missing);
     else {
       ordered.add(service);
-      open.pop();
+      stack.pop();
     }
   }
   return [...ordered];
@@ -152,20 +154,18 @@ function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
   };
 }
 
+interface ServiceDeployment {
+  readonly before: Service | undefined;
+  readonly answer: RegistryAnswer | undefined;
+  readonly resolveImage: ResolveImage;
+}
+
 /** Deploys one service of a stack on top of the previous decisions. */
 function deployService(
   { view }: Draft,
   context: RuleContext,
   { spec, registryLogin }: CreateServiceRequest,
-  {
-    before,
-    answer,
-    resolveImage,
-  }: {
-    readonly before: Service | undefined;
-    readonly answer: RegistryAnswer | undefined;
-    readonly resolveImage: ResolveImage;
-  },
+  { before, answer, resolveImage }: ServiceDeployment,
 ): Outcome<ServiceResponse> & { readonly outcome: StackPart['outcome'] } {
   if (before === undefined) {
     return { ...createServiceRule(view, context, spec, { registryLogin, answer }), outcome: 'created' };
@@ -174,10 +174,10 @@ function deployService(
   const request = { reference: before.id, version: 0, spec: next, rollback: false };
   const login = registryLogin === undefined ? {} : { registryLogin };
   const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, answer);
-  const warnings = [...result.warnings, ...keptImage(before, spec, answer)];
+  const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answer)];
   const { updateStatus } = before;
   const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
-  // The state of the last update does not matter.
+  // A different status of the last update is no change of the service.
   const isSame = !isPaused && isSameData({ ...result.service, updateStatus }, before);
   const isUnchanged = changes.length === 0 || isSame;
   return {
@@ -188,12 +188,12 @@ function deployService(
 }
 
 /** Returns the warning for an existing image whose registry is not available. */
-function keptImage(
+function keptImageWarnings(
   before: Service,
-  sent: ServiceSpec,
+  requested: ServiceSpec,
   answer: RegistryAnswer | undefined,
 ): readonly string[] {
-  if (answer?.kind !== 'failed' || !isImageAsBefore(before, sent)) return [];
+  if (answer?.kind !== 'failed' || !isImageAsBefore(before, requested)) return [];
   const { reference, reason } = answer;
   return [`cannot look up ${reference} in its registry (${reason}); keeping the current image`];
 }
@@ -207,10 +207,10 @@ export function* deployServices(
 ): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
   const existing = servicesOfStack(draft.view, name);
   const withIds = nameToIds(draft.view);
-  const sent = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
-  const wayOut = ({ spec }: Service): string | undefined => {
+  const requested = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
+  const hintFor = ({ spec }: Service): string | undefined => {
     const key = spec.name.toLowerCase();
-    const isLeft = existing.has(key) && !sent.has(key);
+    const isLeft = existing.has(key) && !requested.has(key);
     return isLeft ? `${spec.name} is no longer in the files: --prune removes it` : undefined;
   };
   const parts = new Map<string, StackPart>();
@@ -220,22 +220,22 @@ export function* deployServices(
     const before = existing.get(spec.name.toLowerCase());
     if (before !== undefined) draft.release(before, spec);
   }
-  for (const service of inOrder(services)) {
+  for (const service of sortByDependencies(services)) {
     const labels = { ...service.spec.labels, [STACK_LABEL]: name };
     const spec = withIds({ ...service.spec, labels });
     const before = existing.get(spec.name.toLowerCase());
-    const around = { before, answer: answers.get(spec.name), resolveImage };
+    const deployment = { before, answer: answers.get(spec.name), resolveImage };
     const { changes, result, outcome } = decideAbout(spec.name, () => {
-      requireFreePorts(draft.view, spec, before?.id, wayOut);
-      requireFreeDomains(draft.view, spec, before, wayOut);
-      return deployService(draft, context, { ...service, spec }, around);
+      requireFreePorts(draft.view, spec, before?.id, hintFor);
+      requireFreeDomains(draft.view, spec, before, hintFor);
+      return deployService(draft, context, { ...service, spec }, deployment);
     });
     draft.add(changes);
     parts.set(spec.name, { kind: 'service', id: result.service.id, name: spec.name, outcome });
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
   }
-  // A service that came before those with domains.
+  // A service with web ports may have been deployed before the services with domains.
   for (const { spec } of services) {
     const before = existing.get(spec.name.toLowerCase());
     decideAbout(spec.name, () => requireOpenWebPorts(draft.view, spec, before));
@@ -243,49 +243,49 @@ export function* deployServices(
   return { parts: services.flatMap(({ spec }) => parts.get(spec.name) ?? []), warnings };
 }
 
-/** Returns the newest secrets and configs with the label of the stack. */
 export function filesOfStack({ secrets, configs }: StoreView, stack: string): readonly (Secret | Config)[] {
   return [secrets, configs].flatMap((files) =>
     [...newestFiles(files).values()].filter((file) => stackOf(file) === stack),
   );
 }
 
-/** Deploys the secrets and configs of a stack. Throws like {@link deployFileRule}. */
+/** Throws like {@link deployFileRule}. */
 export function deployFiles(
   draft: Draft,
   context: RuleContext,
   { name, files }: DeployStackRequest,
 ): readonly StackPart[] {
-  return files.map(({ kind, spec: sent, data }) => {
-    const spec = { ...sent, labels: { ...sent.labels, [STACK_LABEL]: name } };
-    const isThere = [...filesOf(draft.view, kind).values()].some((file) =>
+  return files.map(({ kind, spec: requested, data }) => {
+    const spec = { ...requested, labels: { ...requested.labels, [STACK_LABEL]: name } };
+    const exists = [...filesOf(draft.view, kind).values()].some((file) =>
       isSameName(file.spec.name, spec.name),
     );
     const { changes, result } = decideAbout(spec.name, () =>
       deployFileRule(draft.view, context, { kind, spec, data }),
     );
     draft.add(changes);
-    const outcome = !isThere ? 'created' : changes.length === 0 ? 'unchanged' : 'updated';
-    return { kind, id: result.id, name: spec.name, outcome };
+    const part = { kind, id: result.id, name: spec.name };
+    if (!exists) return { ...part, outcome: 'created' };
+    return { ...part, outcome: changes.length === 0 ? 'unchanged' : 'updated' };
   });
 }
 
-/** Handles secrets and configs that were not sent. `prune` removes those not needed, even for a rollback. */
-export function leftFiles(draft: Draft, { name, files, prune }: DeployStackRequest): readonly StackPart[] {
-  const sent = new Set(files.map(({ kind, spec }) => `${kind} ${spec.name.toLowerCase()}`));
-  const left = filesOfStack(draft.view, name).filter(
-    ({ kind, spec }) => !sent.has(`${kind} ${spec.name.toLowerCase()}`),
+/**
+ * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a rollback
+ * needs them.
+ */
+export function otherFiles(draft: Draft, { name, files, prune }: DeployStackRequest): readonly StackPart[] {
+  const requested = new Set(files.map(({ kind, spec }) => `${kind} ${spec.name.toLowerCase()}`));
+  const remaining = filesOfStack(draft.view, name).filter(
+    ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),
   );
   const services = [...draft.view.services.values()];
-  return left.map((file) => {
+  return remaining.map((file) => {
     const { kind, id, spec } = file;
-    const goes = prune && !services.some((service) => mayNeedFile(service, file));
-    if (goes) draft.add(removalOf(draft.view, file));
-    return {
-      kind,
-      id: fileIdOf(id),
-      name: spec.name,
-      outcome: goes ? 'removed' : prune ? 'unchanged' : 'left',
-    };
+    const part = { kind, id: fileIdOf(id), name: spec.name };
+    if (!prune) return { ...part, outcome: 'left' };
+    if (services.some((service) => mayNeedFile(service, file))) return { ...part, outcome: 'unchanged' };
+    draft.add(removalOf(draft.view, file));
+    return { ...part, outcome: 'removed' };
   });
 }

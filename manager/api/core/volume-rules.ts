@@ -1,4 +1,4 @@
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
   isTerminal,
@@ -10,9 +10,10 @@ import {
   type VolumeMove,
   type VolumeSpec,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
+import { mostReplicas } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -42,7 +43,6 @@ function newVolume({ nowMs }: RuleContext, spec: VolumeSpec, nodeId: string): Vo
   return { kind: 'volume', id: spec.name, version: 0, ...times, spec, nodeId };
 }
 
-/** Returns the nodes that report a volume of this name. */
 export function holdersOf({ nodes }: Pick<StoreView, 'nodes'>, name: string): readonly Node[] {
   return [...nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
 }
@@ -58,21 +58,21 @@ export function volumesOfNewMounts(
   spec: ServiceSpec,
   before?: ServiceSpec,
 ): readonly Volume[] {
-  const { mode, task } = spec;
-  if (isPerNode(mode) || !('replicas' in mode) || mode.replicas > 1) return [];
+  const { task } = spec;
+  if (mostReplicas(spec) > 1) return [];
   if (commonFormat(view) < THIRD_FORMAT) return [];
-  const known = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
+  const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
   const names = new Map(volumeMounts(task).map((mount) => [mount.source, mount.driver]));
   return [...names].flatMap(([name, driver]) => {
-    if (known.has(name) || view.volumes.has(name) || servicesMounting(view, name).length > 0) return [];
-    // Storage with options or a driver may be the same for all nodes.
+    if (stored.has(name) || view.volumes.has(name) || servicesMounting(view, name).length > 0) return [];
+    // A volume with options or a driver may be on storage that all nodes share.
     const isPlain = Object.keys(driver?.options ?? {}).length === 0 && driver?.name === undefined;
     if (!isPlain) return [];
     return [newVolume(context, { name, labels: {}, scope: 'one-node' }, '')];
   });
 }
 
-/** Returns warnings about volumes that the service cannot use as its specification asks for. */
+/** Returns warnings about volumes that prevent the placement or the update order of the specification. */
 export function volumeWarnings(
   view: Pick<StoreView, 'volumes' | 'nodes'>,
   spec: ServiceSpec,
@@ -108,7 +108,7 @@ export function createVolumeRule(
   context: RuleContext,
   { spec, node: reference }: CreateClusterVolumeRequest,
 ): Outcome<Volume> {
-  if (spec === undefined) throw new SkepError('INVALID_ARGUMENT', 'the volume is missing');
+  if (spec === undefined) throw invalidArgument('the volume is missing');
   const { name, labels, scope } = spec;
   requireVolumeName(SUBJECT, name);
   requireLabels(SUBJECT, 'labels', labels);
@@ -120,19 +120,17 @@ export function createVolumeRule(
   if (before !== undefined && !isGone) {
     const holder = view.nodes.get(before.nodeId);
     if (before.spec.scope === scope && holder?.id === node?.id) return { changes: [], result: before };
-    const where = holder === undefined ? 'exists already' : `is on ${nodeName(holder)}`;
-    throw new SkepError('ALREADY_EXISTS', `volume ${name} ${where}`, {
+    const location = holder === undefined ? 'exists already' : `is on ${nodeName(holder)}`;
+    throw new SkepError('ALREADY_EXISTS', `volume ${name} ${location}`, {
       help: `move it with skep volume move ${name} --to NODE, or remove it first`,
     });
   }
   const others = node === undefined ? [] : [...view.nodes.values()].filter(({ id }) => id !== node.id);
   const users = others.flatMap(({ id }) => tasksUsing(view, name, id));
   if (users.length > 0) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `volume ${name} is in use on another node, by ${users.join(', ')}`,
-      { help: 'create it on the node of that task; skep volume move brings it to another one' },
-    );
+    throw failedPrecondition(`volume ${name} is in use on another node, by ${users.join(', ')}`, {
+      help: 'create it on the node of that task; skep volume move brings it to another one',
+    });
   }
   const volume = newVolume(context, spec, node?.id ?? '');
   return { changes: [{ kind: 'put', object: volume }], result: volume };
@@ -151,40 +149,39 @@ export function removeVolumeRule(view: StoreView, name: string): Outcome<undefin
 function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolumeRequest): Volume {
   const { name, fromNode } = request;
   const from = fromNode === '' ? undefined : findNode(view, fromNode);
-  const known = view.volumes.get(name);
-  if (known?.spec.scope === 'each-node') {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} cannot be moved: each node has its own`);
+  const stored = view.volumes.get(name);
+  if (stored?.spec.scope === 'each-node') {
+    throw failedPrecondition(`volume ${name} cannot be moved: each node has its own`);
   }
-  if (known !== undefined && known.nodeId !== '') {
-    if (from === undefined || from.id === known.nodeId) return known;
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is not on ${nodeName(from)}`);
+  if (stored !== undefined && stored.nodeId !== '') {
+    if (from === undefined || from.id === stored.nodeId) return stored;
+    throw failedPrecondition(`volume ${name} is not on ${nodeName(from)}`);
   }
   const holders = holdersOf(view, name);
   const [holder] = from === undefined ? holders : holders.filter(({ id }) => id === from.id);
   if (holder === undefined) {
-    throw new SkepError('NOT_FOUND', `no such volume: ${name}`, {
-      help: 'skep volume ls lists the volumes of all nodes',
-    });
+    throw notFound(`no such volume: ${name}`, { help: 'skep volume ls lists the volumes of all nodes' });
   }
   if (from === undefined && holders.length > 1) {
     const names = holders.map(nodeName).join(', ');
-    throw new SkepError('FAILED_PRECONDITION', `several nodes have a volume ${name}: ${names}`, {
+    throw failedPrecondition(`several nodes have a volume ${name}: ${names}`, {
       help: 'choose one with --from NODE',
     });
   }
-  return { ...(known ?? newVolume(context, { name, labels: {}, scope: 'one-node' }, '')), nodeId: holder.id };
+  return {
+    ...(stored ?? newVolume(context, { name, labels: {}, scope: 'one-node' }, '')),
+    nodeId: holder.id,
+  };
 }
 
 /** Throws unless the node can give or receive volumes. */
-function requireMover(node: Node, name: string): void {
+function requireTransfer(node: Node, name: string): void {
   const subject = `volume ${name} cannot be moved: node ${nodeName(node)}`;
   if (node.status.state !== 'ready') {
-    throw new SkepError('FAILED_PRECONDITION', `${subject} is ${node.status.state}`);
+    throw failedPrecondition(`${subject} is ${node.status.state}`);
   }
   if (formatOfNode(node) < THIRD_FORMAT) {
-    throw new SkepError('FAILED_PRECONDITION', `${subject} has an earlier version of Skep`, {
-      help: 'upgrade it first',
-    });
+    throw failedPrecondition(`${subject} has an earlier version of Skep`, { help: 'upgrade it first' });
   }
 }
 
@@ -210,27 +207,28 @@ export function moveVolumeRule(
   requireFormat(view, 'moving volumes', THIRD_FORMAT);
   const volume = volumeToMove(view, context, request);
   const { name } = volume.spec;
-  const [from, to] = [findNode(view, volume.nodeId), findNode(view, request.toNode)];
+  const from = findNode(view, volume.nodeId);
+  const to = findNode(view, request.toNode);
   const volumes = volumesToMove(view, volume);
   const moving = volumes.find(({ move }) => move !== undefined);
   if (moving !== undefined) {
     if (moving.id === volume.id && volume.move?.toNodeId === to.id) return { changes: [], result: volume };
-    throw new SkepError('FAILED_PRECONDITION', `volume ${moving.spec.name} is already being moved`, {
-      help: 'wait until that is done: skep volume ls shows it',
+    throw failedPrecondition(`volume ${moving.spec.name} is already being moved`, {
+      help: 'wait until that move is complete: skep volume ls shows its progress',
     });
   }
   const held = volumes.find(({ hold }) => hold !== undefined);
   if (held?.hold !== undefined) {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${held.spec.name} is in use: ${held.hold.reason}`, {
-      help: 'try again after that',
+    throw failedPrecondition(`volume ${held.spec.name} is in use: ${held.hold.reason}`, {
+      help: 'try again when the volume is no longer in use',
     });
   }
   if (from.id === to.id) {
-    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is already on ${nodeName(to)}`);
+    throw failedPrecondition(`volume ${name} is already on ${nodeName(to)}`);
   }
-  requireMover(from, name);
-  requireMover(to, name);
-  for (const { spec } of volumes) requireRoomForTasks(view, spec.name, to);
+  requireTransfer(from, name);
+  requireTransfer(to, name);
+  for (const { spec } of volumes) requireSuitableNode(view, spec.name, to);
   const move: VolumeMove = {
     id: context.newId(),
     toNodeId: to.id,
@@ -245,11 +243,10 @@ export function moveVolumeRule(
 }
 
 /** Throws when a service that mounts the volume cannot run on the node. */
-function requireRoomForTasks(view: StoreView, name: string, to: Node): void {
-  const refuse = (service: string, why: string, help: string): never => {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `volume ${name} cannot be moved to ${nodeName(to)}: service "${service}" ${why}`,
+function requireSuitableNode(view: StoreView, name: string, to: Node): void {
+  const refuse = (service: string, reason: string, help: string): never => {
+    throw failedPrecondition(
+      `volume ${name} cannot be moved to ${nodeName(to)}: service "${service}" ${reason}`,
       { help },
     );
   };
@@ -260,16 +257,14 @@ function requireRoomForTasks(view: StoreView, name: string, to: Node): void {
     refuse(spec.name, `has the constraint ${constraints.join(', ')}`, 'change the constraint first');
   }
   if (to.spec.availability !== 'active') {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `volume ${name} cannot be moved to ${nodeName(to)}, which accepts no tasks`,
-      { help: `skep node update --availability active ${nodeName(to)}` },
-    );
+    throw failedPrecondition(`volume ${name} cannot be moved to ${nodeName(to)}, which accepts no tasks`, {
+      help: `skep node update --availability active ${nodeName(to)}`,
+    });
   }
 }
 
-/** Returns why a task that should run cannot be replaced: its volume is on a node that is away. */
-export function awayVolume(view: StoreView, task: Task): string | undefined {
+/** Returns the message of a task that waits for the node of its volume; undefined if the node is ready. */
+export function volumeWaitReason(view: StoreView, task: Task): string | undefined {
   const node = task.slot === 0 || !isWanted(task) ? undefined : view.nodes.get(task.nodeId);
   if (node === undefined || node.status.state === 'ready') return undefined;
   const volume = oneNodeVolumes(view, task.spec).find(({ nodeId }) => nodeId === node.id);
@@ -278,7 +273,6 @@ export function awayVolume(view: StoreView, task: Task): string | undefined {
   );
 }
 
-/** Returns the volumes of all nodes by name, and those that no node has yet. */
 export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   const rows: ClusterVolume[] = [];
   const add = (name: string, node: Node | undefined): void => {

@@ -16,19 +16,19 @@ import { LOG_FORMAT } from '../../../proto/log-format.ts';
  * objects, as in a snapshot. The cluster's secrets are not encrypted: private key, join tokens and unlock key.
  */
 const MAGIC = 'SKEPBACK';
-/** The format that every version reads: the original kinds of objects. */
+/** The format that every version of Skep can read. It only has the original kinds of objects. */
 export const FIRST_VERSION = 1;
 
-export const AT_VERSION = MAGIC.length;
-const AT_LENGTH = AT_VERSION + 4;
-export const AT_CRC = AT_LENGTH + 4;
-export const START_BYTES = AT_CRC + 4;
+export const VERSION_OFFSET = MAGIC.length;
+const LENGTH_OFFSET = VERSION_OFFSET + 4;
+export const CRC_OFFSET = LENGTH_OFFSET + 4;
+export const START_BYTES = CRC_OFFSET + 4;
 const PART_HEAD_BYTES = 8;
 const HASH_BYTES = 32;
 
 /** The description has about a hundred bytes. */
 const MAX_DESCRIPTION_BYTES = 64 * 1024;
-/** The limit of a part, which bounds the memory for reading a backup. */
+/** The size limit of a part, which must fit in memory when a backup is read. */
 const MAX_PART_BYTES = 64 * 1024 * 1024;
 /** Larger than any state that fits in a manager's memory. */
 const MAX_BACKUP_BYTES = 2 * 1024 * 1024 * 1024;
@@ -38,15 +38,9 @@ export interface BackupHeader {
   readonly createdAtMs: number;
   /** Index of the last entry in the backup; no object has a higher version. */
   readonly index: number;
-  /** The total number of objects. */
   readonly objects: number;
 }
 
-function encodeHeader({ clusterId, createdAtMs, index, objects }: BackupHeader): string {
-  return JSON.stringify({ clusterId, createdAtMs, index, objects });
-}
-
-/** Decodes the output of `encodeHeader`; undefined for anything else. */
 function decodeHeader(text: string): BackupHeader | undefined {
   let parsed: unknown;
   try {
@@ -103,13 +97,13 @@ function createByteQueue(): ByteQueue {
     },
     take: (count) => {
       let end = 0;
-      let places = 0;
-      while (end < count) end += pieces[places++]?.byteLength ?? Number.POSITIVE_INFINITY;
-      const whole = asBuffer(places === 1 ? pieces[0] : Buffer.concat(pieces.slice(0, places)));
-      const rest = whole.subarray(count);
-      pieces = [...(rest.byteLength === 0 ? [] : [rest]), ...pieces.slice(places)];
+      let usedPieces = 0;
+      while (end < count) end += pieces[usedPieces++]?.byteLength ?? Number.POSITIVE_INFINITY;
+      const joined = asBuffer(usedPieces === 1 ? pieces[0] : Buffer.concat(pieces.slice(0, usedPieces)));
+      pieces = pieces.slice(usedPieces);
+      if (joined.byteLength > count) pieces.unshift(joined.subarray(count));
       byteLength -= count;
-      return whole.subarray(0, count);
+      return joined.subarray(0, count);
     },
   };
 }
@@ -121,7 +115,10 @@ function asBuffer(bytes: Uint8Array = new Uint8Array(0)): Buffer {
 /** The size limit of a piece, below that of a message between managers and the command line. */
 const MAX_PIECE_BYTES = 1024 * 1024;
 
-/** Encodes a backup for readers of format `version`, on demand. Throws RESOURCE_EXHAUSTED above the limits. */
+/**
+ * Encodes a backup in the format `version`, piece by piece while it is read. Throws RESOURCE_EXHAUSTED if it exceeds a
+ * limit.
+ */
 export function* encodeBackup(
   header: BackupHeader,
   parts: Iterable<Uint8Array>,
@@ -129,7 +126,7 @@ export function* encodeBackup(
 ): Generator<Uint8Array, void> {
   const hash = createHash('sha256');
   let byteLength = 0;
-  function* give(bytes: Uint8Array): Generator<Uint8Array, void> {
+  function* emit(bytes: Uint8Array): Generator<Uint8Array, void> {
     hash.update(bytes);
     byteLength += bytes.byteLength;
     checkLimit('backup', byteLength, MAX_BACKUP_BYTES);
@@ -138,40 +135,40 @@ export function* encodeBackup(
     }
   }
 
-  yield* give(encodeStart(header, version));
+  yield* emit(encodeStart(header, version));
   let count = 0;
   for (const part of parts) {
     // A length of 0 marks the end, so omit empty parts.
     if (part.byteLength === 0) continue;
     checkLimit('part of a backup', part.byteLength, MAX_PART_BYTES);
-    yield* give(twoNumbers(part.byteLength, crc32(part)));
-    yield* give(part);
+    yield* emit(encodeNumbers(part.byteLength, crc32(part)));
+    yield* emit(part);
     count++;
   }
-  yield* give(twoNumbers(0, count));
+  yield* emit(encodeNumbers(0, count));
   yield hash.digest();
 }
 
 function encodeStart(header: BackupHeader, version: number): Uint8Array {
-  const text = Buffer.from(encodeHeader(header));
+  const text = Buffer.from(JSON.stringify(header));
   const start = Buffer.alloc(START_BYTES);
   start.write(MAGIC, 'latin1');
-  start.writeUInt32LE(version, AT_VERSION);
-  start.writeUInt32LE(text.byteLength, AT_LENGTH);
-  start.writeUInt32LE(crc32(text, crc32(start.subarray(0, AT_CRC))), AT_CRC);
+  start.writeUInt32LE(version, VERSION_OFFSET);
+  start.writeUInt32LE(text.byteLength, LENGTH_OFFSET);
+  start.writeUInt32LE(crc32(text, crc32(start.subarray(0, CRC_OFFSET))), CRC_OFFSET);
   return Buffer.concat([start, text]);
 }
 
-function twoNumbers(one: number, other: number): Uint8Array {
+function encodeNumbers(first: number, second: number): Uint8Array {
   const bytes = Buffer.alloc(PART_HEAD_BYTES);
-  bytes.writeUInt32LE(one, 0);
-  bytes.writeUInt32LE(other, 4);
+  bytes.writeUInt32LE(first, 0);
+  bytes.writeUInt32LE(second, 4);
   return bytes;
 }
 
-function checkLimit(what: string, byteLength: number, most: number): void {
-  if (byteLength <= most) return;
-  throw new SkepError('RESOURCE_EXHAUSTED', `a ${what} of ${byteLength} bytes exceeds the limit of ${most}`);
+function checkLimit(what: string, byteLength: number, limit: number): void {
+  if (byteLength <= limit) return;
+  throw new SkepError('RESOURCE_EXHAUSTED', `a ${what} of ${byteLength} bytes exceeds the limit of ${limit}`);
 }
 
 /** The contents of a backup in order: the header, then the parts. */
@@ -186,13 +183,14 @@ interface BackupReader {
    * possible, and FAILED_PRECONDITION for one of a newer version of Skep.
    */
   push(piece: Uint8Array): readonly BackupItem[];
-  /** Ends the input. Throws DATA_LOSS when it is incomplete. */
+  /** Throws DATA_LOSS when the backup is incomplete. */
   end(): void;
 }
 
-/** The number of bytes to read next, and a function that returns the following step; null at the end. */
+/** The reader decodes a backup in steps, one for each field or part. */
 interface Step {
   readonly byteLength: number;
+  /** Decodes these bytes and returns the next step; null at the end of the backup. */
   readonly read: (bytes: Buffer, items: BackupItem[]) => Step | null;
 }
 
@@ -205,16 +203,16 @@ export function createBackupReader(): BackupReader {
   let parts = 0;
 
   const takeStart = (start: Buffer): Step => {
-    if (start.toString('latin1', 0, AT_VERSION) !== MAGIC) throw notABackup();
-    const length = start.readUInt32LE(AT_LENGTH);
-    if (length > MAX_DESCRIPTION_BYTES) throw damagedBackup(`damaged at byte ${AT_LENGTH}`);
+    if (start.toString('latin1', 0, VERSION_OFFSET) !== MAGIC) throw notABackup();
+    const length = start.readUInt32LE(LENGTH_OFFSET);
+    if (length > MAX_DESCRIPTION_BYTES) throw damagedBackup(`damaged at byte ${LENGTH_OFFSET}`);
     return { byteLength: length, read: (text, items) => takeDescription(start, text, items) };
   };
   const takeDescription = (start: Buffer, text: Buffer, items: BackupItem[]): Step => {
-    if (crc32(text, crc32(start.subarray(0, AT_CRC))) !== start.readUInt32LE(AT_CRC)) {
+    if (crc32(text, crc32(start.subarray(0, CRC_OFFSET))) !== start.readUInt32LE(CRC_OFFSET)) {
       throw damagedBackup('damaged at the beginning');
     }
-    const version = start.readUInt32LE(AT_VERSION);
+    const version = start.readUInt32LE(VERSION_OFFSET);
     if (version > LOG_FORMAT) throw newerBackup(version);
     const header = decodeHeader(text.toString());
     if (header === undefined) throw damagedBackup('damaged: it has no valid description');
@@ -225,10 +223,10 @@ export function createBackupReader(): BackupReader {
     byteLength: PART_HEAD_BYTES,
     read: (head) => {
       const byteLength = head.readUInt32LE(0);
-      const second = head.readUInt32LE(4);
-      if (byteLength === 0) return takeEnd(second);
+      const checksumOrCount = head.readUInt32LE(4);
+      if (byteLength === 0) return takeEnd(checksumOrCount);
       if (byteLength > MAX_PART_BYTES) throw damagedBackup(`damaged at byte ${offset}`);
-      return { byteLength, read: (part, items) => takePart(part, second, items) };
+      return { byteLength, read: (part, items) => takePart(part, checksumOrCount, items) };
     },
   };
   const takePart = (part: Buffer, expected: number, items: BackupItem[]): Step => {
@@ -268,7 +266,10 @@ export function createBackupReader(): BackupReader {
     },
     end: () => {
       if (step === null) return;
-      if (offset === 0 && !MAGIC.startsWith(queue.take(Math.min(received, AT_VERSION)).toString('latin1'))) {
+      if (
+        offset === 0 &&
+        !MAGIC.startsWith(queue.take(Math.min(received, VERSION_OFFSET)).toString('latin1'))
+      ) {
         throw notABackup();
       }
       throw damagedBackup(`truncated at byte ${received}`);

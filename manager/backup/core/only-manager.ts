@@ -1,40 +1,47 @@
+import { newNode } from '../../../lib/cluster/new-node.ts';
 import type { Change, ManagerStatus, Node, StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { highestRaftId } from '../../../lib/identifiers.ts';
 import type { ManagerEndpoints } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 
-const FROM_BACKUP = 'restored; not connected yet';
+const RESTORED = 'restored; not connected yet';
 
-/** The manager that continues alone. */
+/** The manager that remains after a restore or a loss of the quorum. */
 export interface OnlyManager {
   /** An existing node or a new one. */
   readonly nodeId: string;
   /** The Raft address is empty with etcd, which needs no Raft IDs. */
   readonly endpoints: ManagerEndpoints;
-  /** The expiry of the node's own certificate. */
   readonly certificateExpiresAtMs: number;
   /** The node's existing Raft ID; absent to assign a new one. */
   readonly raftId?: number;
 }
 
 /**
- * Returns the changes that leave a cluster with a single manager: it gets a Raft ID above all earlier ones, all other
- * nodes become workers, and the status of every node is unknown. Join tokens, unlock key, services and tasks stay. A
- * cluster that lost its quorum must apply these changes first; if they need several transactions, the managers come
- * first. Throws FAILED_PRECONDITION without a cluster.
+ * Returns the changes that leave a cluster with a single manager, which gets a Raft ID above all earlier ones. All
+ * other nodes become workers, and the status of every node is unknown. Join tokens, unlock key, services and tasks
+ * stay. After a loss of the quorum, these must be the first changes. If they do not fit in one transaction, keep their
+ * order: the former managers come first. Throws FAILED_PRECONDITION without a cluster.
  */
 export function changesForOnlyManager(
   view: Pick<StoreView, 'cluster' | 'nodes'>,
   self: OnlyManager,
 ): readonly Change[] {
+  return objectsForOnlyManager(view, self).map((object) => ({ kind: 'put', object }));
+}
+
+function objectsForOnlyManager(
+  view: Pick<StoreView, 'cluster' | 'nodes'>,
+  self: OnlyManager,
+): readonly StoreObject[] {
   const { cluster } = view;
   if (cluster === undefined) throw new SkepError('FAILED_PRECONDITION', 'there is no cluster to continue');
   const others = [...view.nodes.values()].filter(({ id }) => id !== self.nodeId);
   const highest = highestRaftId(view);
   const hasRaft = self.endpoints.raftAddress !== '';
   const raftId = hasRaft ? (self.raftId ?? highest + 1) : 0;
-  const changed: StoreObject[] = [
+  return [
     {
       ...cluster,
       lastRaftId: Math.max(highest, raftId),
@@ -44,12 +51,11 @@ export function changesForOnlyManager(
     ...others.filter(isManager).map(asWorker),
     ...others.filter((node) => !isManager(node)).map(asWorker),
   ];
-  return changed.map((object) => ({ kind: 'put', object }));
 }
 
 /**
- * Returns a backup's objects for a cluster with a single manager. Changed objects get `version`, which must be above
- * the backup's index, and the time `nowMs`; the others are not modified.
+ * Returns the objects of a backup with the changes for a single manager. Changed objects get `version`, which must be
+ * above the index of the backup, and the time `nowMs`. All others stay the same.
  */
 export function preparedForRestore(
   objects: readonly StoreObject[],
@@ -58,19 +64,18 @@ export function preparedForRestore(
 ): readonly StoreObject[] {
   const nodes = objects.flatMap((object) => (object.kind === 'node' ? [[object.id, object] as const] : []));
   const cluster = objects.find((object) => object.kind === 'cluster');
-  const changes = changesForOnlyManager({ cluster, nodes: new Map(nodes) }, self);
-  const changed = new Map(
-    changes.flatMap((change) =>
-      change.kind === 'put' ? [[keyOf(change.object), change.object] as const] : [],
-    ),
-  );
-  const stamped = (object: StoreObject): StoreObject => ({ ...object, version, updatedAtMs: nowMs });
+  const changedObjects = objectsForOnlyManager({ cluster, nodes: new Map(nodes) }, self);
+  const changed = new Map(changedObjects.map((object) => [keyOf(object), object] as const));
+  const withVersion = (object: StoreObject): StoreObject => ({ ...object, version, updatedAtMs: nowMs });
   const kept = objects.map((object) => {
     const replacement = changed.get(keyOf(object));
     changed.delete(keyOf(object));
-    return replacement === undefined ? object : stamped(replacement);
+    return replacement === undefined ? object : withVersion(replacement);
   });
-  return [...kept, ...[...changed.values()].map((object) => ({ ...stamped(object), createdAtMs: nowMs }))];
+  return [
+    ...kept,
+    ...[...changed.values()].map((object) => ({ ...withVersion(object), createdAtMs: nowMs })),
+  ];
 }
 
 function keyOf({ kind, id }: StoreObject): string {
@@ -87,7 +92,8 @@ function asWorker({ manager: _, ...node }: Node): Node {
 
 function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number): Node {
   const { nodeId, endpoints, certificateExpiresAtMs } = self;
-  const known: Node = node ?? blankNode(nodeId);
+  const spec = { role: 'manager', availability: 'active' } as const;
+  const base = node ?? newNode(nodeId, spec, certificateExpiresAtMs, RESTORED);
   const manager: ManagerStatus = {
     raftId,
     address: endpoints.address,
@@ -96,28 +102,14 @@ function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number
     reachability: 'reachable',
   };
   return {
-    ...known,
-    spec: { ...known.spec, role: 'manager' },
-    status: unknownStatus(known),
+    ...base,
+    spec: { ...base.spec, role: 'manager' },
+    status: unknownStatus(base),
     manager,
     certificateExpiresAtMs,
   };
 }
 
 function unknownStatus({ status }: Pick<Node, 'status'>): Node['status'] {
-  return { state: 'unknown', message: FROM_BACKUP, address: status.address };
-}
-
-function blankNode(id: string): Node {
-  return {
-    kind: 'node',
-    id,
-    version: 0,
-    createdAtMs: 0,
-    updatedAtMs: 0,
-    spec: { role: 'manager', availability: 'active', labels: {} },
-    status: { state: 'unknown', message: '', address: '' },
-    routerAddress: '',
-    certificateExpiresAtMs: 0,
-  };
+  return { state: 'unknown', message: RESTORED, address: status.address };
 }

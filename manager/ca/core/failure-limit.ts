@@ -1,10 +1,11 @@
-/** The limit of refused attempts per caller and window. */
+/** After this many failed attempts in `WINDOW_MS`, a caller must wait. */
 export const MAX_FAILURES_PER_CALLER = 20;
 const WINDOW_MS = 60_000;
-/** The limit of recorded callers; the oldest is dropped first. */
+/** The limit of callers whose failures are recorded. Beyond it, the caller with the oldest failure is removed. */
 const MAX_CALLERS = 1_024;
 
 interface Failures {
+  /** When the caller failed first; the count starts again `WINDOW_MS` later. */
   readonly sinceMs: number;
   readonly count: number;
 }
@@ -12,7 +13,7 @@ interface Failures {
 /** Failed attempts by caller. Changed only by the functions of this file. */
 export type FailureTable = Map<string, Failures>;
 
-/** Reports whether the caller must wait for the end of the window after too many failures. */
+/** Reports whether the caller must wait because of too many failures. */
 export function isBlocked(table: FailureTable, caller: string, nowMs: number): boolean {
   const failures = table.get(caller);
   return (

@@ -1,36 +1,41 @@
 import { parseJoinToken } from '../../../lib/cluster/join-token.ts';
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Cluster, Node, RootAuthority, RootRotation } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import type { ClusterRoots, RootRotationStatus } from '../../../proto/messages.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 
-/** The limit of former roots for detecting outdated join tokens. */
+/*
+ * A rotation replaces the root certificate of the cluster while all nodes stay connected. First, the managers send the
+ * next root to all nodes, until every node trusts it. Then the next root signs all certificates (`isSigning`), and the
+ * nodes renew theirs. When every node has a new certificate, the old root is removed.
+ */
+
+/** How many former roots are remembered, to recognize outdated join tokens. */
 const MAX_FORMER_ROOTS = 20;
-/** The limit of listed nodes, so that the list fits on a terminal. */
-const MAX_AWAITED_TOLD = 20;
+/** The limit for the list of nodes that delay a rotation, so that it fits on a terminal. */
+const MAX_LISTED_NODES = 20;
 /**
- * The minimum time over which renewals are spread, so that managers do not all reconnect at once. Longer with many
- * nodes, because each renewal costs the leader a few milliseconds.
+ * The nodes renew their certificates at random moments within this time, so that managers do not all reconnect at once.
+ * It is longer with many nodes, because each renewal takes the leader a few milliseconds.
  */
 const MIN_RENEW_WITHIN_MS = 3_000;
 const RENEW_WITHIN_MS_PER_NODE = 20;
 
 type Nodes = Pick<StoreView, 'nodes'>;
 
-/** A root with the hash used in join tokens. */
+/** A root with its hash, which join tokens contain. */
 export interface HashedRoot {
   readonly authority: RootAuthority;
   readonly hash: string;
 }
 
-/** Returns the root that currently signs certificates. */
 export function signingRoot({ rootAuthority, rootRotation }: Cluster): RootAuthority {
   return rootRotation?.isSigning === true ? rootRotation.next : rootAuthority;
 }
 
-/** Returns the certificates of the other valid roots. */
+/** Returns all valid roots except the one in the join tokens. */
 export function otherRoots({ rootAuthority, rootRotation }: Cluster): readonly string[] {
   if (rootRotation === undefined) return [];
   const others = new Set([rootRotation.next.certificatePem, ...(rootRotation.replaced ?? [])]);
@@ -38,19 +43,17 @@ export function otherRoots({ rootAuthority, rootRotation }: Cluster): readonly s
   return [...others];
 }
 
-/** Returns the other roots that may have signed nodes' certificates, which every node must trust. */
+/** Returns those of the other roots that may have signed certificates. Every node must trust them. */
 export function otherSigners({ rootRotation }: Cluster): readonly string[] {
   if (rootRotation === undefined) return [];
   const { isSigning, next, replaced = [] } = rootRotation;
   return isSigning ? [next.certificatePem, ...replaced] : replaced;
 }
 
-/** Returns the certificates of all valid roots as one PEM text. */
 export function trustedRootsPem(cluster: Cluster): string {
   return [cluster.rootAuthority.certificatePem, ...otherRoots(cluster)].join('');
 }
 
-/** Returns the information about roots that every node gets. */
 export function rootsForNodes(cluster: Cluster, nodeCount: number): ClusterRoots {
   const { rootRotation } = cluster;
   return {
@@ -61,8 +64,11 @@ export function rootsForNodes(cluster: Cluster, nodeCount: number): ClusterRoots
   };
 }
 
-/** A node with an expired certificate must join again anyway, so the rotation does not wait for it. */
-function mustFollow({ certificateExpiresAtMs }: Node, nowMs: number): boolean {
+/**
+ * Reports whether the rotation must wait for the node. Not if its certificate has expired, because then it must join
+ * again anyway.
+ */
+function countsForRotation({ certificateExpiresAtMs }: Node, nowMs: number): boolean {
   return certificateExpiresAtMs > nowMs;
 }
 
@@ -70,16 +76,19 @@ function trusts({ description }: Node, rootHash: string): boolean {
   return description?.trustedRoots?.includes(rootHash) === true;
 }
 
-function isCertified({ description }: Node, rootHash: string): boolean {
+function hasCertificateOf({ description }: Node, rootHash: string): boolean {
   return description?.certificateRoot === rootHash;
 }
 
-/** Reports whether the node's version only supports the root that it joined with. */
+/** Reports whether the node runs a version of Skep that only supports the root with which the node joined. */
 function knowsOneRoot({ description }: Node): boolean {
   return description !== undefined && (description.trustedRoots ?? []).length === 0;
 }
 
-/** Starts or redirects a root rotation. Throws FAILED_PRECONDITION while a manager does not support it. */
+/**
+ * If a rotation is in progress, changes its next root. Throws FAILED_PRECONDITION while a manager does not
+ * support rotations.
+ */
 export function beginRotation(
   view: Pick<StoreView, 'cluster' | 'nodes'>,
   next: HashedRoot,
@@ -89,9 +98,9 @@ export function beginRotation(
   refuseEarlierManagers(view);
   const { rootRotation: current, rootAuthority, spec } = cluster;
   const isSame = current?.nextHash === next.hash;
-  // Nodes only have certificates of the previous target if it has started signing.
-  const signed = current?.isSigning === true ? [current.next.certificatePem] : [];
-  const replaced = new Set([...signed, ...(current?.replaced ?? [])]);
+  // If the rotation in progress already signs with its next root, that root stays valid until no node needs it.
+  const interrupted = current?.isSigning === true ? [current.next.certificatePem] : [];
+  const replaced = new Set([...interrupted, ...(current?.replaced ?? [])]);
   for (const valid of [next.authority, rootAuthority]) replaced.delete(valid.certificatePem);
   const rootRotation: RootRotation = {
     next: next.authority,
@@ -117,8 +126,8 @@ function refuseEarlierManagers({ nodes }: Nodes): void {
 }
 
 /**
- * Returns the next step of a root rotation when it is due: the new root signs once every node trusts it, and the old
- * one is removed once every node has a new certificate. Join tokens change too, because they contain the root's hash.
+ * Returns the changes for the next step of a rotation, or none if it must still wait for a node. The last step also
+ * replaces the join tokens, because they contain the hash of the root.
  */
 export function decideRotation(
   { cluster, nodes }: Pick<StoreView, 'cluster' | 'nodes'>,
@@ -128,9 +137,9 @@ export function decideRotation(
   const rotation = cluster?.rootRotation;
   if (cluster === undefined || rotation === undefined) return [];
   const { next, nextHash, isSigning } = rotation;
-  const hasFollowed = isSigning ? isCertified : trusts;
+  const isReady = isSigning ? hasCertificateOf : trusts;
   for (const node of nodes.values()) {
-    if (mustFollow(node, nowMs) && !hasFollowed(node, nextHash)) return [];
+    if (countsForRotation(node, nowMs) && !isReady(node, nextHash)) return [];
   }
   if (!isSigning) {
     return [{ kind: 'put', object: { ...cluster, rootRotation: { ...rotation, isSigning: true } } }];
@@ -147,23 +156,22 @@ export function decideRotation(
   return [{ kind: 'put', object }];
 }
 
-/** Returns the progress of the root rotation, and the nodes that delay it. */
 export function rotationStatus(cluster: Cluster, { nodes }: Nodes, nowMs: number): RootRotationStatus {
   const { rootRotation } = cluster;
   const rootHash = rootRotation?.nextHash ?? parseJoinToken(cluster.joinTokens.worker).rootHash;
-  const following = [...nodes.values()].filter((node) => mustFollow(node, nowMs));
-  const trusting = following.filter((node) => trusts(node, rootHash));
-  const certified = following.filter((node) => isCertified(node, rootHash));
+  const counted = [...nodes.values()].filter((node) => countsForRotation(node, nowMs));
+  const trusting = counted.filter((node) => trusts(node, rootHash));
+  const certified = counted.filter((node) => hasCertificateOf(node, rootHash));
   const isSigning = rootRotation?.isSigning === true;
   const done = new Set(isSigning ? certified : trusting);
-  const awaited = rootRotation === undefined ? [] : following.filter((node) => !done.has(node));
+  const awaited = rootRotation === undefined ? [] : counted.filter((node) => !done.has(node));
   return {
     isRunning: rootRotation !== undefined,
     rootHash,
-    nodes: following.length,
+    nodes: counted.length,
     trusting: trusting.length,
     certified: certified.length,
-    awaited: awaited.slice(0, MAX_AWAITED_TOLD).map((node) => ({
+    awaited: awaited.slice(0, MAX_LISTED_NODES).map((node) => ({
       nodeId: node.id,
       name: nodeName(node),
       reason: reasonToWait(node, nowMs),
@@ -171,7 +179,7 @@ export function rotationStatus(cluster: Cluster, { nodes }: Nodes, nowMs: number
   };
 }
 
-/** Returns why a node delays the rotation; empty if it will follow soon. */
+/** Returns why the rotation waits for a node; empty if it will not take long. */
 function reasonToWait(node: Node, nowMs: number): string {
   const { id, status, certificateExpiresAtMs } = node;
   if (knowsOneRoot(node)) {

@@ -8,12 +8,17 @@ import {
   sign,
 } from 'node:crypto';
 import { SkepError } from '../../../lib/errors.ts';
-import type { AuthorityOrder, AuthorityProblem, Authorization } from './core/order-step.ts';
+import type {
+  AuthorityChallenge,
+  AuthorityOrder,
+  AuthorityProblem,
+  Authorization,
+} from './core/order-step.ts';
 import { describeProblem } from './core/order-step.ts';
 
-/** Nonces are only valid for a while, and Pebble refuses some of them on purpose. */
+/** How often a request is tried with a new nonce. Nonces expire, and the test server Pebble refuses some on purpose. */
 const MAX_NONCE_TRIES = 12;
-/** Of the list of orders. */
+/** The limit of pages read from the list of orders. */
 const MAX_PAGES = 20;
 const MAX_RETRY_AFTER_MS = 7 * 24 * 3_600_000;
 const BAD_NONCE = 'urn:ietf:params:acme:error:badNonce';
@@ -31,20 +36,19 @@ export interface AuthorityAnswer {
   header(name: string): string | undefined;
 }
 
-/** Sends a request to an authority. Throws UNAVAILABLE when there is no answer. */
+/** Throws UNAVAILABLE when there is no answer. */
 export type AskAuthority = (request: AuthorityRequest, signal: AbortSignal) => Promise<AuthorityAnswer>;
 
-/** An error that the authority answered. */
 export class AuthorityRefusal extends SkepError {
   /** `urn:ietf:params:acme:error:…`; empty when the answer has none. */
   readonly type: string;
-  /** When the authority wants to be asked again; 0 = it does not say. */
+  /** The pause that the authority requests before the next attempt; 0 for none. */
   readonly retryAfterMs: number;
 
   constructor(url: string, status: number, problem: AuthorityProblem, retryAfterMs: number) {
     const { type = '', detail } = problem;
-    const said = detail === undefined ? `answered with status ${status}` : describeProblem(problem);
-    super(status >= 500 ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', `${new URL(url).host}: ${said}`);
+    const reason = detail === undefined ? `answered with status ${status}` : describeProblem(problem);
+    super(status >= 500 ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', `${new URL(url).host}: ${reason}`);
     this.type = type;
     this.retryAfterMs = retryAfterMs;
   }
@@ -78,14 +82,17 @@ export interface AccountAccess {
   readonly keyPem: string;
 }
 
-export interface Answered<Body> {
+export interface AcmeResponse<Body> {
   readonly body: Body;
-  /** The URL of a new resource; empty without one. */
+  /** The URL of a new resource; empty if the answer has none. */
   readonly location: string;
   readonly retryAfterMs: number;
 }
 
-/** Speaks with one authority as one account (RFC 8555). It stores nothing, so that any manager can continue. */
+/**
+ * A client of the protocol ACME (RFC 8555) for one account at one authority. It keeps nothing that another manager
+ * would need to continue.
+ */
 export interface AcmeClient {
   /** Registers the key, or finds its account, and returns the URL. This accepts the terms of the authority. */
   register(account: NewAccount): Promise<string>;
@@ -93,17 +100,18 @@ export interface AcmeClient {
   findOrder(accept: (order: AuthorityOrder) => boolean): Promise<string | undefined>;
   /** `replaces` is the identifier of the certificate that will be replaced; empty for none. */
   newOrder(names: readonly string[], replaces: string): Promise<string>;
-  order(url: string): Promise<Answered<AuthorityOrder>>;
+  order(url: string): Promise<AcmeResponse<AuthorityOrder>>;
   authorization(url: string): Promise<Authorization>;
+  challenge(url: string): Promise<AuthorityChallenge>;
   /** Asks the authority to check a challenge. */
   check(url: string): Promise<void>;
   /** Sends a signing request, in DER. */
   finalize(url: string, request: Uint8Array): Promise<void>;
   download(url: string): Promise<string>;
-  /** Returns the answer to a challenge: the token with the hash of the account's key. */
-  answerTo(token: string): string;
-  /** Returns what the authority says about the renewal of a certificate; undefined when it does not support this. */
-  renewalInfo(certificateId: string): Promise<Answered<RenewalInfo> | undefined>;
+  /** Returns the answer to a challenge (RFC 8555, section 8.1): the token with the hash of the account's key. */
+  keyAuthorization(token: string): string;
+  /** Returns the authority's renewal information for a certificate; undefined if it does not support this. */
+  renewalInfo(certificateId: string): Promise<AcmeResponse<RenewalInfo> | undefined>;
 }
 
 /** RFC 9773, section 4.2. */
@@ -153,7 +161,7 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
   const jwk = publicJwk(key);
   const thumbprint = createHash('sha256').update(JSON.stringify(jwk)).digest('base64url');
   let accountUrl = account.url;
-  let known: Directory | undefined;
+  let cachedDirectory: Directory | undefined;
   let nonce: string | undefined;
 
   const send = async (request: Omit<AuthorityRequest, 'headers'>): Promise<AuthorityAnswer> => {
@@ -163,16 +171,16 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
     nonce = answer.header('replay-nonce') ?? nonce;
     return answer;
   };
-  const read = <Body>(url: string, answer: AuthorityAnswer): Answered<Body> => {
+  const read = <Body>(url: string, answer: AuthorityAnswer): AcmeResponse<Body> => {
     const retryAfterMs = readRetryAfter(answer.header('retry-after'), nowMs());
     if (answer.status >= 300) throw new AuthorityRefusal(url, answer.status, problemIn(answer), retryAfterMs);
     const body = parseJson(answer.text) as Body;
     return { body, location: answer.header('location') ?? '', retryAfterMs };
   };
   const directory = async (): Promise<Directory> => {
-    known ??= read<Directory>(server, await send({ method: 'GET', url: server })).body;
-    if (typeof known?.newOrder === 'string') return known;
-    known = undefined;
+    cachedDirectory ??= read<Directory>(server, await send({ method: 'GET', url: server })).body;
+    if (typeof cachedDirectory?.newOrder === 'string') return cachedDirectory;
+    cachedDirectory = undefined;
     throw new SkepError('FAILED_PRECONDITION', `${server} is not the directory of an ACME authority`);
   };
   const takeNonce = async (): Promise<string> => {
@@ -180,9 +188,9 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
     const taken = nonce;
     nonce = undefined;
     if (taken !== undefined) return taken;
-    throw new SkepError('UNAVAILABLE', `${new URL(server).host} gave no nonce`);
+    throw new SkepError('UNAVAILABLE', `${new URL(server).host} did not return a nonce`);
   };
-  /** Sends a signed request; without a payload it only reads. */
+  /** Sends a signed request. Without a payload, it reads the resource (POST-as-GET). */
   const post = async (url: string, payload?: object): Promise<AuthorityAnswer> => {
     for (let tries = 1; ; tries++) {
       const identity = accountUrl === '' ? { jwk } : { kid: accountUrl };
@@ -195,18 +203,18 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
       if (!isRefusedNonce || tries >= MAX_NONCE_TRIES) return answer;
     }
   };
-  const call = async <Body>(url: string, payload?: object): Promise<Answered<Body>> =>
+  const call = async <Body>(url: string, payload?: object): Promise<AcmeResponse<Body>> =>
     read<Body>(url, await post(url, payload));
 
   return {
     async register({ email, binding }) {
       const { newAccount, meta } = await directory();
-      const bound =
-        meta?.externalAccountRequired === true ? bind(await binding(), jwk, newAccount) : undefined;
       const { location } = await call(newAccount, {
         termsOfServiceAgreed: true,
         ...(email === '' ? {} : { contact: [`mailto:${email}`] }),
-        ...(bound === undefined ? {} : { externalAccountBinding: bound }),
+        ...(meta?.externalAccountRequired === true && {
+          externalAccountBinding: externalAccountBinding(await binding(), jwk, newAccount),
+        }),
       });
       accountUrl = location;
       return location;
@@ -228,6 +236,7 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
     },
     order: (url) => call(url),
     authorization: async (url) => (await call<Authorization>(url)).body,
+    challenge: async (url) => (await call<AuthorityChallenge>(url)).body,
     check: async (url) => void (await call(url, {})),
     finalize: async (url, request) => void (await call(url, { csr: base64url(request) })),
     async download(url) {
@@ -235,7 +244,7 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
       read(url, answer);
       return answer.text;
     },
-    answerTo: (token) => `${token}.${thumbprint}`,
+    keyAuthorization: (token) => `${token}.${thumbprint}`,
     async renewalInfo(certificateId) {
       const { renewalInfo } = await directory();
       if (renewalInfo === undefined) return undefined;
@@ -245,8 +254,8 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
   };
 }
 
-/** Returns the proof that the account belongs to the user's (RFC 8555, section 7.3.4). */
-function bind({ keyId, key }: AccountBinding, jwk: JsonWebKey, url: string) {
+/** Returns the proof that the new account belongs to an existing customer (RFC 8555, section 7.3.4). */
+function externalAccountBinding({ keyId, key }: AccountBinding, jwk: JsonWebKey, url: string) {
   const head = base64url(JSON.stringify({ alg: 'HS256', kid: keyId, url }));
   const payload = base64url(JSON.stringify(jwk));
   const signature = createHmac('sha256', Buffer.from(key, 'base64url'))

@@ -11,7 +11,7 @@ import {
   createAcmeClient,
 } from './acme-client.ts';
 
-/** ZeroSSL gives credentials to anyone with an email address. */
+/** ZeroSSL returns credentials for any email address here. */
 const ZEROSSL_BINDINGS = 'https://api.zerossl.com/acme/eab-credentials-email';
 
 function accountAt({ cluster }: StoreView, server: string): AcmeAccount | undefined {
@@ -24,12 +24,11 @@ function putAccount(view: StoreView, account: AcmeAccount): readonly Change[] {
   return [{ kind: 'put', object: { ...cluster, acmeAccounts: { items: [...others, account] } } }];
 }
 
-/** The credentials of a customer are stored before the first order. */
+/** Before the first order, the account may only have the credentials of `--acme-key-id`. */
 function hasKey(account: AcmeAccount | undefined): boolean {
   return account !== undefined && account.keyPem !== '';
 }
 
-/** Returns a new private key in PEM. */
 export async function newKeyPem(): Promise<string> {
   const { privateKey } = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
   return exportPrivateKey(privateKey);
@@ -40,14 +39,17 @@ export interface AccountOptions extends Omit<AcmeClientOptions, 'account'> {
   readonly acme: AcmeSpec;
 }
 
-/** Returns a client with the cluster's account. The key is stored before the authority sees it, so there is only one. */
+/**
+ * Returns a client with the account of the cluster at the authority, which is created if necessary. Its key is stored
+ * before the authority sees it, so that several managers cannot create several accounts.
+ */
 export async function openAccount(options: AccountOptions): Promise<AcmeClient> {
   const { store, server, acme } = options;
   if (!hasKey(accountAt(store.view(), server))) {
     const keyPem = await newKeyPem();
     await store.update((view) => {
-      const known = accountAt(view, server);
-      return hasKey(known) ? [] : putAccount(view, { server, url: '', ...known, keyPem });
+      const existing = accountAt(view, server);
+      return hasKey(existing) ? [] : putAccount(view, { server, url: '', ...existing, keyPem });
     });
   }
   const account = accountAt(store.view(), server);
@@ -80,6 +82,8 @@ async function bindingFor(
   });
 }
 
+const MAX_ANSWER_CHARACTERS = 200;
+
 async function bindingByEmail(
   email: string,
   ask: AskAuthority,
@@ -88,9 +92,16 @@ async function bindingByEmail(
   const headers = { 'content-type': 'application/x-www-form-urlencoded' };
   const body = new URLSearchParams({ email }).toString();
   const { status, text } = await ask({ method: 'POST', url: ZEROSSL_BINDINGS, headers, body }, signal);
-  const given: { eab_kid?: unknown; eab_hmac_key?: unknown } = status === 200 ? JSON.parse(text) : {};
-  if (typeof given.eab_kid === 'string' && typeof given.eab_hmac_key === 'string') {
-    return { keyId: given.eab_kid, key: given.eab_hmac_key };
+  const binding: { eab_kid?: unknown; eab_hmac_key?: unknown } = status === 200 ? JSON.parse(text) : {};
+  if (typeof binding.eab_kid === 'string' && typeof binding.eab_hmac_key === 'string') {
+    return { keyId: binding.eab_kid, key: binding.eab_hmac_key };
   }
-  throw new SkepError('FAILED_PRECONDITION', `ZeroSSL gave no credentials for ${email}`);
+  const answer = text.trim().slice(0, MAX_ANSWER_CHARACTERS);
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `ZeroSSL gave no credentials for ${email}: HTTP ${status} ${answer}`,
+    {
+      help: 'check --acme-email, or set the credentials: skep swarm update --acme-key-id ID --acme-key FILE',
+    },
+  );
 }

@@ -1,13 +1,14 @@
 import { X509Certificate as ParsedCertificate } from 'node:crypto';
 import type { Cluster, SiteCertificate } from '../../../lib/domain/objects.ts';
 import { describeError, toSkepError } from '../../../lib/errors.ts';
+import type { Random } from '../../../lib/seams.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
-import { createNextLook } from '../../../lib/time/timing.ts';
+import { createDelayedRun } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
-import { requireCluster, type StoreView } from '../../store/store.ts';
-import { signCertificate } from '../sign-certificate.ts';
-import { exportPrivateKey, KEY_ALGORITHM, SERVER_AUTHENTICATION } from '../x509.ts';
+import { mayAffect, requireCluster, type StoreView } from '../../store/store.ts';
+import { certifyNewKey } from '../sign-certificate.ts';
+import { SERVER_AUTHENTICATION } from '../x509.ts';
 import { openAccount } from './authority-account.ts';
 import {
   type CertificateStep,
@@ -19,18 +20,19 @@ import {
 import { renewalIdOf, validityOf } from './issued-certificate.ts';
 import { beginOrder, type OrderOptions, removeRecords, runOrder } from './run-order.ts';
 
-/** Clients do not accept long lives, and the loop renews in time. */
+/** The validity of certificates that the cluster signs. Clients refuse much longer ones. */
 const OWN_EXPIRY_MS = 90 * DAY_MS;
-/** RFC 5280, appendix A. */
+/** The length limit of a common name (RFC 5280, appendix A). */
 const MAX_COMMON_NAME = 64;
-/** Authorities limit the requests of an account. */
-const MAX_AT_ONCE = 8;
-const TRY_AGAIN_MS = 5_000;
-/** Timers have a maximum, and clocks are corrected. */
-const LOOK_EVERY_MS = 3_600_000;
-/** How often an authority is asked when to renew, unless it says more. */
+/** The limit of steps at the same time, because authorities limit the requests of an account. */
+const MAX_STEPS_AT_ONCE = 8;
+const RETRY_MS = 5_000;
+/** The maximum time between checks, because timers have a limit and clocks can be corrected. */
+const CHECK_EVERY_MS = 3_600_000;
+/** How often an authority is asked when a certificate must be renewed, unless it wants to be asked less often. */
 const ASK_EVERY_MS = 12 * 3_600_000;
-const ASK_AGAIN_MS = 3_600_000;
+/** How soon it is asked again after an error. */
+const ASK_RETRY_MS = 3_600_000;
 
 export type CertificateLoopOptions = Omit<OrderOptions, 'signal'>;
 
@@ -40,15 +42,16 @@ interface Runner extends OrderOptions {
 }
 
 /**
- * Signs and orders the certificates of web sites on the leader. What it does follows from the stored objects, so that the
- * next leader continues. Returns the function that stops it.
+ * Runs on the leader: signs the certificates of web sites with the root of the cluster, and orders
+ * certificates at authorities such as Let's Encrypt. Each step depends only on stored objects, so that the
+ * next leader can continue.
  */
 export function startCertificateLoop(options: CertificateLoopOptions): () => void {
   const { store, clock, log } = options;
   const abort = new AbortController();
   const runner: Runner = { ...options, signal: abort.signal, askAtMs: new Map() };
   const busy = new Set<string>();
-  const next = createNextLook(clock, () => look());
+  const next = createDelayedRun(clock, () => check());
 
   const begin = (certificate: SiteCertificate, step: CertificateStep): void => {
     const { id } = certificate;
@@ -58,29 +61,26 @@ export function startCertificateLoop(options: CertificateLoopOptions): () => voi
         if (abort.signal.aborted || toSkepError(thrown).code === 'CANCELLED') return;
         const [name = ''] = certificate.names;
         log('warn', 'A step for a certificate failed; retrying.', { name, error: describeError(thrown) });
-        return pause(clock, TRY_AGAIN_MS, abort.signal);
+        return pause(clock, RETRY_MS, abort.signal);
       })
       .finally(() => {
         busy.delete(id);
         next.in(0);
       });
   };
-  const look = (): void => {
-    let untilMs = clock.nowMs() + LOOK_EVERY_MS;
+  const check = (): void => {
+    let untilMs = clock.nowMs() + CHECK_EVERY_MS;
     for (const certificate of store.view().certificates.values()) {
       if (busy.has(certificate.id)) continue;
       const step = stepOf(runner, certificate, store.view());
       if (step.kind === 'wait') untilMs = Math.min(untilMs, step.untilMs);
-      else if (busy.size < MAX_AT_ONCE) begin(certificate, step);
+      else if (busy.size < MAX_STEPS_AT_ONCE) begin(certificate, step);
     }
     next.in(untilMs - clock.nowMs());
   };
   const unwatch = store.watch((changes) => {
-    // Without changes, the whole state was replaced.
-    const isTouched = changes.some(
-      (change) => change.kind === 'put' && ['certificate', 'cluster', 'node'].includes(change.object.kind),
-    );
-    if (isTouched || changes.length === 0) next.in(0);
+    const kinds = ['certificate', 'cluster', 'node'] as const;
+    if (kinds.some((kind) => mayAffect(changes, kind))) next.in(0);
   });
   next.in(0);
   return () => {
@@ -102,7 +102,7 @@ async function takeStep(runner: Runner, certificate: SiteCertificate, step: Cert
   const { store } = runner;
   switch (step.kind) {
     case 'sign':
-      return signAgain(runner, certificate);
+      return signCertificate(runner, certificate);
     case 'order': {
       await beginOrder(runner, certificate, step.server);
       const begun = store.view().certificates.get(certificate.id);
@@ -119,7 +119,7 @@ async function takeStep(runner: Runner, certificate: SiteCertificate, step: Cert
 }
 
 /** Signs with the root of the cluster, if that is still the next step. */
-async function signAgain(runner: Runner, certificate: SiteCertificate): Promise<void> {
+async function signCertificate(runner: Runner, certificate: SiteCertificate): Promise<void> {
   const { store, clock, random } = runner;
   const { rootAuthority } = requireCluster(store.view());
   const issued = await signForSites(rootAuthority, certificate.names, { nowMs: clock.nowMs(), random });
@@ -132,29 +132,31 @@ async function signAgain(runner: Runner, certificate: SiteCertificate): Promise<
   });
 }
 
-/** Signs a certificate for web sites. It ends before its root, which is part of the chain. */
+/** Signs a certificate for web sites. It does not outlive the root certificate, which is part of the chain. */
 async function signForSites(
   authority: Cluster['rootAuthority'],
   names: readonly string[],
-  { nowMs, random }: Pick<Parameters<typeof signCertificate>[0], 'nowMs' | 'random'>,
+  { nowMs, random }: { readonly nowMs: number; readonly random: Random },
 ): Promise<Issued> {
-  const keys = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
   const root = new ParsedCertificate(authority.certificatePem);
   const [name = ''] = names;
-  const { certificatePem } = await signCertificate({
-    ...{ authority, nowMs, random, hosts: names },
+  const { certificatePem, keyPem } = await certifyNewKey({
+    authority,
+    nowMs,
+    random,
+    hosts: names,
     subject: [{ CN: [name.length > MAX_COMMON_NAME ? 'web site' : name] }],
-    publicKey: keys.publicKey,
     usages: [SERVER_AUTHENTICATION],
     expiryMs: Math.min(OWN_EXPIRY_MS, validityOf(root).notAfterMs - nowMs),
   });
   return {
     chainPem: `${certificatePem}${authority.certificatePem}`,
-    keyPem: await exportPrivateKey(keys.privateKey),
+    keyPem,
     ...validityOf(new ParsedCertificate(certificatePem)),
   };
 }
 
+/** Removes an order that is no longer needed. */
 async function abandon(runner: Runner, { id, order }: SiteCertificate): Promise<void> {
   const { store } = runner;
   if (order === undefined) return;
@@ -174,7 +176,7 @@ async function askAboutRenewal(
 ): Promise<void> {
   const { store, clock, random, ask, signal, askAtMs, log } = runner;
   const { acme } = requireCluster(store.view()).spec;
-  askAtMs.set(id, clock.nowMs() + ASK_AGAIN_MS);
+  askAtMs.set(id, clock.nowMs() + ASK_RETRY_MS);
   if (acme === undefined) return;
   try {
     const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
@@ -187,13 +189,13 @@ async function askAboutRenewal(
     const fraction = random.fraction();
     await store.update((view) => {
       const current = view.certificates.get(id);
-      // The window belongs to the certificate that was asked about.
+      // The certificate was replaced during the request.
       if (current?.chainPem !== chainPem) return [];
       const renewAtMs = renewalIn(current, window, fraction);
       return renewAtMs === current.renewAtMs ? [] : [{ kind: 'put', object: { ...current, renewAtMs } }];
     });
   } catch (thrown) {
     if (signal.aborted) throw thrown;
-    log('info', 'An authority did not say when to renew.', { server, reason: describeError(thrown) });
+    log('info', 'Cannot get the renewal time of a certificate.', { server, reason: describeError(thrown) });
   }
 }

@@ -13,9 +13,12 @@ export interface RecordChange {
   readonly operation: 'set' | 'remove';
   /** `_acme-challenge.example.com` */
   readonly record: string;
-  /** The text of the TXT record. */
   readonly value: string;
 }
+
+/** Exit codes of timeout(1). */
+const CANNOT_RUN = 126;
+const NOT_FOUND = 127;
 
 /** Changes a TXT record. Resolves when the DNS servers answer with it. */
 export type ChangeRecord = (provider: string, change: RecordChange) => Promise<void>;
@@ -38,8 +41,10 @@ export function createDnsProviders(folder = PROVIDER_FOLDER): ChangeRecord {
     const reason = stderr.trim().split('\n').at(-1)?.slice(0, 500);
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `${path} cannot ${operation} ${record}: ${reason || `it ended with exit code ${code}`}`,
-      { help: 'each manager needs the executable, because any of them may order certificates' },
+      `${path} cannot ${operation} the TXT record ${record}: ${reason || `it ended with exit code ${code}`}`,
+      code === CANNOT_RUN || code === NOT_FOUND
+        ? { help: 'each manager needs the executable, because any of them may order certificates' }
+        : {},
     );
   };
 }

@@ -27,7 +27,7 @@ export async function signingRequestFor(names: readonly string[], keyPem: string
   return new Uint8Array(request.rawData);
 }
 
-/** Returns what an authority sent. Throws when it does not belong to the key. */
+/** Reads the certificate that an authority sent. Throws when it does not belong to the key. */
 export function requireIssued(chainPem: string, keyPem: string): Issued {
   const chain = certificatesIn(chainPem).map((pem) => `${pem.trimEnd()}\n`);
   const [leafPem] = chain;
@@ -50,7 +50,7 @@ export function renewalIdOf(chainPem: string): string {
   const keyId = leaf.getExtension(AuthorityKeyIdentifierExtension)?.keyId;
   if (keyId === undefined) return '';
   const serial = Buffer.from(leaf.serialNumber, 'hex');
-  // The number is signed in DER.
+  // DER encodes the number with a sign, so a positive one may need a leading zero.
   const isNegative = (serial.at(0) ?? 0) >= 0x80;
   const number = isNegative ? Buffer.concat([Buffer.of(0), serial]) : serial;
   return `${Buffer.from(keyId, 'hex').toString('base64url')}.${number.toString('base64url')}`;

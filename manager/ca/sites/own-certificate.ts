@@ -4,6 +4,8 @@ import type { SiteCertificate } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { linesOf } from '../../../lib/text/user-text.ts';
+import { isSignedBy } from '../root-authority.ts';
+import type { Issued } from './core/certificate-step.ts';
 import { validityOf } from './issued-certificate.ts';
 
 /** OpenSSL refuses shorter keys of servers. */
@@ -11,10 +13,8 @@ const MIN_RSA_BITS = 2_048;
 /** A chain has three or four certificates. */
 const MAX_CERTIFICATES = 20;
 
-type Checked = Pick<SiteCertificate, 'names' | 'chainPem' | 'keyPem' | 'notBeforeMs' | 'notAfterMs'>;
-
-export interface ReadCertificate {
-  readonly certificate: Checked;
+interface CheckedCertificate {
+  readonly certificate: Issued & Pick<SiteCertificate, 'names'>;
   readonly warnings: readonly string[];
 }
 
@@ -22,7 +22,7 @@ function refuse(message: string, help = '', cause?: unknown): SkepError {
   return new SkepError('INVALID_ARGUMENT', message, { help, cause });
 }
 
-/** Returns the blocks of a PEM text by their title, whatever is between them. */
+/** Returns the blocks of a PEM text; other text between them is ignored. */
 function blocksIn(text: string): readonly { readonly title: string; readonly pem: string }[] {
   const lines = linesOf(text)
     .map((line) => line.trim())
@@ -65,21 +65,17 @@ function readCertificates(text: string): readonly X509Certificate[] {
   }
   if (blocks.length > MAX_CERTIFICATES) {
     throw refuse(
-      `there are ${blocks.length} certificates`,
-      'only the one of the site and those that signed it belong here',
+      `there are ${blocks.length} certificates, more than the ${MAX_CERTIFICATES} allowed`,
+      'keep only the certificate of the site and those that signed it',
     );
   }
-  return blocks.map(({ pem }, place) => {
+  return blocks.map(({ pem }, index) => {
     try {
       return new X509Certificate(pem);
     } catch (thrown) {
-      throw refuse(`cannot read certificate ${place + 1} of ${blocks.length}`, 'it may be damaged', thrown);
+      throw refuse(`cannot read certificate ${index + 1} of ${blocks.length}`, 'it may be damaged', thrown);
     }
   });
-}
-
-function isSignedBy(certificate: X509Certificate, other: X509Certificate): boolean {
-  return certificate.checkIssued(other) && certificate.verify(other.publicKey);
 }
 
 /** Returns the common name of a subject or issuer, or all of it. */
@@ -91,7 +87,7 @@ export function commonNameOf(name: string): string {
 function chainOf(leaf: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [leaf];
   for (let last = leaf; !isSignedBy(last, last); ) {
-    const next = all.find((one) => !chain.includes(one) && isSignedBy(last, one));
+    const next = all.find((candidate) => !chain.includes(candidate) && isSignedBy(last, candidate));
     if (next === undefined || isSignedBy(next, next)) break;
     chain.push(next);
     last = next;
@@ -99,7 +95,6 @@ function chainOf(leaf: X509Certificate, all: readonly X509Certificate[]): readon
   return chain;
 }
 
-/** Returns the host names and addresses that a certificate is valid for. */
 function namesOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
   const names = subjectAltName
     .split(', ')
@@ -130,13 +125,16 @@ function chainWarnings(
   const isComplete = all.some((one) => isSignedBy(last, one));
   return [
     isComplete
-      ? `${issuer} is no public authority: only clients that have its root will trust the site`
+      ? `${issuer} is not a public authority: only clients that have its root will trust the site`
       : `the chain may be incomplete: ${name} is signed by ${issuer}, whose certificate is missing; add it to the file, unless all clients have it`,
   ];
 }
 
-/** Reads a certificate with its chain and key as people save them. Throws INVALID_ARGUMENT with the reason. */
-export function readOwnCertificate(certificates: string, keyText: string, nowMs: number): ReadCertificate {
+/**
+ * Reads the certificate that a user uploads, with its key and the certificates that signed it, in any order. Throws
+ * INVALID_ARGUMENT with the reason if browsers would not accept it.
+ */
+export function readOwnCertificate(certificates: string, keyText: string, nowMs: number): CheckedCertificate {
   const key = readKey(keyText === '' ? certificates : keyText);
   requireUsableKey(key);
   const all = readCertificates(certificates);
@@ -145,7 +143,7 @@ export function readOwnCertificate(certificates: string, keyText: string, nowMs:
     const subjects = all.map(({ subject }) => commonNameOf(subject)).join(', ');
     throw refuse(
       `the private key does not belong to the certificate (${subjects})`,
-      'use the key that the request was made with',
+      'use the key of the certificate request',
     );
   }
   const names = namesOf(leaf);

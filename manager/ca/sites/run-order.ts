@@ -24,11 +24,11 @@ import { renewalIdOf, requireIssued, signingRequestFor } from './issued-certific
 
 /** An order that takes longer has failed. */
 const ORDER_LIMIT_MS = 30 * 60_000;
-/** For this time an authority without an answer is asked again. */
-const SILENCE_LIMIT_MS = 2 * 60_000;
-/** A node that does not confirm in this time is down soon, or gets no requests of the authority. */
+/** How long requests are repeated while the authority does not respond. */
+const RETRY_LIMIT_MS = 2 * 60_000;
+/** How long to wait until all nodes can answer a challenge. A slower node is probably down, and gets no requests. */
 const CONFIRM_LIMIT_MS = 60_000;
-const LOOK_AGAIN_MS = 100;
+const CHECK_AGAIN_MS = 100;
 const POLL_MS = 500;
 const MAX_POLL_MS = 60_000;
 const UNKNOWN_ACCOUNT = 'urn:ietf:params:acme:error:accountDoesNotExist';
@@ -40,31 +40,31 @@ export interface OrderOptions {
   readonly log: Log;
   readonly ask: AskAuthority;
   readonly changeRecord: ChangeRecord;
-  /** Reports whether all nodes give the answer to a challenge. */
+  /** Reports whether all nodes can answer a challenge. */
   readonly isAnswered: (token: string) => boolean;
   readonly signal: AbortSignal;
 }
 
-/** An order while this manager works on it. */
+/** An order (RFC 8555) while this manager works on it. */
 interface OrderRun extends OrderOptions {
   readonly id: string;
   readonly startedAtMs: number;
-  /** True until the authority may have heard of the order. */
+  /** True until the first request to the authority about this order. */
   isNew: boolean;
-  /** Challenges that the authority was asked to check. */
+  /** The URLs of challenges that the authority was asked to check. */
   readonly checked: Set<string>;
-  /** DNS records that exist for certain. */
+  /** The values of DNS records that were created. */
   readonly records: Set<string>;
 }
 
-interface Ordered {
+interface StoredOrder {
   readonly certificate: SiteCertificate;
   readonly order: CertificateOrder;
   readonly acme: AcmeSpec;
 }
 
-/** Returns the order as stored. Throws CANCELLED when nobody needs it any more. */
-function requireOrder({ certificates, cluster }: StoreView, { id, startedAtMs }: OrderRun): Ordered {
+/** Throws CANCELLED if the order is no longer needed. */
+function requireOrder({ certificates, cluster }: StoreView, { id, startedAtMs }: OrderRun): StoredOrder {
   const certificate = certificates.get(id);
   const acme = cluster?.spec.acme;
   if (certificate?.order?.startedAtMs === startedAtMs && acme !== undefined) {
@@ -73,16 +73,19 @@ function requireOrder({ certificates, cluster }: StoreView, { id, startedAtMs }:
   throw new SkepError('CANCELLED', 'the order is no longer needed');
 }
 
-const currentOrder = (run: OrderRun): Ordered => requireOrder(run.store.view(), run);
+const currentOrder = (run: OrderRun): StoredOrder => requireOrder(run.store.view(), run);
 
-async function change(run: OrderRun, next: (ordered: Ordered) => SiteCertificate): Promise<void> {
+async function updateCertificate(
+  run: OrderRun,
+  next: (stored: StoredOrder) => SiteCertificate,
+): Promise<void> {
   await run.store.update((view) => [{ kind: 'put', object: next(requireOrder(view, run)) }]);
 }
 
-const changeOrder = (run: OrderRun, news: Partial<CertificateOrder>): Promise<void> =>
-  change(run, ({ certificate, order }) => ({ ...certificate, order: { ...order, ...news } }));
+const updateOrder = (run: OrderRun, changes: Partial<CertificateOrder>): Promise<void> =>
+  updateCertificate(run, ({ certificate, order }) => ({ ...certificate, order: { ...order, ...changes } }));
 
-/** Stores an order with the key of the new certificate, before the authority hears of it. */
+/** Stores an order with the key of the new certificate, before the first request to the authority. */
 export async function beginOrder(
   { store, clock }: Pick<OrderOptions, 'store' | 'clock'>,
   { id }: SiteCertificate,
@@ -98,8 +101,8 @@ export async function beginOrder(
 }
 
 /**
- * Continues the stored order to its end, also one of an earlier leader, and stores the certificate or the failure.
- * `isNew`: the authority has never heard of it.
+ * Completes the stored order, which an earlier leader may have begun, and stores the certificate or the failure. `isNew`
+ * is true when the authority cannot know the order yet.
  */
 export async function runOrder(
   options: OrderOptions,
@@ -112,9 +115,11 @@ export async function runOrder(
   const run: OrderRun = { ...options, id, startedAtMs, isNew, checked: new Set(), records: new Set() };
   const [name = ''] = currentOrder(run).certificate.names;
   try {
-    const issued = await patiently(run, () => advance(run));
+    const issued = await retryWhileUnavailable(run, () => completeOrder(run));
     await removeRecords(run, currentOrder(run));
-    await change(run, ({ certificate, acme }) => withIssued(certificate, issued, acme, clock.nowMs()));
+    await updateCertificate(run, ({ certificate, acme }) =>
+      withIssued(certificate, issued, acme, clock.nowMs()),
+    );
     log('info', 'An authority signed a certificate.', { name, server });
   } catch (thrown) {
     if (signal.aborted || toSkepError(thrown).code === 'CANCELLED') throw thrown;
@@ -122,17 +127,17 @@ export async function runOrder(
     await removeRecords(run, currentOrder(run));
     const retryAfterMs = thrown instanceof AuthorityRefusal ? thrown.retryAfterMs : 0;
     const fraction = random.fraction();
-    await change(run, ({ certificate }) =>
+    await updateCertificate(run, ({ certificate }) =>
       withFailure(certificate, { message, retryAfterMs }, clock.nowMs(), fraction),
     );
     log('warn', 'An order of a certificate failed.', { name, server, reason: message });
   }
 }
 
-/** Repeats the work while the authority does not answer, for a limited time. */
-async function patiently<Result>(run: OrderRun, work: () => Promise<Result>): Promise<Result> {
+/** Repeats the work while the authority does not respond or does not know the account, for a limited time. */
+async function retryWhileUnavailable<Result>(run: OrderRun, work: () => Promise<Result>): Promise<Result> {
   const { clock, signal, store } = run;
-  const untilMs = clock.nowMs() + SILENCE_LIMIT_MS;
+  const untilMs = clock.nowMs() + RETRY_LIMIT_MS;
   for (let pauseMs = POLL_MS; ; pauseMs *= 2) {
     try {
       return await work();
@@ -142,7 +147,7 @@ async function patiently<Result>(run: OrderRun, work: () => Promise<Result>): Pr
       if (signal.aborted || clock.nowMs() + waitMs >= untilMs) throw thrown;
       if (type === UNKNOWN_ACCOUNT) {
         await forgetAccount(store, currentOrder(run).order.server);
-        await changeOrder(run, { url: '' });
+        await updateOrder(run, { url: '' });
       } else if (toSkepError(thrown).code !== 'UNAVAILABLE') throw thrown;
       await pause(clock, waitMs, signal);
     }
@@ -154,16 +159,18 @@ async function orderUrl(run: OrderRun, client: AcmeClient): Promise<string> {
   const { certificate, order } = currentOrder(run);
   if (order.url !== '') return order.url;
   const { names, server, chainPem } = certificate;
-  const known = run.isNew ? undefined : await client.findOrder((one) => isOpenOrderFor(one, names));
+  const existingUrl = run.isNew
+    ? undefined
+    : await client.findOrder((candidate) => isOpenOrderFor(candidate, names));
   run.isNew = false;
   const replaces = server === order.server ? renewalIdOf(chainPem) : '';
-  const url = known ?? (await client.newOrder(names, replaces));
-  await changeOrder(run, { url });
+  const url = existingUrl ?? (await client.newOrder(names, replaces));
+  await updateOrder(run, { url });
   return url;
 }
 
-/** Takes all steps until the authority has signed. */
-async function advance(run: OrderRun): Promise<Issued> {
+/** Takes all steps of the order until the authority has signed the certificate. */
+async function completeOrder(run: OrderRun): Promise<Issued> {
   const { store, clock, ask, signal } = run;
   const { acme, order: begun } = currentOrder(run);
   const { server, keyPem } = begun;
@@ -174,47 +181,65 @@ async function advance(run: OrderRun): Promise<Issued> {
     const { body, retryAfterMs } = await client.order(url);
     const isChecked = body.status === 'ready' || body.status === 'processing' || body.status === 'valid';
     const authorizations: Authorization[] = [];
-    for (const one of isChecked ? [] : body.authorizations)
-      authorizations.push(await client.authorization(one));
+    for (const authorizationUrl of isChecked ? [] : body.authorizations)
+      authorizations.push(await client.authorization(authorizationUrl));
     const { certificate, order } = currentOrder(run);
     const step = nextOrderStep(body, authorizations, type, order.challenges ?? []);
     if (step.kind === 'fail') throw new SkepError('FAILED_PRECONDITION', step.reason);
     if (step.kind === 'download') return requireIssued(await client.download(step.url), keyPem);
     if (step.kind === 'publish') {
-      await changeOrder(run, {
-        challenges: step.challenges.map((one) => answerTo(one, client, type === 'dns-01')),
+      await updateOrder(run, {
+        challenges: step.challenges.map((challenge) => answerChallenge(challenge, client, type === 'dns-01')),
       });
       continue;
     }
-    if (step.kind === 'check') await check(run, client, step.urls);
-    if (step.kind === 'finalize')
-      await client.finalize(body.finalize, await signingRequestFor(certificate.names, keyPem));
+    if (step.kind === 'check') await requestChecks(run, client, step.urls);
+    if (step.kind === 'finalize') {
+      const signingRequest = await signingRequestFor(certificate.names, keyPem);
+      const isReady = async () => (await client.order(url)).body.status === 'ready';
+      await requestOnce(() => client.finalize(body.finalize, signingRequest), isReady);
+    }
     await pause(clock, Math.min(retryAfterMs || POLL_MS, MAX_POLL_MS), signal);
     if (signal.aborted) throw new SkepError('CANCELLED', 'this manager is no longer the leader');
   }
   throw new SkepError('DEADLINE_EXCEEDED', `${new URL(server).host} did not finish the order in time`);
 }
 
-function answerTo(
+/**
+ * Sends a request that the authority accepts only once. If the authority refuses it, but no longer waits for it, an
+ * earlier leader has already sent it, so this is no error.
+ */
+async function requestOnce(send: () => Promise<void>, isAwaited: () => Promise<boolean>): Promise<void> {
+  try {
+    await send();
+  } catch (thrown) {
+    if (!(thrown instanceof AuthorityRefusal) || (await isAwaited())) throw thrown;
+  }
+}
+
+function answerChallenge(
   { host, token }: OpenChallenge,
   client: AcmeClient,
   isInDns: boolean,
 ): CertificateChallenge {
-  const answer = client.answerTo(token);
+  const answer = client.keyAuthorization(token);
   if (!isInDns) return { token, answer };
   const digest = createHash('sha256').update(answer).digest('base64url');
   return { token, answer: digest, record: `_acme-challenge.${host}` };
 }
 
-/** Lets the authority check the challenges once their answers are given everywhere. */
-async function check(run: OrderRun, client: AcmeClient, urls: readonly string[]): Promise<void> {
+/** Lets the authority check the challenges once all nodes or DNS servers return the answers. */
+async function requestChecks(run: OrderRun, client: AcmeClient, urls: readonly string[]): Promise<void> {
   const open = urls.filter((url) => !run.checked.has(url));
   if (open.length === 0) return;
   const { order, acme } = currentOrder(run);
   if (acme.dnsProvider === undefined) await untilAnswered(run, order);
   else await createRecords(run, acme.dnsProvider, order);
   for (const url of open) {
-    await client.check(url);
+    await requestOnce(
+      () => client.check(url),
+      async () => (await client.challenge(url)).status === 'pending',
+    );
     run.checked.add(url);
   }
 }
@@ -230,7 +255,7 @@ async function untilAnswered(
       log('warn', 'Some nodes did not confirm the answer for an authority in time.');
       return;
     }
-    await pause(clock, LOOK_AGAIN_MS, signal);
+    await pause(clock, CHECK_AGAIN_MS, signal);
   }
 }
 
@@ -242,7 +267,7 @@ async function createRecords(run: OrderRun, provider: string, order: Certificate
   }
 }
 
-/** Removes the DNS records of an order. A record that stays does no harm, so that this never fails. */
+/** Errors are only logged, because a remaining record does no harm. */
 export async function removeRecords(
   { changeRecord, log }: Pick<OrderOptions, 'changeRecord' | 'log'>,
   { order, acme }: { readonly order: CertificateOrder; readonly acme: AcmeSpec | undefined },

@@ -19,18 +19,20 @@ import {
   type SiteCertificate,
   type Task,
   type TaskAttachment,
-  type TaskHealth,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { createSlotMates, isWaitingForPlace, type SlotMates } from '../../../lib/services/slot-mates.ts';
+import { isReleasing } from '../../../lib/services/release.ts';
+import {
+  createSiblingsOf,
+  type SiblingsOf,
+  waitsForPredecessor,
+} from '../../../lib/services/sibling-tasks.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
-
-/** Out of 4: the share of new connections for a task whose last check failed. */
-const FAILING_WEIGHT = 1;
+import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
 /** Assignment items by `itemKey`. */
 export type AssignmentSet = ReadonlyMap<string, AssignmentItem>;
@@ -51,7 +53,7 @@ export function itemKey(item: { readonly kind: string; readonly id: string }): s
   return `${item.kind}/${item.id}`;
 }
 
-/** Returns the items that every agent gets: peers, networks, load balancers and backends. */
+/** Returns the network state: peers, networks, load balancers, backends, and the certificates of web sites. */
 export function networkItems(view: StoreView): AssignmentSet {
   const items = new Map<string, AssignmentItem>();
   const add = (item: AssignmentItem | undefined): void => {
@@ -63,21 +65,22 @@ export function networkItems(view: StoreView): AssignmentSet {
   for (const item of containerItems(view)) add(item);
   for (const certificate of view.certificates.values())
     for (const item of certificateItems(certificate)) add(item);
-  const served = servedElsewhere(view);
-  const matesOf = createSlotMates((serviceId) => view.tasksOfService(serviceId));
-  for (const task of view.tasks.values()) add(backendOf(view, task, served, matesOf));
+  const shareOf = createTrafficShares(view);
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
+  for (const task of view.tasks.values()) add(backendOf(view, task, shareOf, siblingsOf));
   return items;
 }
 
-/** Returns the task as a backend for others; undefined while it is none. */
+/** Returns the task as a backend; undefined while it cannot receive traffic. */
 function backendOf(
   view: StoreView,
   task: Task,
-  served: ReadonlySet<string>,
-  matesOf: SlotMates,
+  shareOf: (task: Task) => TrafficShare,
+  siblingsOf: SiblingsOf,
 ): BackendItem | undefined {
-  if (isWaitingForPlace(task) && matesOf(task).some((mate) => sharesAddress(task, mate))) return undefined;
-  return backendItem(task, view.nodes.get(task.nodeId), served);
+  if (waitsForPredecessor(task) && siblingsOf(task).some((sibling) => sharesAddress(task, sibling)))
+    return undefined;
+  return backendItem(task, view.nodes.get(task.nodeId), shareOf);
 }
 
 /** Returns the items that may have changed, by key; undefined when {@link networkItems} is cheaper. */
@@ -85,7 +88,7 @@ export function changedItems(
   view: StoreView,
   changed: Changed,
 ): ReadonlyMap<string, AssignmentItem | undefined> | undefined {
-  if (changed.isOtherChanged || hasDisconnected(view)) return undefined;
+  if (changed.isOtherChanged) return undefined;
   const items = new Map<string, AssignmentItem | undefined>();
   const tasks = new Map<string, Task>();
   for (const id of changed.nodes) {
@@ -104,21 +107,33 @@ export function changedItems(
   }
   // A task that waits for others of its slot depends on their state.
   for (const serviceId of changed.servicesOfTasks) {
-    for (const task of view.tasksOfService(serviceId)) if (isWaitingForPlace(task)) tasks.set(task.id, task);
+    for (const task of view.tasksOfService(serviceId))
+      if (waitsForPredecessor(task)) tasks.set(task.id, task);
   }
-  const matesOf = createSlotMates((serviceId) => view.tasksOfService(serviceId));
+  const services = new Set(changed.servicesOfTasks);
+  for (const { serviceId } of tasks.values()) services.add(serviceId);
+  for (const task of tasksOnDisconnectedNodes(view))
+    if (services.has(task.serviceId)) tasks.set(task.id, task);
+  for (const id of [...services, ...changed.services]) {
+    const service = view.services.get(id);
+    // During a release, and in the change that ends it, the share of a task depends on the service's other tasks.
+    const isShared = service !== undefined && isReleasing(service);
+    const mayHaveEnded = service?.release !== undefined && changed.services.has(id);
+    if (isShared || mayHaveEnded) for (const task of view.tasksOfService(id)) tasks.set(task.id, task);
+  }
+  const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
+  const shareOf = createTrafficShares(view);
   for (const task of tasks.values()) {
-    items.set(itemKey({ kind: 'backend', id: task.id }), backendOf(view, task, NO_SERVICES, matesOf));
+    items.set(itemKey({ kind: 'backend', id: task.id }), backendOf(view, task, shareOf, siblingsOf));
   }
   return items;
 }
 
-const NO_SERVICES: ReadonlySet<string> = new Set();
-
-/** Reports whether tasks on disconnected nodes depend on the availability of others. */
-export function hasDisconnected(view: StoreView): boolean {
-  for (const { status } of view.nodes.values()) if (status.state === 'disconnected') return true;
-  return false;
+/** Returns the tasks that are only ready while their service has no ready task on another node. */
+function* tasksOnDisconnectedNodes(view: StoreView): Iterable<Task> {
+  for (const { id, status } of view.nodes.values()) {
+    if (status.state === 'disconnected') yield* view.tasksOfNode(id);
+  }
 }
 
 /**
@@ -177,6 +192,7 @@ function balancerItem(service: Service): BalancerItem | undefined {
   if (service.endpoint === undefined) return undefined;
   const { mode, vips, ports } = service.endpoint;
   const routing = ingressOf(service.spec);
+  const split = splitOf(service);
   return {
     kind: 'balancer',
     id: service.id,
@@ -185,10 +201,12 @@ function balancerItem(service: Service): BalancerItem | undefined {
     vips,
     ports,
     ...(routing === undefined ? {} : { routing }),
+    ...(split === undefined ? {} : { split }),
+    ...(routing !== undefined && service.spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}),
   };
 }
 
-/** Returns the certificate, and what the nodes answer while an authority checks its names. */
+/** Returns the certificate, and the responses of the nodes while an authority checks its names. */
 function certificateItems({
   id,
   names,
@@ -204,39 +222,19 @@ function certificateItems({
   return [{ kind: 'certificate', id, names, pem: `${keyPem}${chainPem}` }, ...challenges];
 }
 
-/** Returns the services with a ready task on a connected node, which do not need those on disconnected nodes. */
-function servedElsewhere(view: StoreView): ReadonlySet<string> {
-  const served = new Set<string>();
-  if (!hasDisconnected(view)) return served;
-  for (const task of view.tasks.values()) {
-    if (isServing(task) && view.nodes.get(task.nodeId)?.status.state === 'ready') served.add(task.serviceId);
-  }
-  return served;
-}
-
-/** Reports whether the task accepts traffic, if its node is connected. */
-export function isServing({ status, desiredState }: Task): boolean {
-  return status.state === 'RUNNING' && desiredState === 'RUNNING' && passesCheck(status.health);
-}
-
 /** A replacement may have the address of the previous task, which keeps it until it has stopped. */
-function sharesAddress(task: Task, mate: Task): boolean {
+function sharesAddress(task: Task, sibling: Task): boolean {
   return task.attachments.some(({ networkId, address }) =>
-    mate.attachments.some((held) => held.networkId === networkId && held.address === address),
+    sibling.attachments.some((held) => held.networkId === networkId && held.address === address),
   );
-}
-
-function isNodeUp(node: Node | undefined, isServedElsewhere: boolean): boolean {
-  if (node === undefined || node.status.state === 'down') return false;
-  return node.status.state !== 'disconnected' || !isServedElsewhere;
 }
 
 function backendItem(
   task: Task,
   node: Node | undefined,
-  served: ReadonlySet<string>,
+  shareOf: (task: Task) => TrafficShare,
 ): BackendItem | undefined {
-  const { state, health } = task.status;
+  const { state } = task.status;
   if (task.attachments.length === 0 || task.nodeId === '') return undefined;
   if (!hasReached(state, 'ASSIGNED') || isTerminal(state)) return undefined;
   return {
@@ -246,8 +244,7 @@ function backendItem(
     nodeId: task.nodeId,
     taskName: taskName(task),
     attachments: task.attachments,
-    ready: isServing(task) && isNodeUp(node, served.has(task.serviceId)),
-    ...(health === 'failing' ? { weight: FAILING_WEIGHT } : {}),
+    ...shareOf(task),
     ...ownHostname(task, node),
   };
 }
@@ -291,12 +288,6 @@ function ownHostname(task: Task, node: Node | undefined): Pick<BackendItem, 'hos
   }
 }
 
-/** An unhealthy task gets no traffic, even if it is not restarted. */
-function passesCheck(health: TaskHealth | undefined): boolean {
-  return health === undefined || health === 'healthy' || health === 'failing';
-}
-
-/** The difference between two sets of assignments. */
 export interface AssignmentDelta {
   readonly updates: readonly AssignmentItem[];
   readonly removals: readonly AssignmentKey[];
@@ -325,8 +316,14 @@ export function completeMessage(
   sequence: number,
   confirm = false,
 ): AssignmentMessage {
-  const wish = confirm ? { confirm } : {};
-  return { kind: 'complete', appliesTo: '', resultsIn: String(sequence), updates, removals: [], ...wish };
+  return {
+    kind: 'complete',
+    appliesTo: '',
+    resultsIn: String(sequence),
+    updates,
+    removals: [],
+    ...(confirm ? { confirm } : {}),
+  };
 }
 
 /** Returns the message that follows the one numbered `sequence - 1`. */
@@ -353,8 +350,8 @@ export function isSameAssignment(left: AssignmentItem, right: AssignmentItem): b
 }
 
 /**
- * The agent itself reports a task's status, so changes of these fields are not sent back. Terminal states are: managers
- * may set one that the agent does not know (REJECTED by a changed constraint, ORPHANED).
+ * The agent itself reports the status of a task, so changes of these fields are not sent back to it. The exception is a
+ * terminal state, because managers may set one that the agent does not know (REJECTED by a changed constraint, ORPHANED).
  */
 const FIELDS_OF_STATUS: ReadonlySet<string> = new Set([
   'status',
@@ -367,10 +364,12 @@ const FIELDS_OF_STATUS: ReadonlySet<string> = new Set([
 function isSameTask(left: TaskItem, right: TaskItem): boolean {
   if ((left.withdrawn ?? false) !== (right.withdrawn ?? false)) return false;
   if (left.task === right.task) return true;
-  return endOf(left.task) === endOf(right.task) && isSameBesidesStatus(left.task, right.task);
+  return (
+    terminalStateOf(left.task) === terminalStateOf(right.task) && isSameBesidesStatus(left.task, right.task)
+  );
 }
 
-function endOf({ status }: Task): string {
+function terminalStateOf({ status }: Task): string {
   return isTerminal(status.state) ? status.state : '';
 }
 

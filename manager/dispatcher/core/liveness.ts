@@ -1,7 +1,7 @@
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_DOWN } from '../../../lib/defaults.ts';
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
 import type { StoreView } from '../../store/store.ts';
-import type { SessionTable } from './session-table.ts';
+import type { Heartbeat, ProbeResult, SessionTable } from './session-table.ts';
 
 /** The additional time for agents to find a new leader: one failed attempt (5 s) and a pause (2 s). */
 export const LEADER_START_GRACE_MS = 7_000;
@@ -11,7 +11,12 @@ export const LEADER_START_GRACE_MS = 7_000;
  */
 export const DISCONNECTED_AFTER_MS = 800;
 /** The interval at which a new leader with missing nodes checks whether most others are connected. */
-const LOOK_AGAIN_MS = 200;
+const CHECK_AGAIN_MS = 200;
+/** A node without a heartbeat for so many periods is suspect: the leader tries to connect to its machine. */
+const PERIODS_BEFORE_SUSPICION = 1.25;
+const PERIODS_BETWEEN_ATTEMPTS = 0.25;
+/** Limits the work for thousands of nodes. */
+const PERIODS_BETWEEN_CHECKS = 0.1;
 /** The random part of the heartbeat period, which keeps agents from synchronizing. */
 const PERIOD_JITTER = 0.1;
 
@@ -24,21 +29,23 @@ export function jitteredPeriodMs(periodMs: number, fraction: number): number {
   return Math.round(periodMs * (1 - PERIOD_JITTER + 2 * PERIOD_JITTER * fraction));
 }
 
-/** The result of checking the nodes' presence. */
 export interface LivenessDecision {
   readonly changes: readonly Change[];
   /** Nodes whose session missed too many heartbeats. */
   readonly expired: readonly string[];
+  /** Nodes whose machine the leader should try to reach now. */
+  readonly suspects: readonly string[];
   /** The time at which the next node would expire; undefined without one. */
   readonly nextAtMs: number | undefined;
 }
 
 /**
- * Compares the heartbeats with the nodes' stored state. A node with a session is ready; one without a heartbeat for
- * HEARTBEATS_BEFORE_DOWN periods is down. After a change of leader every node gets LEADER_START_GRACE_MS more, and
- * nodes that stay away when most others have connected are disconnected.
+ * Compares the heartbeats with the nodes' stored state. A node with a session is ready. It is down after
+ * HEARTBEATS_BEFORE_DOWN periods without a heartbeat, or earlier if its machine does not answer either. After a change of
+ * leader, every node gets LEADER_START_GRACE_MS more. Once most nodes have a session with the new leader, the others
+ * count as disconnected.
  */
-export function judgeNodes(
+export function checkNodes(
   view: StoreView,
   table: SessionTable,
   startedAtMs: number,
@@ -46,22 +53,30 @@ export function judgeNodes(
 ): LivenessDecision {
   const changes: Change[] = [];
   const expired: string[] = [];
+  const suspects: string[] = [];
+  const hasMostHeartbeats = receivesMostHeartbeats(view, table, nowMs);
   let nextAtMs: number | undefined;
   const disconnectedAtMs = startedAtMs + DISCONNECTED_AFTER_MS;
-  const mostAreHere = isMajorityHere(view, table);
+  const hasMostSessions = isMajorityConnected(view, table);
   for (const node of view.nodes.values()) {
     const hasSession = table.sessions.has(node.id);
-    const sighting = table.sightings.get(node.id) ?? {
+    const heartbeat = table.heartbeats.get(node.id) ?? {
       seenAtMs: Math.max(startedAtMs + LEADER_START_GRACE_MS, node.createdAtMs),
       periodMs: heartbeatPeriodMs(view),
     };
-    const missedAtMs = sighting.seenAtMs + HEARTBEATS_BEFORE_DOWN * sighting.periodMs;
-    if (nowMs < missedAtMs) {
-      nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs);
+    const missedAtMs = heartbeat.seenAtMs + HEARTBEATS_BEFORE_DOWN * heartbeat.periodMs;
+    const probe = table.probes.get(node.id);
+    const isSilent = probe?.isAnswering === false && probe.triedAtMs >= suspectAtMs(heartbeat);
+    if (nowMs < missedAtMs && !(isSilent && hasMostHeartbeats)) {
+      // When many heartbeats are late, this manager is busy, and more work would not help.
+      const tryAtMs = hasMostHeartbeats ? nextAttemptMs(heartbeat, probe) : Number.POSITIVE_INFINITY;
+      if (nowMs >= tryAtMs) suspects.push(node.id);
+      const soonMs = nowMs + PERIODS_BETWEEN_CHECKS * heartbeat.periodMs;
+      nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs, Math.max(tryAtMs, soonMs));
       if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
-      if (node.status.state === 'unknown' && !hasSession && !table.sightings.has(node.id)) {
+      if (node.status.state === 'unknown' && !hasSession && !table.heartbeats.has(node.id)) {
         if (nowMs < disconnectedAtMs) nextAtMs = Math.min(nextAtMs, disconnectedAtMs);
-        else if (!mostAreHere) nextAtMs = Math.min(nextAtMs, nowMs + LOOK_AGAIN_MS);
+        else if (!hasMostSessions) nextAtMs = Math.min(nextAtMs, nowMs + CHECK_AGAIN_MS);
         else changes.push(withState(node, 'disconnected', 'not connected to the new leader yet'));
       }
       continue;
@@ -71,14 +86,38 @@ export function judgeNodes(
       changes.push(withState(node, 'down', 'no heartbeat', nowMs));
     }
   }
-  return { changes, expired, nextAtMs };
+  return { changes, expired, suspects, nextAtMs };
+}
+
+function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
+  return seenAtMs + PERIODS_BEFORE_SUSPICION * periodMs;
+}
+
+/** Returns when to probe a node's machine: never before its first answer, because a firewall may block all probes. */
+function nextAttemptMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): number {
+  if (probe === undefined) return Number.POSITIVE_INFINITY;
+  const againAtMs = probe.triedAtMs + PERIODS_BETWEEN_ATTEMPTS * heartbeat.periodMs;
+  return Math.max(suspectAtMs(heartbeat), againAtMs);
+}
+
+/** Reports whether at least half of the nodes send heartbeats in time. Otherwise this manager may have lost its network. */
+function receivesMostHeartbeats(view: StoreView, table: SessionTable, nowMs: number): boolean {
+  let upCount = 0;
+  let onTimeCount = 0;
+  for (const { id, status } of view.nodes.values()) {
+    if (status.state === 'down') continue;
+    const heartbeat = table.heartbeats.get(id);
+    upCount++;
+    if (heartbeat !== undefined && nowMs < suspectAtMs(heartbeat)) onTimeCount++;
+  }
+  return 2 * onTimeCount >= upCount;
 }
 
 /** Reports whether more than half of the nodes that are not down have a session. */
-function isMajorityHere(view: StoreView, table: SessionTable): boolean {
-  let living = 0;
-  for (const { status } of view.nodes.values()) if (status.state !== 'down') living += 1;
-  return 2 * table.sessions.size > living;
+function isMajorityConnected(view: StoreView, table: SessionTable): boolean {
+  let upCount = 0;
+  for (const { status } of view.nodes.values()) if (status.state !== 'down') upCount += 1;
+  return 2 * table.sessions.size > upCount;
 }
 
 /** Returns the ready nodes as unknown until their agents report to the new leader. */

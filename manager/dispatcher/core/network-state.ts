@@ -5,7 +5,6 @@ import {
   type AssignmentDelta,
   type AssignmentSet,
   changedItems,
-  hasDisconnected,
   isSameAssignment,
   NO_DELTA,
   networkItems,
@@ -18,18 +17,16 @@ const MAX_DELTAS_KEPT = 16;
 
 /** The part of the assignments that is the same for every node, computed once. */
 export interface NetworkStates {
-  /** Updates the state from the store. The returned set is live: it changes with the next call. */
-  at(view: StoreView): AssignmentSet;
-  /** Returns the version of the network state. */
+  /** The returned set is live: it changes with the next call. */
+  update(view: StoreView): AssignmentSet;
   version(): number;
   /** Returns the changes since a version; undefined when that is too old. */
   deltaFrom(version: number): AssignmentDelta | undefined;
 }
 
-/** The changes from one version to the next. */
-interface Step {
+interface VersionChanges {
   readonly version: number;
-  /** The previous versions of the changed items; only kind and ID matter. */
+  /** The kinds and IDs of the changed items. */
   readonly keys: ReadonlyMap<string, AssignmentKey>;
 }
 
@@ -37,10 +34,9 @@ export function createNetworkStates(): NetworkStates {
   const itemsByKey = new Map<string, AssignmentItem>();
   let mark: Bookmark | undefined;
   let index = -1;
-  let hadDisconnected = false;
   let version = 0;
-  const steps: Step[] = [];
-  let stepsSize = 0;
+  const history: VersionChanges[] = [];
+  let historySize = 0;
   let deltas = new Map<number, AssignmentDelta>();
 
   const put = (
@@ -57,9 +53,9 @@ export function createNetworkStates(): NetworkStates {
     else itemsByKey.set(key, next);
   };
 
-  const lookAtChanges = (view: StoreView, changedKeys: Map<string, AssignmentKey>): void => {
+  const applyChanges = (view: StoreView, changedKeys: Map<string, AssignmentKey>): void => {
     const changed = changedSince(view.journal, mark);
-    const items = changed === undefined || hadDisconnected ? undefined : changedItems(view, changed);
+    const items = changed === undefined ? undefined : changedItems(view, changed);
     if (items !== undefined) {
       for (const [key, item] of items) put(key, item, changedKeys);
       return;
@@ -69,24 +65,24 @@ export function createNetworkStates(): NetworkStates {
     for (const [key, item] of all) put(key, item, changedKeys);
   };
 
-  const forgetSteps = (): void => {
-    while (stepsSize > MAX_CHANGES_KEPT && steps.length > 1) stepsSize -= steps.shift()?.keys.size ?? 0;
+  const trimHistory = (): void => {
+    while (historySize > MAX_CHANGES_KEPT && history.length > 1)
+      historySize -= history.shift()?.keys.size ?? 0;
   };
 
   return {
-    at(view) {
+    update(view) {
       if (view.index === index && mark?.journal === view.journal) return itemsByKey;
       const changedKeys = new Map<string, AssignmentKey>();
-      lookAtChanges(view, changedKeys);
+      applyChanges(view, changedKeys);
       mark = bookmark(view.journal);
       index = view.index;
-      hadDisconnected = hasDisconnected(view);
       if (changedKeys.size === 0) return itemsByKey;
       version += 1;
-      steps.push({ version, keys: changedKeys });
-      stepsSize += changedKeys.size;
+      history.push({ version, keys: changedKeys });
+      historySize += changedKeys.size;
       deltas = new Map();
-      forgetSteps();
+      trimHistory();
       return itemsByKey;
     },
     version: () => version,
@@ -94,10 +90,10 @@ export function createNetworkStates(): NetworkStates {
       if (from === version) return NO_DELTA;
       const known = deltas.get(from);
       if (known !== undefined) return known;
-      if ((steps[0]?.version ?? Number.POSITIVE_INFINITY) > from + 1) return undefined;
+      if ((history[0]?.version ?? Number.POSITIVE_INFINITY) > from + 1) return undefined;
       const keys = new Map<string, AssignmentKey>();
-      for (const step of steps)
-        if (step.version > from) for (const [key, item] of step.keys) keys.set(key, item);
+      for (const entry of history)
+        if (entry.version > from) for (const [key, item] of entry.keys) keys.set(key, item);
       const updates: AssignmentItem[] = [];
       const removals: AssignmentKey[] = [];
       for (const [key, { kind, id }] of keys) {

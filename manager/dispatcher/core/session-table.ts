@@ -10,7 +10,7 @@ export interface Session {
 }
 
 /** A node's last heartbeat and the time of the next one. */
-export interface Sighting {
+export interface Heartbeat {
   readonly seenAtMs: number;
   /** The period last sent to the agent. */
   readonly periodMs: number;
@@ -21,18 +21,29 @@ export interface SessionTable {
   /** By node ID: only the newest session of each node. */
   readonly sessions: Map<string, Session>;
   /** By node ID; kept when a session ends. */
-  readonly sightings: Map<string, Sighting>;
+  readonly heartbeats: Map<string, Heartbeat>;
+  /** By node ID: whether the machine accepted the leader's last connection attempt. */
+  readonly probes: Map<string, ProbeResult>;
+}
+
+export interface ProbeResult {
+  readonly isAnswering: boolean;
+  readonly triedAtMs: number;
 }
 
 export function createSessionTable(): SessionTable {
-  return { sessions: new Map(), sightings: new Map() };
+  return { sessions: new Map(), heartbeats: new Map(), probes: new Map() };
 }
 
 /** Adds the node's session and returns the one that it replaces. */
-export function openSession(table: SessionTable, session: Session, sighting: Sighting): Session | undefined {
+export function openSession(
+  table: SessionTable,
+  session: Session,
+  heartbeat: Heartbeat,
+): Session | undefined {
   const previous = table.sessions.get(session.nodeId);
   table.sessions.set(session.nodeId, session);
-  table.sightings.set(session.nodeId, sighting);
+  table.heartbeats.set(session.nodeId, heartbeat);
   return previous;
 }
 
@@ -41,22 +52,27 @@ export function closeSession(table: SessionTable, session: Pick<Session, 'id' | 
   if (table.sessions.get(session.nodeId)?.id === session.id) table.sessions.delete(session.nodeId);
 }
 
-/** Records a heartbeat. Returns false for an unknown session. */
+/** Returns false for an unknown session. */
 export function recordHeartbeat(
   table: SessionTable,
   nodeId: string,
   sessionId: string,
-  sighting: Sighting,
+  heartbeat: Heartbeat,
 ): boolean {
   if (table.sessions.get(nodeId)?.id !== sessionId) return false;
-  table.sightings.set(nodeId, sighting);
+  table.heartbeats.set(nodeId, heartbeat);
   return true;
 }
 
-/** Removes a deleted node. */
+/** Failures only count after a success, because a firewall may block all probes of a machine. */
+export function recordProbe(table: SessionTable, nodeId: string, probe: ProbeResult): void {
+  if (probe.isAnswering || table.probes.has(nodeId)) table.probes.set(nodeId, probe);
+}
+
 export function forgetNode(table: SessionTable, nodeId: string): void {
   table.sessions.delete(nodeId);
-  table.sightings.delete(nodeId);
+  table.heartbeats.delete(nodeId);
+  table.probes.delete(nodeId);
 }
 
 /** The limit of stored images per node, because each change rewrites the whole description. */
@@ -68,12 +84,12 @@ const MAX_KEYS_KEPT = 4;
 /** More than can be valid at once, even with repeated root rotations. */
 const MAX_ROOTS_KEPT = 100;
 
-/** Release 0.2.0 reported the version 0.1.0, but unlike that release it has a log format. */
+/** Release 0.2.0 reports the version 0.1.0, but also a log format, which release 0.1.0 does not have. */
 function versionOf({ engineVersion, logFormat = 0 }: NodeDescription): string {
   return engineVersion === '0.1.0' && logFormat > 0 ? '0.2.0' : engineVersion;
 }
 
-function bounded(reported: NodeDescription): NodeDescription {
+function withLimits(reported: NodeDescription): NodeDescription {
   const description = { ...reported, engineVersion: versionOf(reported) };
   const { images, encryptionKeys = [], trustedRoots = [] } = description;
   const isShort = images.length <= MAX_IMAGES_KEPT && encryptionKeys.length <= MAX_KEYS_KEPT;
@@ -86,7 +102,7 @@ function bounded(reported: NodeDescription): NodeDescription {
   };
 }
 
-/** Returns the node. Throws PERMISSION_DENIED when it was removed from the cluster. */
+/** Throws PERMISSION_DENIED when the node was removed from the cluster. */
 export function requireKnownNode(view: StoreView, nodeId: string): Node {
   const node = view.nodes.get(nodeId);
   if (node !== undefined) return node;
@@ -95,14 +111,13 @@ export function requireKnownNode(view: StoreView, nodeId: string): Node {
   });
 }
 
-/** Returns the changes for a node's new description. */
 export function describeNode(
   view: StoreView,
   nodeId: string,
   description: NodeDescription,
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
-  const kept = bounded(description);
+  const kept = withLimits(description);
   if (isSameData(node.description, kept)) return [];
   return [{ kind: 'put', object: { ...node, description: kept } }];
 }
@@ -122,7 +137,7 @@ export function registerNode(
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
   const status = { state: 'ready', message: '', address: reachableAddress(node, address) } as const;
-  const kept = bounded(description);
+  const kept = withLimits(description);
   if (isSameData(node.status, status) && isSameData(node.description, kept)) return [];
   return [{ kind: 'put', object: { ...node, description: kept, status } }];
 }

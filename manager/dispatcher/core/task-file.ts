@@ -1,5 +1,5 @@
 import { type Config, isTerminal, type Secret, type Task } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { filesOfSpec, filesOfTask } from '../../../lib/services/file-versions.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -8,8 +8,8 @@ function currentFileId(task: Task, fileId: string): string | undefined {
   for (const kind of ['secret', 'config'] as const) {
     const files = filesOfTask(task, kind);
     if (files.some(({ id }) => id === fileId)) return fileId;
-    const place = filesOfSpec(task.spec.container, kind).findIndex(({ id }) => id === fileId);
-    if (place !== -1) return files[place]?.id;
+    const index = filesOfSpec(task.spec.container, kind).findIndex(({ id }) => id === fileId);
+    if (index !== -1) return files[index]?.id;
   }
   return undefined;
 }
@@ -26,5 +26,5 @@ export function fileOfTask(view: StoreView, nodeId: string, taskId: string, file
   }
   const file = view.secrets.get(id) ?? view.configs.get(id);
   if (file !== undefined) return file;
-  throw new SkepError('FAILED_PRECONDITION', `a secret or config of the task was removed (${id})`);
+  throw failedPrecondition(`a secret or config of the task was removed (${id})`);
 }

@@ -9,7 +9,6 @@ import {
 import { isSameData } from '../../../lib/same-data.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** A task status with the node that reported it. */
 export interface ReportedStatus {
   readonly nodeId: string;
   readonly taskId: string;

@@ -1,6 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
 
-/** A key with its value and revisions in etcd. */
 export interface KeyValue {
   readonly key: string;
   readonly value: Uint8Array;
@@ -11,7 +10,7 @@ export interface KeyValue {
   readonly lease: string;
 }
 
-/** Revision 0 means that the key does not exist. */
+/** Requires that the key was created or last modified at a revision. Revision 0 means that the key does not exist. */
 export interface Condition {
   readonly what: 'created' | 'modified';
   readonly key: string;
@@ -24,7 +23,7 @@ export type Operation =
   | { readonly kind: 'delete'; readonly key: string; readonly end?: string }
   | { readonly kind: 'get'; readonly key: string };
 
-/** Runs `steps` if every condition holds, `otherwise` if not, atomically. */
+/** Runs `steps` if all conditions are true and `otherwise` if not, atomically. */
 export interface TransactionRequest {
   readonly conditions: readonly Condition[];
   readonly steps: readonly Operation[];
@@ -32,8 +31,8 @@ export interface TransactionRequest {
 }
 
 export interface TransactionAnswer {
+  /** True if all conditions were true. */
   readonly isDone: boolean;
-  /** The revision of etcd after the transaction. */
   readonly revision: number;
   /** The results of each operation: at most one key for `get`, none for the others. */
   readonly found: readonly (KeyValue | undefined)[];
@@ -60,16 +59,16 @@ export interface WatchEvent {
   readonly key: KeyValue;
 }
 
+/** Why a watch ended: etcd no longer has the requested revision, or an error. */
 export type WatchEnd = { readonly kind: 'compacted' } | { readonly kind: 'broken'; readonly error: Error };
 
 export interface Watcher {
-  /** `isWhole` is false when more events of the last revision follow. */
-  readonly onEvents: (events: readonly WatchEvent[], isWhole: boolean) => void;
+  /** `isComplete` is false when more events of the last revision follow. */
+  readonly onEvents: (events: readonly WatchEvent[], isComplete: boolean) => void;
   /** Called once, unless the watch was canceled. */
   readonly onEnd: (end: WatchEnd) => void;
 }
 
-/** Returns the error for a change whose result is unknown. */
 export function unknownOutcome(timeoutMs: number, cause: unknown): SkepError {
   return new SkepError(
     'UNAVAILABLE',
@@ -88,12 +87,12 @@ export function stopping(): SkepError {
   return new SkepError('UNAVAILABLE', 'this manager is stopping');
 }
 
-/** The contents of etcd at one revision. */
+/** The keys in etcd at one revision, without the values of entries. */
 export interface Listing {
   readonly lastIndex: number;
-  readonly isHeadSound: boolean;
-  readonly isLatestSound: boolean;
-  /** True when the holder of the leader key has written the head. */
+  readonly isHeadValid: boolean;
+  readonly isLatestValid: boolean;
+  /** True when the leader has finished taking over, which ends with a write of `head`. */
   readonly isLeaderSettled: boolean;
   readonly entries: readonly ListedKey[];
   readonly snapshot:
@@ -108,10 +107,11 @@ export interface ListedKey {
   readonly version: number;
 }
 
-/** The state in this manager's memory. */
+/** What this manager has applied to its copy in memory. */
 export interface Memory {
-  /** Recorded before the listing was read, which must therefore include it. */
+  /** The index of the last applied entry before the listing was read. etcd must have this entry. */
   readonly index: number;
+  /** Returns the revision at which an applied entry was written; undefined when unknown. */
   readonly revisionOf: (index: number) => number | undefined;
 }
 
@@ -123,25 +123,23 @@ export interface Difference {
     | 'entry-changed'
     | 'foreign-key'
     | 'snapshot-damaged';
-  /** Index of the entry, if there is one. */
   readonly index?: number;
-  /** True for an overwritten entry, which no manager creates. */
-  readonly isEdited?: boolean;
+  /** True when the key of the entry was written more than once, which no manager does. */
+  readonly isOverwritten?: boolean;
 }
 
-/** The limit of listed differences. */
 const MAX_DIFFERENCES = 100;
 
-/** Compares the revisions of the entries in etcd and in memory; entries are written only once. */
+/** Compares the entries in etcd with those in memory by their revisions, because each entry is written only once. */
 export function compare(listing: Listing, memory: Memory): readonly Difference[] {
   const differences: Difference[] = [];
-  if (!listing.isHeadSound) differences.push({ kind: 'head-damaged' });
+  if (!listing.isHeadValid) differences.push({ kind: 'head-damaged' });
   if (listing.lastIndex < memory.index) {
     differences.push({ kind: 'etcd-behind-memory', index: listing.lastIndex });
   }
-  // Without the snapshot reference, the start of the log is unknown; a new snapshot repairs that.
-  if (!listing.isLatestSound) return [...differences, { kind: 'snapshot-damaged' }];
-  if (listing.snapshot !== undefined && !isWhole(listing.snapshot)) {
+  // Without a valid `latest`, the start of the log is unknown. A new snapshot repairs that.
+  if (!listing.isLatestValid) return [...differences, { kind: 'snapshot-damaged' }];
+  if (listing.snapshot !== undefined && !isSnapshotComplete(listing.snapshot)) {
     differences.push({ kind: 'snapshot-damaged', index: listing.snapshot.index });
   }
   compareEntries(listing, memory, differences);
@@ -155,43 +153,47 @@ function compareEntries({ entries, lastIndex, snapshot }: Listing, memory: Memor
       into.push({ kind: 'foreign-key', ...(index === undefined ? {} : { index }) });
       continue;
     }
-    // Entries before the snapshot are being deleted.
+    // The leader is deleting the entries before the snapshot.
     if (index < next) continue;
     for (; next < index && into.length < MAX_DIFFERENCES; next++)
       into.push({ kind: 'entry-missing', index: next });
     next = index + 1;
-    const remembered = memory.revisionOf(index);
-    const isEdited = version !== 1;
-    const isOther = remembered !== undefined && remembered !== modRevision;
-    if (isEdited) into.push({ kind: 'entry-changed', index, isEdited });
-    else if (isOther) into.push({ kind: 'entry-changed', index });
+    const appliedRevision = memory.revisionOf(index);
+    const isOverwritten = version !== 1;
+    const isDifferent = appliedRevision !== undefined && appliedRevision !== modRevision;
+    if (isOverwritten) into.push({ kind: 'entry-changed', index, isOverwritten });
+    else if (isDifferent) into.push({ kind: 'entry-changed', index });
   }
   for (; next <= lastIndex && into.length < MAX_DIFFERENCES; next++)
     into.push({ kind: 'entry-missing', index: next });
 }
 
-function isWhole({ chunks, found }: NonNullable<Listing['snapshot']>): boolean {
+function isSnapshotComplete({ chunks, found }: NonNullable<Listing['snapshot']>): boolean {
   return (
-    found.length === chunks && found.every(({ number, version }, place) => number === place && version === 1)
+    found.length === chunks && found.every(({ number, version }, index) => number === index && version === 1)
   );
 }
 
 interface Repair {
-  /** The leader writes a snapshot of its memory, which replaces the log before it. */
+  /** The leader writes a snapshot of its state, which replaces the log before it. */
   readonly writesSnapshot: boolean;
-  /** The leader releases its key; the next one writes the head and removes entries after it. */
+  /**
+   * The leader gives up its leadership. The next one writes `head` again, and removes entries beyond the end of the
+   * log.
+   */
   readonly takesOverAgain: boolean;
-  /** The memory is loaded again, because it followed a history that etcd no longer has. */
+  /** This manager loads the state again, because it has applied entries that etcd no longer has. */
   readonly reloads: boolean;
 }
 
-/** Returns the repair: the leader repairs etcd from its memory, which only has acknowledged entries. */
+/** The leader repairs etcd from its memory, which only has acknowledged entries. */
 export function repairFor(differences: readonly Difference[], listing: Listing, isLeader: boolean): Repair {
   const kinds = new Set(differences.map(({ kind }) => kind));
-  // An edited entry was never acknowledged, and the leader's snapshot will replace it. Loading it before that would
-  // make the edit part of the memory permanently.
+  // Nobody acknowledged the new content of an overwritten entry, and a snapshot of the leader will replace the entry.
+  // Loading the state before that would apply the wrong content here.
   const isDiverged = differences.some(
-    ({ kind, isEdited }) => kind === 'etcd-behind-memory' || (kind === 'entry-changed' && isEdited !== true),
+    ({ kind, isOverwritten }) =>
+      kind === 'etcd-behind-memory' || (kind === 'entry-changed' && isOverwritten !== true),
   );
   return {
     writesSnapshot:

@@ -3,73 +3,74 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { KeyValue, Operation, TransactionRequest } from './etcd-request.ts';
 
 /*
- * The format of an entry, whose payload is an encoded transaction, integers big-endian:
+ * The format of a log entry in etcd, whose payload is an encoded transaction, integers big-endian:
  *
  *   magic "SKE1" | term u64 | index u64 | CRC32 of term, index and payload | payload
  *
- * The term identifies the leader that wrote it; the checksum detects edits. Head and latest are JSON, to be readable
- * with etcdctl.
+ * The term identifies the leader that wrote the entry. The checksum detects changes by others. The values of the keys
+ * `head` and `latest`, which are described below, are JSON, so that users can read them with etcdctl.
  */
 
 const MAGIC = Buffer.from('SKE1', 'latin1');
-const AT_TERM = MAGIC.byteLength;
-const AT_INDEX = AT_TERM + 8;
-const AT_CRC = AT_INDEX + 8;
-/** The size that an entry adds to its payload. */
-const ENTRY_HEADER_BYTES = AT_CRC + 4;
+const TERM_OFFSET = MAGIC.byteLength;
+const INDEX_OFFSET = TERM_OFFSET + 8;
+const CRC_OFFSET = INDEX_OFFSET + 8;
+/** An encoded entry is larger than its payload by this size. */
+const ENTRY_HEADER_BYTES = CRC_OFFSET + 4;
 
 export interface LogEntry {
   readonly index: number;
-  /** The creation revision of the leader's key. */
+  /** The term of the leader: the revision of etcd at which the leader created the key `leader`. */
   readonly term: number;
   readonly payload: Uint8Array;
 }
 
+/** The end of the log: index and term of the last entry. */
 export interface Head {
   readonly index: number;
   readonly term: number;
 }
 
-/** The snapshot that a manager starts from. */
+/** Describes the newest complete snapshot, from which a manager starts. */
 export interface SnapshotReference {
   /** Index of the last entry in the snapshot. */
   readonly index: number;
   readonly id: string;
   readonly chunks: number;
   readonly bytes: number;
-  /** Of the whole snapshot, in hexadecimal. */
+  /** The hash of the whole snapshot, in hexadecimal digits. */
   readonly sha256: string;
 }
 
 export function encodeEntry({ index, term, payload }: LogEntry): Uint8Array {
   const bytes = Buffer.allocUnsafe(ENTRY_HEADER_BYTES + payload.byteLength);
   MAGIC.copy(bytes);
-  bytes.writeBigUInt64BE(BigInt(term), AT_TERM);
-  bytes.writeBigUInt64BE(BigInt(index), AT_INDEX);
+  bytes.writeBigUInt64BE(BigInt(term), TERM_OFFSET);
+  bytes.writeBigUInt64BE(BigInt(index), INDEX_OFFSET);
   bytes.set(payload, ENTRY_HEADER_BYTES);
-  bytes.writeUInt32BE(checksum(bytes), AT_CRC);
+  bytes.writeUInt32BE(checksum(bytes), CRC_OFFSET);
   return bytes;
 }
 
-/** Decodes an entry. Throws DATA_LOSS unless it was written for `index`. */
+/** Throws DATA_LOSS unless the entry was written for `index`. */
 export function decodeEntry(value: Uint8Array, index: number): LogEntry {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.byteLength);
-  const isWhole = bytes.byteLength >= ENTRY_HEADER_BYTES && bytes.subarray(0, AT_TERM).equals(MAGIC);
-  if (!isWhole || bytes.readUInt32BE(AT_CRC) !== checksum(bytes)) {
+  const hasHeader = bytes.byteLength >= ENTRY_HEADER_BYTES && bytes.subarray(0, TERM_OFFSET).equals(MAGIC);
+  if (!hasHeader || bytes.readUInt32BE(CRC_OFFSET) !== checksum(bytes)) {
     throw damaged(`log entry ${index} in etcd is invalid`);
   }
-  const storedIndex = Number(bytes.readBigUInt64BE(AT_INDEX));
+  const storedIndex = Number(bytes.readBigUInt64BE(INDEX_OFFSET));
   if (storedIndex !== index)
-    throw damaged(`the key of log entry ${index} in etcd contains entry ${storedIndex}`);
+    throw damaged(`the key of log entry ${index} in etcd contains log entry ${storedIndex}`);
   return {
     index,
-    term: Number(bytes.readBigUInt64BE(AT_TERM)),
+    term: Number(bytes.readBigUInt64BE(TERM_OFFSET)),
     payload: bytes.subarray(ENTRY_HEADER_BYTES),
   };
 }
 
 function checksum(bytes: Buffer): number {
-  return crc32(bytes.subarray(ENTRY_HEADER_BYTES), crc32(bytes.subarray(AT_TERM, AT_CRC)));
+  return crc32(bytes.subarray(ENTRY_HEADER_BYTES), crc32(bytes.subarray(TERM_OFFSET, CRC_OFFSET)));
 }
 
 export function encodeHead(head: Head): Uint8Array {
@@ -90,13 +91,13 @@ export function encodeReference(reference: SnapshotReference): Uint8Array {
 /** Throws DATA_LOSS when invalid. */
 export function decodeReference(value: Uint8Array): SnapshotReference {
   const { index, id, chunks, bytes, sha256 } = parseObject(value, 'the snapshot reference');
-  const isWhole =
+  const isValid =
     isCount(index) &&
     isCount(chunks) &&
     isCount(bytes) &&
     typeof id === 'string' &&
     typeof sha256 === 'string';
-  if (!isWhole) throw damaged('the snapshot reference in etcd is invalid');
+  if (!isValid) throw damaged('the snapshot reference in etcd is invalid');
   return { index, id, chunks, bytes, sha256 };
 }
 
@@ -114,7 +115,6 @@ function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** Returns the error for damaged data in etcd. */
 export function damaged(message: string): SkepError {
   return new SkepError('DATA_LOSS', message, {
     help: 'check who else writes below the prefix of this cluster; a running manager still has the whole state',
@@ -124,13 +124,13 @@ export function damaged(message: string): SkepError {
 /*
  * The keys below the prefix of a cluster:
  *
- *   head               index and term of the last entry
- *   latest             the current snapshot
- *   leader             the current leader; removed when its lease ends
+ *   head               the end of the log: index and term of the last entry
+ *   latest             which snapshot is the newest complete one
+ *   leader             the node ID of the leader; etcd removes the key when the lease of the leader ends
  *   log/INDEX          an entry, with the same payload as in the Raft log
  *   snapshot/ID/CHUNK  a chunk of a snapshot
  *
- * A single watch covers everything except the snapshots, which are sorted after "log/".
+ * A single watch covers all keys from `head` to `log/`, so everything except the snapshots.
  */
 
 export const DEFAULT_PREFIX = '/skep/v1';
@@ -152,17 +152,16 @@ export interface KeyLayout {
   readonly log: KeyRange;
   readonly snapshots: KeyRange;
   entry(index: number): string;
-  /** Returns the index in an entry's key; undefined for other keys. */
+  /** Returns the index in the key of an entry; undefined for other keys. */
   indexOf(key: string): number | undefined;
   /** Returns the range from `first` to `last`, inclusive. */
   entries(first: number, last: number): KeyRange;
   chunk(snapshotId: string, chunk: number): string;
   chunks(snapshotId: string): KeyRange;
-  /** Returns the range of all snapshots with a smaller ID. */
   snapshotsBefore(snapshotId: string): KeyRange;
 }
 
-/** Returns the keys below `prefix`. Throws INVALID_ARGUMENT unless it is a path like `/skep/v1`. */
+/** Throws INVALID_ARGUMENT unless `prefix` is a path like `/skep/v1`. */
 export function createKeyLayout(prefix: string): KeyLayout {
   if (!/^(?:\/[A-Za-z0-9._-]+)+$/.test(prefix)) {
     throw new SkepError(
@@ -217,9 +216,9 @@ export function parseStoreAddress(address: string): readonly string[] {
   if (endpoints.length > MAX_ENDPOINTS) {
     throw invalid(`the store address has ${endpoints.length} endpoints, more than ${MAX_ENDPOINTS}`);
   }
-  for (const [place, endpoint] of endpoints.entries()) {
+  for (const [index, endpoint] of endpoints.entries()) {
     checkEndpoint(endpoint, address);
-    if (endpoints.indexOf(endpoint) !== place) {
+    if (endpoints.indexOf(endpoint) !== index) {
       throw invalid(`the store address contains ${endpoint} twice`);
     }
   }
@@ -232,9 +231,7 @@ function checkEndpoint(endpoint: string, address: string): void {
     throw new SkepError(
       'INVALID_ARGUMENT',
       'the store address contains a user name, which other users could read',
-      {
-        help: 'start skepd with --etcd-user and --etcd-password-file',
-      },
+      { help: 'start skepd with --etcd-user and --etcd-password-file' },
     );
   }
   if (endpoint.includes('/')) throw invalid(`the store address has a path in "${endpoint}"`);
@@ -263,7 +260,6 @@ export interface EntryBatch {
   /** Index of the first entry. */
   readonly first: number;
   readonly payloads: readonly Uint8Array[];
-  /** The term of the leader that writes them. */
   readonly term: number;
   /** The revision of the head as last written by the leader. */
   readonly headRevision: number;
@@ -279,14 +275,15 @@ export function batchSize(waiting: readonly Uint8Array[]): number {
   return waiting.length;
 }
 
-/** Returns the keys that show the result of a batch, in this order. */
+/** Returns the reads that show whether a batch was written. `batchOutcome` expects the results in this order. */
 function evidenceKeys(keys: KeyLayout, batch: EntryBatch): Operation[] {
   return [keys.leader, keys.head, keys.entry(batch.first), keys.latest].map((key) => ({ kind: 'get', key }));
 }
 
 /**
- * Returns the transaction that writes a batch. The leader's key excludes previous leaders, and the head's revision
- * prevents a second write. If a condition fails, the response contains the evidence keys.
+ * Returns the transaction that writes a batch. It has two conditions: this manager still holds the key `leader`, and
+ * `head` was not written since, so that a repeated request does not write the batch twice. If a condition fails, the
+ * answer contains what `batchOutcome` needs.
  */
 export function batchRequest(keys: KeyLayout, batch: EntryBatch): TransactionRequest {
   const { first, payloads, term, headRevision } = batch;
@@ -298,10 +295,10 @@ export function batchRequest(keys: KeyLayout, batch: EntryBatch): TransactionReq
     ],
     steps: [
       ...payloads.map(
-        (payload, place): Operation => ({
+        (payload, index): Operation => ({
           kind: 'put',
-          key: keys.entry(first + place),
-          value: encodeEntry({ index: first + place, term, payload }),
+          key: keys.entry(first + index),
+          value: encodeEntry({ index: first + index, term, payload }),
         }),
       ),
       { kind: 'put', key: keys.head, value: encodeHead({ index: last, term }) },
@@ -310,22 +307,24 @@ export function batchRequest(keys: KeyLayout, batch: EntryBatch): TransactionReq
   };
 }
 
+/** Returns the transaction that only asks whether a batch was written. */
 export function evidenceRequest(keys: KeyLayout, batch: EntryBatch): TransactionRequest {
   return { conditions: [], steps: evidenceKeys(keys, batch) };
 }
 
 export type BatchOutcome =
   | { readonly kind: 'written'; readonly revision: number }
-  /** Definitely not written, now or later: there is a new leader, or the head has changed. */
+  /** The batch was not written and never will be: there is a new leader, or `head` has changed. */
   | { readonly kind: 'not-written'; readonly because: 'deposed' | 'head-moved' }
-  /** The write may still be in progress. */
+  /** The batch is not written yet, but a request that is still on its way may write it. */
   | { readonly kind: 'open' }
-  /** A snapshot has replaced the entries at this position. */
+  /** Nobody can tell: a snapshot has replaced the entries at this index. */
   | { readonly kind: 'unknowable' };
 
 /**
- * Determines the result of a batch. An entry with this leader's term at that index belongs to the batch, because a
- * leader uses each index once. Otherwise the batch can only still be written while its conditions hold.
+ * Determines whether a batch was written. If the entry at its first index has the term of this leader, it belongs to
+ * the batch, because a leader uses each index once. Otherwise, the batch can still be written as long as the conditions
+ * of its transaction are true.
  */
 export function batchOutcome(found: readonly (KeyValue | undefined)[], batch: EntryBatch): BatchOutcome {
   const [leader, head, entry, latest] = found;

@@ -1,62 +1,71 @@
-import { quorumOf } from '../../../lib/cluster/node-loss.ts';
+import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import type { Change, ManagerStatus, Node } from '../../../lib/domain/objects.ts';
 import { highestRaftId } from '../../../lib/identifiers.ts';
 import { pauseAfterMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { QuorumMemberState } from '../quorum-control.ts';
 
-/** The time without contact that makes a member unreachable; longer than Raft's regular resets (1 to 2 s). */
+/** After this time without contact, a member counts as unreachable. Raft itself forgets contacts after 1 to 2 s. */
 export const UNREACHABLE_AFTER_MS = 3_000;
 
 type Reachability = 'unknown' | 'unreachable' | 'reachable';
 
-/** When each member was last reachable, or first seen, by Raft ID. */
-export type Sightings = ReadonlyMap<number, { readonly atMs: number; readonly wasHeard: boolean }>;
+interface LastContact {
+  /** When the member was last reachable or, if it never was, when it was first observed. */
+  readonly atMs: number;
+  readonly wasReachable: boolean;
+}
 
-/** A member observed over some time, so that the status shown to users does not flicker. */
+/** The last contact with each member, by Raft ID. */
+export type LastContacts = ReadonlyMap<number, LastContact>;
+
+/** A member with a status for users, which does not change with each short interruption. */
 export interface ObservedMember extends QuorumMemberState {
   readonly reachability: Reachability;
 }
 
-/** Updates the observations with the current members. */
+/** Returns the current members with their status, and the updated contacts for the next call. */
 export function observeMembers(
-  earlier: Sightings,
+  earlier: LastContacts,
   members: readonly QuorumMemberState[],
   nowMs: number,
-): { readonly sightings: Sightings; readonly members: readonly ObservedMember[] } {
-  const sightings = new Map<number, { readonly atMs: number; readonly wasHeard: boolean }>();
+): { readonly lastContacts: LastContacts; readonly members: readonly ObservedMember[] } {
+  const lastContacts = new Map<number, LastContact>();
   const observed = members.map((member): ObservedMember => {
-    const sighting = member.isReachable
-      ? { atMs: nowMs, wasHeard: true }
-      : (earlier.get(member.raftId) ?? { atMs: nowMs, wasHeard: false });
-    sightings.set(member.raftId, sighting);
-    const isSilent = nowMs - sighting.atMs >= UNREACHABLE_AFTER_MS;
+    const contact = member.isReachable
+      ? { atMs: nowMs, wasReachable: true }
+      : (earlier.get(member.raftId) ?? { atMs: nowMs, wasReachable: false });
+    lastContacts.set(member.raftId, contact);
+    const isSilent = nowMs - contact.atMs >= UNREACHABLE_AFTER_MS;
     if (isSilent) return { ...member, reachability: 'unreachable' };
-    return { ...member, reachability: sighting.wasHeard ? 'reachable' : 'unknown' };
+    return { ...member, reachability: contact.wasReachable ? 'reachable' : 'unknown' };
   });
-  return { sightings, members: observed };
+  return { lastContacts, members: observed };
 }
 
-/** Reports whether the remaining voters keep a quorum that `answers`. True for a learner, false for the last voter. */
+/**
+ * Reports whether the voters without this member still have a quorum of members for which `isAvailable` returns true.
+ * Always true for a learner, and false for the last voter.
+ */
 export function keepsQuorumWithout(
   members: readonly ObservedMember[],
   raftId: number,
-  answers: (member: ObservedMember) => boolean,
+  isAvailable: (member: ObservedMember) => boolean,
 ): boolean {
   const voters = members.filter(({ isVoter }) => isVoter);
   if (!voters.some((voter) => voter.raftId === raftId)) return true;
   const remaining = voters.filter((voter) => voter.raftId !== raftId);
-  return remaining.filter(answers).length >= quorumOf(remaining.length);
+  return remaining.filter(isAvailable).length >= quorumOf(remaining.length);
 }
 
-/** Requires current contact, which matters before a voter is removed. */
-export function answersNow({ isReachable }: ObservedMember): boolean {
+/** Reports whether the member is reachable at this moment, unlike its status for users. */
+export function isReachableNow({ isReachable }: ObservedMember): boolean {
   return isReachable;
 }
 
 /** Returns why a member must be removed; undefined if it belongs to the quorum or the store may be outdated. */
 function reasonToRemove(view: StoreView, member: ObservedMember): string | undefined {
-  // The store assigns an ID before the member is added, so a higher ID is newer than this view.
+  // IDs are stored before the member is added. A higher ID than all stored ones means that this view is outdated.
   if (member.raftId > highestRaftId(view)) return undefined;
   const owner = [...view.nodes.values()].find((node) => isMemberOf(member, node));
   if (owner !== undefined) return owner.spec.role === 'manager' ? undefined : 'its node is now a worker';
@@ -65,7 +74,6 @@ function reasonToRemove(view: StoreView, member: ObservedMember): string | undef
     : 'its node was removed from the cluster';
 }
 
-/** Reports whether the member's Raft ID belongs to this node. */
 function isMemberOf(member: ObservedMember, node: Node): boolean {
   return member.raftId === node.manager?.raftId;
 }
@@ -81,9 +89,13 @@ interface Attempts {
 /** Tracks failures, for retries with increasing delays and a single log message. */
 export interface RetryPlan {
   mayTry(key: string, nowMs: number): boolean;
-  /** Returns the number of consecutive failures, and whether the reason is new. */
-  failed(key: string, reason: string, nowMs: number): { readonly count: number; readonly isNews: boolean };
-  /** Also delays a repetition after success, to prevent a busy loop if it had no effect. */
+  /** Returns the number of consecutive failures, and whether the last one had another reason. */
+  failed(
+    key: string,
+    reason: string,
+    nowMs: number,
+  ): { readonly count: number; readonly isNewReason: boolean };
+  /** Delays the same step too: if it had no effect, it would otherwise be repeated without a pause. */
   succeeded(key: string, nowMs: number): void;
   keepOnly(keys: readonly string[]): void;
 }
@@ -96,7 +108,7 @@ export function createRetryPlan(): RetryPlan {
       const earlier = attempts.get(key);
       const count = (earlier?.count ?? 0) + 1;
       attempts.set(key, { count, nextAtMs: nowMs + pauseAfterMs(PAUSES, count), reason });
-      return { count, isNews: earlier?.reason !== reason };
+      return { count, isNewReason: earlier?.reason !== reason };
     },
     succeeded(key, nowMs) {
       attempts.set(key, { count: 0, nextAtMs: nowMs + PAUSES.firstMs, reason: '' });
@@ -114,12 +126,12 @@ export type QuorumAction =
   | { readonly kind: 'remove'; readonly raftId: number; readonly nodeId: string; readonly reason: string }
   | { readonly kind: 'transfer'; readonly raftId: number; readonly reason: string };
 
-/** The next steps, and those that are currently impossible. */
 export interface QuorumDecision {
+  /** The new status of managers in the store. */
   readonly changes: readonly Change[];
-  /** Most urgent first. Only run the first one, then decide again. */
+  /** The next steps, most urgent first. Only run the first one, then decide again. */
   readonly actions: readonly QuorumAction[];
-  /** Delayed removals, each as a sentence. */
+  /** Removals that are not possible yet, each as a sentence for the log. */
   readonly blocked: readonly string[];
 }
 
@@ -128,27 +140,29 @@ interface QuorumSelf {
   readonly raftId: number;
 }
 
-/** Compares the managers in the store with the quorum members. Every step keeps a reachable quorum. */
+/** Compares the managers in the store with the members of the quorum. After each step, a quorum is still reachable. */
 export function decideQuorum(
   view: StoreView,
   members: readonly ObservedMember[],
   self: QuorumSelf,
 ): QuorumDecision {
-  const changes = [...view.nodes.values()].flatMap((node) => {
-    const manager = nextStatus(node, members, self);
-    return changeTo(node, manager);
-  });
+  const changes = [...view.nodes.values()].flatMap((node) =>
+    changeStatus(node, nextStatus(node, members, self)),
+  );
   return { changes, ...decideActions(view, members, self) };
 }
 
-/** The same with etcd: every node with the role is a manager, reachable while its agent has a session. */
+/**
+ * Returns the new status of managers with etcd, where there are no members. Each node with the role manager is one. It
+ * counts as reachable while its agent is connected.
+ */
 export function decideWithoutQuorum(view: StoreView, leaderNodeId: string): readonly Change[] {
   return [...view.nodes.values()].flatMap((node) => {
     if (node.manager === undefined) return [];
-    if (node.spec.role !== 'manager') return changeTo(node, undefined);
+    if (node.spec.role !== 'manager') return changeStatus(node, undefined);
     const leader = node.id === leaderNodeId;
     const reachability = leader ? 'reachable' : reachabilityOfSession(node);
-    return changeTo(node, { ...node.manager, leader, reachability });
+    return changeStatus(node, { ...node.manager, leader, reachability });
   });
 }
 
@@ -157,7 +171,8 @@ function reachabilityOfSession({ status }: Node): Reachability {
   return status.state === 'unknown' ? 'unknown' : 'unreachable';
 }
 
-function changeTo(node: Node, manager: ManagerStatus | undefined): readonly Change[] {
+/** Returns the change that gives a node this status as a manager, or none if it has that status. */
+function changeStatus(node: Node, manager: ManagerStatus | undefined): readonly Change[] {
   const current = node.manager;
   if (
     current?.leader === manager?.leader &&
@@ -179,9 +194,9 @@ function nextStatus(
   const isWorker = node.spec.role !== 'manager';
   const member = members.find((candidate) => isMemberOf(candidate, node));
   if (isWorker && member === undefined && !members.some(({ nodeId }) => nodeId === node.id)) return undefined;
-  // Until a new leader has contacted the members, use the status from the previous one.
-  const isUnheard = member?.reachability === 'unknown';
-  const reachability = isUnheard ? node.manager.reachability : (member?.reachability ?? 'unknown');
+  // Until a new leader has heard from a member, the status from the previous leader stays.
+  const isUnknown = member?.reachability === 'unknown';
+  const reachability = isUnknown ? node.manager.reachability : (member?.reachability ?? 'unknown');
   return { ...node.manager, leader: node.id === self.nodeId, reachability };
 }
 
@@ -190,9 +205,9 @@ function decideActions(
   members: readonly ObservedMember[],
   self: QuorumSelf,
 ): Pick<QuorumDecision, 'actions' | 'blocked'> {
-  const wanted = members.filter((member) => reasonToRemove(view, member) === undefined);
-  const announcements = wanted.flatMap((member) => decideAnnouncement(view, member));
-  const promotions = wanted
+  const remaining = members.filter((member) => reasonToRemove(view, member) === undefined);
+  const announcements = remaining.flatMap((member) => decideAnnouncement(view, member));
+  const promotions = remaining
     .filter((member) => !member.isVoter && member.isCaughtUp && member.isReachable)
     .map(({ raftId, nodeId }): QuorumAction => ({ kind: 'promote', raftId, nodeId }));
   const removals: QuorumAction[] = [];
@@ -203,14 +218,14 @@ function decideActions(
     const reason = reasonToRemove(view, member);
     if (reason === undefined) continue;
     const { raftId, nodeId } = member;
-    if (!keepsQuorumWithout(members, raftId, answersNow)) {
-      // A voter may only appear unreachable for a moment, so wait for the next check.
+    if (!keepsQuorumWithout(members, raftId, isReachableNow)) {
+      // Some voters may be unreachable only for a moment, so log nothing before the next check.
       if (keepsQuorumWithout(members, raftId, ({ reachability }) => reachability === 'reachable')) continue;
       blocked.push(
         `Member ${raftId} of node ${nodeId} cannot be removed yet, although ${reason}: too few voters would be reachable.`,
       );
     } else if (raftId === self.raftId) {
-      transfers.push(...decideTransfer(wanted, reason));
+      transfers.push(...decideTransfer(remaining, reason));
     } else {
       // An unreachable member makes a quorum harder to reach, so remove it before adding another.
       const list = member.reachability === 'reachable' ? removals : urgentRemovals;
@@ -223,7 +238,7 @@ function decideActions(
   };
 }
 
-/** The address in the store counts: it comes from the manager itself, or from an interrupted announcement. */
+/** Changes the address of a member to the one in the store, which the manager itself has reported. */
 function decideAnnouncement(view: StoreView, member: ObservedMember): readonly QuorumAction[] {
   const owner = [...view.nodes.values()].find((node) => isMemberOf(member, node));
   const { raftId } = member;
@@ -233,9 +248,9 @@ function decideAnnouncement(view: StoreView, member: ObservedMember): readonly Q
     : [{ kind: 'announce', raftId, raftAddress }];
 }
 
-/** The leader does not remove itself; the next one does. */
-function decideTransfer(wanted: readonly ObservedMember[], reason: string): readonly QuorumAction[] {
-  const successors = wanted.filter(({ isVoter, isReachable }) => isVoter && isReachable);
+/** The leader cannot remove itself from the quorum. It transfers leadership, and the next leader removes it. */
+function decideTransfer(remaining: readonly ObservedMember[], reason: string): readonly QuorumAction[] {
+  const successors = remaining.filter(({ isVoter, isReachable }) => isVoter && isReachable);
   const successor = successors.find(({ isCaughtUp }) => isCaughtUp) ?? successors[0];
   return successor === undefined ? [] : [{ kind: 'transfer', raftId: successor.raftId, reason }];
 }

@@ -8,9 +8,8 @@ import {
   maybeAppend,
   restoreLog,
 } from './log/raft-log.ts';
-import { switchToConfig } from './membership.ts';
+import { becomeFollower, switchToConfig } from './membership.ts';
 import { type Message, namesMember, type Snapshot } from './message.ts';
-import { becomeFollower } from './role-change.ts';
 import { type RaftState, send, trace } from './state.ts';
 import { createTracker } from './tracker.ts';
 
@@ -28,7 +27,7 @@ export function acceptAppend(state: RaftState, message: Message): void {
     send(state, { type: 'MsgAppResp', to, index });
     return;
   }
-  // Our entries with a later term than the leader's at that index cannot match: skip them all at once.
+  // Entries here with a later term than the leader's entry cannot match. Skip all of them at once.
   const hint = findConflictByTerm(log, Math.min(message.index, lastIndex(log)), message.logTerm);
   send(state, {
     type: 'MsgAppResp',

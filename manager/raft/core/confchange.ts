@@ -64,7 +64,7 @@ const MAX_CHANGES = 1_024;
 /** The context holds a member's name and address; larger data belongs in an ordinary entry. */
 const MAX_CONTEXT_BYTES = 64 * 1_024;
 
-/** Encodes a change as entry data. Throws INVALID_ARGUMENT when it is too large. */
+/** Throws INVALID_ARGUMENT when the change is too large. */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   const { changes, context } = change;
   if (changes.length > MAX_CHANGES || context.byteLength > MAX_CONTEXT_BYTES) {
@@ -79,16 +79,16 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   const view = new DataView(bytes.buffer);
   view.setUint8(0, TRANSITIONS.indexOf(change.transition));
   view.setUint16(1, changes.length, true);
-  for (const [place, { kind, memberId }] of changes.entries()) {
-    const at = HEADER_BYTES + place * CHANGE_BYTES;
-    view.setUint8(at, KINDS.indexOf(kind));
-    view.setFloat64(at + 1, memberId, true);
+  for (const [index, { kind, memberId }] of changes.entries()) {
+    const offset = HEADER_BYTES + index * CHANGE_BYTES;
+    view.setUint8(offset, KINDS.indexOf(kind));
+    view.setFloat64(offset + 1, memberId, true);
   }
   bytes.set(context, HEADER_BYTES + changes.length * CHANGE_BYTES);
   return bytes;
 }
 
-/** Decodes the change in an entry's data. Throws DATA_LOSS for bytes that `encodeConfChange` never produces. */
+/** Throws DATA_LOSS for bytes that `encodeConfChange` never produces. */
 export function decodeConfChange(data: Uint8Array): ConfChange {
   if (data.byteLength === 0) return { transition: 'auto', changes: [], context: NO_DATA };
   const view = new DataView(data.buffer, data.byteOffset, data.byteLength);
@@ -97,10 +97,10 @@ export function decodeConfChange(data: Uint8Array): ConfChange {
   const transition = TRANSITIONS[view.getUint8(0)];
   if (transition === undefined || count > MAX_CHANGES || contextAt > data.byteLength) throw unreadable();
   const changes: MemberChange[] = [];
-  for (let place = 0; place < count; place++) {
-    const at = HEADER_BYTES + place * CHANGE_BYTES;
-    const kind = KINDS[view.getUint8(at)];
-    const memberId = view.getFloat64(at + 1, true);
+  for (let position = 0; position < count; position++) {
+    const offset = HEADER_BYTES + position * CHANGE_BYTES;
+    const kind = KINDS[view.getUint8(offset)];
+    const memberId = view.getFloat64(offset + 1, true);
     if (kind === undefined || !Number.isSafeInteger(memberId) || memberId < 0) throw unreadable();
     changes.push({ kind, memberId });
   }
@@ -141,6 +141,21 @@ interface Draft {
   readonly learners: Set<MemberId>;
   readonly learnersNext: Set<MemberId>;
   readonly progress: Map<MemberId, Progress>;
+}
+
+/** Throws FAILED_PRECONDITION when the change is invalid for the configuration. */
+export function applyChange(base: ChangeBase, change: ConfChange): ChangedConfig {
+  const step = stepOfChange(change);
+  switch (step.kind) {
+    case 'leave-joint':
+      return leaveJoint(base);
+    case 'enter-joint':
+      return enterJoint(base, step.autoLeave, change.changes);
+    case 'simple':
+      return applySimpleChange(base, change.changes);
+    default:
+      return unreachable(step);
+  }
 }
 
 /** Applies changes that replace at most one voter. Throws FAILED_PRECONDITION otherwise, or when joint. */
@@ -217,8 +232,8 @@ function openDraft(base: ChangeBase): Draft {
 function closeDraft(draft: Draft, autoLeave: boolean): ChangedConfig {
   const progress = new Map<MemberId, Progress>();
   for (const id of sortedIds(draft.progress.keys())) {
-    const one = draft.progress.get(id);
-    if (one !== undefined) progress.set(id, one);
+    const memberProgress = draft.progress.get(id);
+    if (memberProgress !== undefined) progress.set(id, memberProgress);
   }
   const { incoming, outgoing, learners, learnersNext } = draft;
   const config = { voters: { incoming, outgoing }, learners, learnersNext, autoLeave };

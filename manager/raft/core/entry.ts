@@ -39,8 +39,8 @@ export function totalEntryBytes(entries: readonly Entry[]): number {
   return bytes;
 }
 
-/** Returns the size of the data. It is 0 for the core's own entries, which limits must never block. */
-export function payloadBytes(entries: readonly Entry[]): number {
+/** Returns 0 for the core's own entries, so that no limit blocks them. */
+export function payloadBytes(entries: readonly Pick<Entry, 'data'>[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.byteLength;
   return bytes;
@@ -55,12 +55,12 @@ export function limitEntries(
 ): readonly Entry[] {
   if (maxBytes === Number.POSITIVE_INFINITY) return entries.slice(start, end);
   let bytes = 0;
-  let place = start;
-  for (; place < end; place++) {
-    const entry = entries[place];
+  let position = start;
+  for (; position < end; position++) {
+    const entry = entries[position];
     if (entry === undefined) break;
     bytes += entryBytes(entry);
-    if (place > start && bytes > maxBytes) break;
+    if (position > start && bytes > maxBytes) break;
   }
-  return entries.slice(start, place);
+  return entries.slice(start, position);
 }

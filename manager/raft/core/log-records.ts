@@ -25,14 +25,14 @@ export interface LogEntry {
   readonly type?: Exclude<EntryType, 'EntryNormal'>;
 }
 
-/** The result of the records read so far. */
+/** The log according to the records that were read so far. */
 export interface LogContent {
   /** The index before the first entry of `entries`, and its term if known. */
   baseIndex: number;
   baseTerm: number;
   entries: LogEntry[];
   hardState: HardState | undefined;
-  /** The index of the snapshot in the last restart record; 0 without one. */
+  /** The index of the snapshot in the last restart record; 0 if there is none. */
   restartIndex: number;
 }
 
@@ -43,7 +43,6 @@ export interface SegmentBytes {
   readonly isLast: boolean;
 }
 
-/** The help text of every error about a damaged data folder. */
 export const HELP_DAMAGED =
   'restore the data folder of this manager from a backup, or remove the manager and join it again';
 
@@ -56,7 +55,6 @@ export function lastIndexOf(content: LogContent): number {
   return content.baseIndex + content.entries.length;
 }
 
-/** Returns the term of the entry at `index`; undefined when unknown. */
 export function termAt(content: LogContent, index: number): number | undefined {
   if (index === content.baseIndex) return content.baseTerm === 0 ? undefined : content.baseTerm;
   return content.entries[index - content.baseIndex - 1]?.term;
@@ -114,12 +112,12 @@ function addRecord(segment: SegmentBytes, offset: number, record: LogRecord, con
   if ((marks & MARK_GROUP) !== 0) {
     const payloads = splitPayloads(payload);
     if (payloads === undefined) throw damagedLog(segment.file, offset, `group ${index} is malformed`);
-    for (const [place, one] of payloads.entries()) {
-      content.entries.push({ index: index + place, term, payload: one });
+    for (const [position, entryPayload] of payloads.entries()) {
+      content.entries.push({ index: index + position, term, payload: entryPayload });
     }
     return;
   }
-  cutFrom(content, index);
+  truncateFrom(content, index);
   const type = typeOfMarks(marks);
   content.entries.push({ index, term, payload, ...(type === undefined ? {} : { type }) });
 }
@@ -128,17 +126,18 @@ function addRecord(segment: SegmentBytes, offset: number, record: LogRecord, con
 function checkOrder(segment: SegmentBytes, offset: number, record: LogRecord, content: LogContent): void {
   const { index, term, marks = 0 } = record;
   const last = lastIndexOf(content);
-  const isInPlace = (marks & MARK_REPLACES) === 0 ? index === last + 1 : index <= last;
-  if (isInPlace && term >= (termAt(content, index - 1) ?? 0)) return;
+  const hasExpectedIndex = (marks & MARK_REPLACES) === 0 ? index === last + 1 : index <= last;
+  if (hasExpectedIndex && term >= (termAt(content, index - 1) ?? 0)) return;
   throw damagedLog(segment.file, offset, `entry ${index} of term ${term} is out of order`);
 }
 
-function cutFrom(content: LogContent, index: number): void {
+function truncateFrom(content: LogContent, index: number): void {
   if (index > content.baseIndex) {
     content.entries.length = index - content.baseIndex - 1;
     return;
   }
-  // Entries were replaced before older segments were removed: a snapshot covers the missing ones by now.
+  // The first replaced entries were in older segments, which have since been removed. A snapshot covers all entries
+  // before this one.
   content.baseIndex = index - 1;
   content.baseTerm = 0;
   content.entries = [];
@@ -161,31 +160,31 @@ export function encodeBatch(
 ): Uint8Array {
   const records: Uint8Array[] = [];
   if (hardState !== undefined) {
-    // A torn write may leave only the hard state, which must not mark the entries after it as committed.
+    // If the write is interrupted, only the hard state may be on disk. It must not name a commit index beyond the log.
     const commit = Math.min(hardState.commit, (entries[0]?.index ?? Number.POSITIVE_INFINITY) - 1);
     records.push(hardStateRecord(sealer, { ...hardState, commit }));
   }
   let last = lastIndex;
-  for (let place = 0; place < entries.length; ) {
-    const count = countGroup(entries, place, last);
+  for (let position = 0; position < entries.length; ) {
+    const count = countGroup(entries, position, last);
     const startsBatch = records.length === 0;
-    records.push(encodeEntries(sealer, last, entries.slice(place, place + count), startsBatch));
-    place += count;
-    last = entries[place - 1]?.index ?? last;
+    records.push(encodeEntries(sealer, last, entries.slice(position, position + count), startsBatch));
+    position += count;
+    last = entries[position - 1]?.index ?? last;
   }
   return Buffer.concat(records);
 }
 
 /**
- * Returns how many entries from `place` on fit in one record: consecutive ordinary entries of one term. Sealing costs
- * some microseconds per record, hardly more for a hundred entries than for one.
+ * Returns how many entries from `position` on are written as one record: consecutive ordinary entries of one term. To
+ * encrypt a record takes some microseconds, and hardly more for a hundred entries than for one.
  */
-function countGroup(entries: readonly LogEntry[], place: number, lastIndex: number): number {
-  const term = entries[place]?.term;
+function countGroup(entries: readonly LogEntry[], position: number, lastIndex: number): number {
+  const term = entries[position]?.term;
   let bytes = 0;
   let count = 0;
   for (;;) {
-    const entry = entries[place + count];
+    const entry = entries[position + count];
     if (entry === undefined || entry.term !== term || entry.type !== undefined) break;
     if (entry.index !== lastIndex + 1 + count) break;
     bytes += entry.payload.byteLength;
@@ -208,9 +207,9 @@ function encodeEntries(
   assert(index <= lastIndex + 1, `entry ${index} does not continue the log at ${lastIndex + 1}`);
   const isGroup = entries.length > 1;
   const marks = (index <= lastIndex ? MARK_REPLACES : 0) | marksOfType(type) | (isGroup ? MARK_GROUP : 0);
-  const payload = isGroup ? joinPayloads(entries.map((one) => one.payload)) : first.payload;
+  const payload = isGroup ? joinPayloads(entries.map((entry) => entry.payload)) : first.payload;
   const sealed = sealer.seal(payload, recordContext(index, term, marks));
-  return encodeRecord({ index, term, payload: sealed, startsBatch, ...markField(marks) });
+  return encodeRecord({ index, term, payload: sealed, startsBatch, marks });
 }
 
 /** Encodes the first record of a segment that restarts the log after a snapshot. */
@@ -224,10 +223,6 @@ function hardStateRecord(sealer: Sealer, { term, vote, commit }: HardState): Uin
   bytes.writeBigUInt64LE(BigInt(vote));
   const payload = sealer.seal(bytes, recordContext(commit, term, MARK_HARD_STATE));
   return encodeRecord({ index: commit, term, payload, startsBatch: true, marks: MARK_HARD_STATE });
-}
-
-function markField(marks: number): { readonly marks?: number } {
-  return marks === 0 ? {} : { marks };
 }
 
 function marksOfType(type: LogEntry['type']): number {
@@ -256,11 +251,11 @@ export function joinPayloads(payloads: readonly Uint8Array[]): Uint8Array {
   let byteLength = 0;
   for (const payload of payloads) byteLength += LENGTH_BYTES + payload.byteLength;
   const joined = Buffer.allocUnsafe(byteLength);
-  let at = 0;
+  let offset = 0;
   for (const payload of payloads) {
-    joined.writeUInt32LE(payload.byteLength, at);
-    joined.set(payload, at + LENGTH_BYTES);
-    at += LENGTH_BYTES + payload.byteLength;
+    joined.writeUInt32LE(payload.byteLength, offset);
+    joined.set(payload, offset + LENGTH_BYTES);
+    offset += LENGTH_BYTES + payload.byteLength;
   }
   return joined;
 }
@@ -269,13 +264,13 @@ export function joinPayloads(payloads: readonly Uint8Array[]): Uint8Array {
 export function splitPayloads(joined: Uint8Array): readonly Uint8Array[] | undefined {
   const bytes = Buffer.from(joined.buffer, joined.byteOffset, joined.byteLength);
   const payloads: Uint8Array[] = [];
-  let at = 0;
-  while (at < bytes.byteLength) {
-    if (at + LENGTH_BYTES > bytes.byteLength) return undefined;
-    const start = at + LENGTH_BYTES;
-    at = start + bytes.readUInt32LE(at);
-    if (at > bytes.byteLength) return undefined;
-    payloads.push(bytes.subarray(start, at));
+  let offset = 0;
+  while (offset < bytes.byteLength) {
+    if (offset + LENGTH_BYTES > bytes.byteLength) return undefined;
+    const start = offset + LENGTH_BYTES;
+    offset = start + bytes.readUInt32LE(offset);
+    if (offset > bytes.byteLength) return undefined;
+    payloads.push(bytes.subarray(start, offset));
   }
   return payloads;
 }

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { assert } from '../../../lib/errors.ts';
+import { isIntactHeader } from '../intact-header.ts';
 import { KEY_CHECK_BYTES, SALT_BYTES } from '../seal.ts';
-import { isSoundHeader } from '../sound-header.ts';
 
 /*
  * A segment is a header followed by records, all integers little-endian:
@@ -39,19 +39,19 @@ const KNOWN_FLAGS =
   MARK_RESTART |
   MARK_GROUP;
 
-const AT_SALT = SEGMENT_MAGIC.byteLength;
-const AT_KEY_CHECK = AT_SALT + SALT_BYTES;
-const AT_FIRST_INDEX = AT_KEY_CHECK + KEY_CHECK_BYTES;
-const AT_SEGMENT_CRC = AT_FIRST_INDEX + 8;
-export const SEGMENT_HEADER_BYTES = AT_SEGMENT_CRC + 4;
+const SALT_OFFSET = SEGMENT_MAGIC.byteLength;
+const KEY_CHECK_OFFSET = SALT_OFFSET + SALT_BYTES;
+const FIRST_INDEX_OFFSET = KEY_CHECK_OFFSET + KEY_CHECK_BYTES;
+const SEGMENT_CRC_OFFSET = FIRST_INDEX_OFFSET + 8;
+export const SEGMENT_HEADER_BYTES = SEGMENT_CRC_OFFSET + 4;
 
-const AT_FLAGS = RECORD_MAGIC.byteLength;
-const AT_LENGTH = AT_FLAGS + 1;
-const AT_INDEX = AT_LENGTH + 4;
-const AT_TERM = AT_INDEX + 8;
-const AT_PAYLOAD_CRC = AT_TERM + 8;
-const AT_HEADER_CRC = AT_PAYLOAD_CRC + 4;
-export const RECORD_HEADER_BYTES = AT_HEADER_CRC + 4;
+const FLAGS_OFFSET = RECORD_MAGIC.byteLength;
+const LENGTH_OFFSET = FLAGS_OFFSET + 1;
+const INDEX_OFFSET = LENGTH_OFFSET + 4;
+const TERM_OFFSET = INDEX_OFFSET + 8;
+const PAYLOAD_CRC_OFFSET = TERM_OFFSET + 8;
+const HEADER_CRC_OFFSET = PAYLOAD_CRC_OFFSET + 4;
+export const RECORD_HEADER_BYTES = HEADER_CRC_OFFSET + 4;
 
 /** The unit of a disk write. After a power failure, whole sectors of the last write may be missing, as zeros. */
 const SECTOR_BYTES = 512;
@@ -80,65 +80,65 @@ export interface LogRecord {
 export type RecordAt =
   | { readonly kind: 'record'; readonly record: LogRecord; readonly nextOffset: number }
   | { readonly kind: 'end' }
-  /** The last write was interrupted; nothing from here on was ever acknowledged. */
+  /** The last write was interrupted. Nobody relies on the data from here on, because it was never acknowledged. */
   | { readonly kind: 'torn' }
   | { readonly kind: 'corrupt'; readonly reason: string };
 
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES);
   SEGMENT_MAGIC.copy(bytes, 0);
-  bytes.set(header.salt, AT_SALT);
-  bytes.set(header.keyCheck, AT_KEY_CHECK);
-  bytes.writeBigUInt64LE(BigInt(header.firstIndex), AT_FIRST_INDEX);
-  bytes.writeUInt32LE(crc32(bytes.subarray(0, AT_SEGMENT_CRC)), AT_SEGMENT_CRC);
+  bytes.set(header.salt, SALT_OFFSET);
+  bytes.set(header.keyCheck, KEY_CHECK_OFFSET);
+  bytes.writeBigUInt64LE(BigInt(header.firstIndex), FIRST_INDEX_OFFSET);
+  bytes.writeUInt32LE(crc32(bytes.subarray(0, SEGMENT_CRC_OFFSET)), SEGMENT_CRC_OFFSET);
   return bytes;
 }
 
-/** Decodes a segment's header; undefined when damaged. It is never torn: segments are created atomically. */
+/** Segments are created atomically, so a header is never incomplete. */
 export function decodeSegmentHeader(segment: Buffer): SegmentHeader | undefined {
-  if (!isSoundHeader(segment, SEGMENT_MAGIC, AT_SEGMENT_CRC)) return undefined;
+  if (!isIntactHeader(segment, SEGMENT_MAGIC, SEGMENT_CRC_OFFSET)) return undefined;
   return {
-    salt: segment.subarray(AT_SALT, AT_KEY_CHECK),
-    keyCheck: segment.subarray(AT_KEY_CHECK, AT_FIRST_INDEX),
-    firstIndex: Number(segment.readBigUInt64LE(AT_FIRST_INDEX)),
+    salt: segment.subarray(SALT_OFFSET, KEY_CHECK_OFFSET),
+    keyCheck: segment.subarray(KEY_CHECK_OFFSET, FIRST_INDEX_OFFSET),
+    firstIndex: Number(segment.readBigUInt64LE(FIRST_INDEX_OFFSET)),
   };
 }
 
-/** Encodes a record. Terms and entry indexes start at 1. */
+/** Terms and entry indexes start at 1. */
 export function encodeRecord(record: LogRecord): Uint8Array {
   const marks = record.marks ?? 0;
   const firstIndex = (marks & (MARK_HARD_STATE | MARK_RESTART)) === 0 ? 1 : 0;
   assert(record.index >= firstIndex && record.term >= 1, 'log indexes and terms start at 1');
   const bytes = Buffer.allocUnsafe(RECORD_HEADER_BYTES + record.payload.byteLength);
   RECORD_MAGIC.copy(bytes, 0);
-  bytes.writeUInt8(marks | (record.startsBatch ? FLAG_BATCH_START : 0), AT_FLAGS);
-  bytes.writeUInt32LE(record.payload.byteLength, AT_LENGTH);
-  bytes.writeBigUInt64LE(BigInt(record.index), AT_INDEX);
-  bytes.writeBigUInt64LE(BigInt(record.term), AT_TERM);
-  bytes.writeUInt32LE(crc32(record.payload), AT_PAYLOAD_CRC);
-  bytes.writeUInt32LE(crc32(bytes.subarray(0, AT_HEADER_CRC)), AT_HEADER_CRC);
+  bytes.writeUInt8(marks | (record.startsBatch ? FLAG_BATCH_START : 0), FLAGS_OFFSET);
+  bytes.writeUInt32LE(record.payload.byteLength, LENGTH_OFFSET);
+  bytes.writeBigUInt64LE(BigInt(record.index), INDEX_OFFSET);
+  bytes.writeBigUInt64LE(BigInt(record.term), TERM_OFFSET);
+  bytes.writeUInt32LE(crc32(record.payload), PAYLOAD_CRC_OFFSET);
+  bytes.writeUInt32LE(crc32(bytes.subarray(0, HEADER_CRC_OFFSET)), HEADER_CRC_OFFSET);
   bytes.set(record.payload, RECORD_HEADER_BYTES);
   return bytes;
 }
 
-/** Decodes the record at `offset` of a segment. The payload is a view of `segment`, not a copy. */
+/** The payload is a view of `segment`, not a copy. */
 export function decodeRecordAt(segment: Buffer, offset: number): RecordAt {
   if (offset === segment.byteLength) return { kind: 'end' };
   // A file ends inside a record header only after an interrupted write.
   if (offset + RECORD_HEADER_BYTES > segment.byteLength) return { kind: 'torn' };
   if (!hasValidHeader(segment, offset)) return tornOrCorrupt(segment, offset, 'its header is damaged');
   const payloadStart = offset + RECORD_HEADER_BYTES;
-  const nextOffset = payloadStart + segment.readUInt32LE(offset + AT_LENGTH);
+  const nextOffset = payloadStart + segment.readUInt32LE(offset + LENGTH_OFFSET);
   if (nextOffset > segment.byteLength) return { kind: 'torn' };
   const payload = segment.subarray(payloadStart, nextOffset);
-  if (crc32(payload) !== segment.readUInt32LE(offset + AT_PAYLOAD_CRC)) {
+  if (crc32(payload) !== segment.readUInt32LE(offset + PAYLOAD_CRC_OFFSET)) {
     return tornOrCorrupt(segment, offset, 'its payload is damaged');
   }
-  const flags = segment.readUInt8(offset + AT_FLAGS);
+  const flags = segment.readUInt8(offset + FLAGS_OFFSET);
   const marks = flags & ~FLAG_BATCH_START;
   const record: LogRecord = {
-    index: Number(segment.readBigUInt64LE(offset + AT_INDEX)),
-    term: Number(segment.readBigUInt64LE(offset + AT_TERM)),
+    index: Number(segment.readBigUInt64LE(offset + INDEX_OFFSET)),
+    term: Number(segment.readBigUInt64LE(offset + TERM_OFFSET)),
     payload,
     startsBatch: (flags & FLAG_BATCH_START) !== 0,
     ...(marks === 0 ? {} : { marks }),
@@ -150,7 +150,8 @@ function hasValidHeader(segment: Buffer, offset: number): boolean {
   if (offset + RECORD_HEADER_BYTES > segment.byteLength) return false;
   const header = segment.subarray(offset, offset + RECORD_HEADER_BYTES);
   return (
-    isSoundHeader(header, RECORD_MAGIC, AT_HEADER_CRC) && (header.readUInt8(AT_FLAGS) & ~KNOWN_FLAGS) === 0
+    isIntactHeader(header, RECORD_MAGIC, HEADER_CRC_OFFSET) &&
+    (header.readUInt8(FLAGS_OFFSET) & ~KNOWN_FLAGS) === 0
   );
 }
 
@@ -166,7 +167,7 @@ function hasMissingSector(segment: Buffer, offset: number): boolean {
   let start = offset;
   while (start < segment.byteLength) {
     const end = Math.min(segment.byteLength, (Math.floor(start / SECTOR_BYTES) + 1) * SECTOR_BYTES);
-    // A record begins with a nonzero byte, so there even the smallest part of a sector is enough to tell.
+    // A record begins with a nonzero byte, so at its start a single zero is enough.
     const endMinimum = end === segment.byteLength ? ZERO_RUN_BYTES_AT_END : ZERO_RUN_BYTES;
     const minimum = start === offset ? 1 : endMinimum;
     if (end - start >= minimum && segment.subarray(start, end).every((byte) => byte === 0)) return true;
@@ -176,11 +177,14 @@ function hasMissingSector(segment: Buffer, offset: number): boolean {
 }
 
 function hasLaterBatch(segment: Buffer, offset: number): boolean {
-  let at = segment.indexOf(RECORD_MAGIC, offset + 1);
-  while (at >= 0) {
-    if (hasValidHeader(segment, at) && (segment.readUInt8(at + AT_FLAGS) & FLAG_BATCH_START) !== 0)
+  let recordOffset = segment.indexOf(RECORD_MAGIC, offset + 1);
+  while (recordOffset >= 0) {
+    if (
+      hasValidHeader(segment, recordOffset) &&
+      (segment.readUInt8(recordOffset + FLAGS_OFFSET) & FLAG_BATCH_START) !== 0
+    )
       return true;
-    at = segment.indexOf(RECORD_MAGIC, at + 1);
+    recordOffset = segment.indexOf(RECORD_MAGIC, recordOffset + 1);
   }
   return false;
 }

@@ -4,7 +4,7 @@ import type { RaftEvent } from './events.ts';
 import type { RaftStorage } from './log/raft-log.ts';
 import type { ReadOnlyOption } from './read-only.ts';
 
-/** The options of a member. Times are in ticks; the caller of `tick()` decides how long a tick is. */
+/** Times are in ticks; the caller of `tick()` decides how long a tick is. */
 export interface RaftOptions {
   /** This member's id: positive and never reused, even after its removal. */
   readonly id: MemberId;
@@ -13,20 +13,22 @@ export interface RaftOptions {
   readonly random: () => number;
   /** The election timeout, randomized up to twice this value. Must be above `heartbeatTicks`. */
   readonly electionTicks: number;
-  /** The interval between a leader's heartbeats. */
   readonly heartbeatTicks: number;
   /** The last index applied by the application, if above the storage's snapshot. */
   readonly applied?: number;
-  /** Limit on the entries of one MsgApp, in bytes; a single larger entry is still sent. Unlimited by default. */
+  /** The limit of the entries in one MsgApp, in bytes. A single larger entry is still sent. Unlimited by default. */
   readonly maxMessageBytes?: number;
-  /** Limit on committed entries handed out but not yet applied, in bytes; default: `maxMessageBytes`. */
+  /** The limit of committed entries that the application is applying, in bytes; default: `maxMessageBytes`. */
   readonly maxCommittedBytesPerReady?: number;
   /** The limit of uncommitted payload bytes on a leader: without a quorum, the log must not grow forever. */
   readonly maxUncommittedBytes?: number;
-  /** Limits on unanswered MsgApp messages to one follower: their number, and their bytes (0 for no limit). */
+  /** The limits of unanswered MsgApp messages to one follower: their number, and their bytes (0 for no limit). */
   readonly maxInflightMessages?: number;
   readonly maxInflightBytes?: number;
-  /** A leader steps down after an election timeout without a quorum; its followers grant no votes. */
+  /**
+   * A leader steps down after an election timeout without a quorum. In return, followers that hear from the leader
+   * grant no votes to others.
+   */
   readonly checkQuorum?: boolean;
   /** Ask whether an election could be won before increasing the term (Raft thesis, section 9.6). */
   readonly preVote?: boolean;
@@ -37,7 +39,7 @@ export interface RaftOptions {
   readonly disableConfChangeValidation?: boolean;
   /** A leader that is removed or demoted becomes a follower once the change is applied. */
   readonly stepDownOnRemoval?: boolean;
-  /** Hands out storage work as messages, so that several writes can be in progress: see raw-node.ts. */
+  /** Returns the data to store as messages, so that several writes can be in progress: see raw-node.ts. */
   readonly asyncStorageWrites?: boolean;
   /** Receives events for logs and tests. Must not call back into the core. */
   readonly trace?: (event: RaftEvent) => void;
@@ -45,8 +47,8 @@ export interface RaftOptions {
 
 export type RaftSettings = Required<Omit<RaftOptions, 'storage' | 'applied'>>;
 
-/** Fills in defaults. Throws INVALID_ARGUMENT for contradictory options. */
-export function settleOptions(options: RaftOptions): RaftSettings {
+/** Throws INVALID_ARGUMENT for contradictory options. */
+export function completeOptions(options: RaftOptions): RaftSettings {
   const maxMessageBytes = options.maxMessageBytes ?? Number.POSITIVE_INFINITY;
   const settings: RaftSettings = {
     id: options.id,
@@ -67,12 +69,13 @@ export function settleOptions(options: RaftOptions): RaftSettings {
     asyncStorageWrites: options.asyncStorageWrites ?? false,
     trace: options.trace ?? (() => undefined),
   };
-  const fault = findFault(settings);
-  if (fault !== undefined) throw new SkepError('INVALID_ARGUMENT', `a raft member cannot start: ${fault}`);
+  const problem = findProblem(settings);
+  if (problem !== undefined)
+    throw new SkepError('INVALID_ARGUMENT', `a Raft member cannot start: ${problem}`);
   return settings;
 }
 
-function findFault(settings: RaftSettings): string | undefined {
+function findProblem(settings: RaftSettings): string | undefined {
   const { id, heartbeatTicks, electionTicks, maxMessageBytes, maxInflightBytes } = settings;
   if (!Number.isSafeInteger(id) || id <= 0) return `its id ${id} is not a positive integer`;
   if (!Number.isSafeInteger(heartbeatTicks) || heartbeatTicks <= 0) return 'heartbeatTicks must be positive';
@@ -85,6 +88,7 @@ function findFault(settings: RaftSettings): string | undefined {
   }
   if (!(settings.maxCommittedBytesPerReady > 0)) return 'maxCommittedBytesPerReady must be positive';
   if (!(settings.maxUncommittedBytes > 0)) return 'maxUncommittedBytes must be positive';
-  if (settings.readOnly === 'lease-based' && !settings.checkQuorum) return 'a lease needs checkQuorum';
+  if (settings.readOnly === 'lease-based' && !settings.checkQuorum)
+    return 'lease-based reads require checkQuorum';
   return undefined;
 }

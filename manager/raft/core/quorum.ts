@@ -1,3 +1,4 @@
+import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import type { MemberId } from './entry.ts';
 
 /** Voters of which a majority decides. The empty set agrees to everything: the unused half of a joint quorum. */
@@ -8,17 +9,13 @@ export type VoteResult = 'VotePending' | 'VoteLost' | 'VoteWon';
 /** Returns the index up to which a member is known to hold the log; undefined when unknown. */
 export type AckedIndex = (id: MemberId) => number | undefined;
 
-export function majoritySize(voterCount: number): number {
-  return Math.floor(voterCount / 2) + 1;
-}
-
 /** Returns the highest index held by a majority; Infinity for an empty quorum. */
 export function majorityCommittedIndex(voters: MajorityQuorum, acked: AckedIndex): number {
   if (voters.size === 0) return Number.POSITIVE_INFINITY;
   const indexes: number[] = [];
   for (const id of voters) indexes.push(acked(id) ?? 0);
   indexes.sort((one, other) => other - one);
-  return indexes[majoritySize(voters.size) - 1] ?? 0;
+  return indexes[quorumOf(voters.size) - 1] ?? 0;
 }
 
 /** Returns won once a majority said yes, lost once that is impossible. `votes` only has received answers. */
@@ -34,7 +31,7 @@ export function majorityVoteResult(
     if (vote === undefined) missing++;
     else if (vote) granted++;
   }
-  const needed = majoritySize(voters.size);
+  const needed = quorumOf(voters.size);
   if (granted >= needed) return 'VoteWon';
   return granted + missing >= needed ? 'VotePending' : 'VoteLost';
 }

@@ -15,7 +15,13 @@ import {
   stableSnapshotTo,
   stableTo,
 } from './log/raft-log.ts';
-import { switchToConfig } from './membership.ts';
+import {
+  becomeCandidate,
+  becomeFollower,
+  becomeLeader,
+  becomePreCandidate,
+  switchToConfig,
+} from './membership.ts';
 import {
   CAMPAIGN_TRANSFER,
   isEmptyHardState,
@@ -23,17 +29,16 @@ import {
   makeMessage,
   voteResponseType,
 } from './message.ts';
-import { type RaftOptions, settleOptions } from './options.ts';
+import { completeOptions, type RaftOptions } from './options.ts';
 import { createReadOnly } from './read-only.ts';
 import { broadcastAppend } from './replication.ts';
-import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './role-change.ts';
-import { leadProposal, stepLeader } from './role-leader.ts';
+import { handleProposal, stepLeader } from './role-leader.ts';
 import { type RaftState, releaseUncommitted, type StepOutcome, send, trace } from './state.ts';
 import { createTracker, recordVote, tallyVotes, votersOf } from './tracker.ts';
 
 /** Creates a follower from its stored state. Throws INVALID_ARGUMENT for invalid options. */
 export function createRaft(options: RaftOptions): RaftState {
-  const settings = settleOptions(options);
+  const settings = completeOptions(options);
   const { hardState, confState } = options.storage.initialState();
   const log = createRaftLog(options.storage, settings.maxCommittedBytesPerReady);
   const state: RaftState = {
@@ -156,7 +161,7 @@ function enterTermOf(state: RaftState, message: Message): boolean {
       if (type === 'MsgVote') becomeFollower(state, term, NO_MEMBER);
       return true;
     case 'MsgPreVoteResp':
-      // A granted pre-vote carries the requested term, a refusal the term of the voter.
+      // A granted pre-vote contains the requested term, and a refusal the term of the voter.
       if (message.reject) becomeFollower(state, term, NO_MEMBER);
       return true;
     case 'MsgApp':
@@ -180,8 +185,9 @@ function answerOldTerm(state: RaftState, message: Message): void {
   switch (message.type) {
     case 'MsgApp':
     case 'MsgHeartbeat':
-      // This member may have increased its term while partitioned, and its vote requests are ignored during the lease:
-      // only a response with the later term makes the leader step down, so that an election reunites both.
+      // While disconnected, this member may have increased its term. The others ignore its vote requests as long as
+      // they hear from the leader. This response tells the leader the later term, so that it steps down and an election
+      // follows.
       if (checkQuorum || preVote) send(state, { type: 'MsgAppResp', to: message.from });
       return;
     case 'MsgPreVote':
@@ -189,7 +195,7 @@ function answerOldTerm(state: RaftState, message: Message): void {
       send(state, { type: 'MsgPreVoteResp', to: message.from, term: state.term, reject: true });
       return;
     case 'MsgStorageAppendResp':
-      // Entries may have been replaced by those of a later term since; a snapshot is committed in any term.
+      // The written entries may have been replaced in the later term. A snapshot never is, because it is committed.
       noteSnapshotApplied(state, message);
       return;
     default:
@@ -199,12 +205,12 @@ function answerOldTerm(state: RaftState, message: Message): void {
 
 function answerVote(state: RaftState, message: Message, type: 'MsgVote' | 'MsgPreVote'): void {
   const { from, term } = message;
-  const isFree =
+  const canVote =
     state.vote === from ||
     (state.vote === NO_MEMBER && state.lead === NO_MEMBER) ||
     (type === 'MsgPreVote' && term > state.term);
-  // Learners answer too: they may already be voters in a configuration that they have yet to apply.
-  if (!isFree || !isUpToDate(state.log, { term: message.logTerm, index: message.index })) {
+  // A learner also votes: it may already be a voter, and not have applied that change yet.
+  if (!canVote || !isUpToDate(state.log, { term: message.logTerm, index: message.index })) {
     const voterCommit = committedEntryId(state.log);
     send(state, { type: voteResponseType(type), to: from, term: state.term, reject: true, voterCommit });
     return;
@@ -236,13 +242,12 @@ function noteApplied(state: RaftState, index: number, bytes: number): void {
   const { config } = state.tracker;
   if (!config.autoLeave || applied < state.pendingConfIndex || state.role !== 'StateLeader') return;
   // Refused during a leadership transfer; the next applied entry triggers another attempt.
-  leadProposal(state, [{ term: 0, index: 0, type: 'EntryConfChangeV2', data: NO_DATA }]);
+  handleProposal(state, [{ term: 0, index: 0, type: 'EntryConfChangeV2', data: NO_DATA }]);
 }
 
-/** Handles a message of the current term as a candidate or pre-candidate. */
 function stepCandidate(state: RaftState, message: Message): StepOutcome {
   // A candidate may still receive responses to its pre-vote.
-  const awaited = state.role === 'StatePreCandidate' ? 'MsgPreVoteResp' : 'MsgVoteResp';
+  const expectedResponse = state.role === 'StatePreCandidate' ? 'MsgPreVoteResp' : 'MsgVoteResp';
   switch (message.type) {
     case 'MsgProp':
     case 'MsgReadIndex':
@@ -260,7 +265,7 @@ function stepCandidate(state: RaftState, message: Message): StepOutcome {
       becomeFollower(state, message.term, message.from);
       acceptSnapshot(state, message);
       return 'accepted';
-    case awaited:
+    case expectedResponse:
       countVote(state, message);
       return 'accepted';
     default:
@@ -281,7 +286,9 @@ function countVote(state: RaftState, message: Message): void {
   } else if (result === 'VoteWon') {
     if (state.role === 'StatePreCandidate') {
       campaign(state, 'election');
-    } else {
+    } else if (state.tracker.votes.has(state.settings.id)) {
+      // This member's own vote only arrives when the new term is on disk. Without that, the member could become leader
+      // of the same term again after a restart, with different entries.
       becomeLeader(state);
       broadcastAppend(state);
     }
@@ -370,7 +377,6 @@ function startCampaign(state: RaftState, kind: CampaignKind): void {
   campaign(state, kind);
 }
 
-/** Becomes a candidate or pre-candidate and requests votes from all voters. */
 function campaign(state: RaftState, kind: CampaignKind): void {
   const isPre = kind === 'pre-election';
   if (isPre) becomePreCandidate(state);

@@ -40,7 +40,7 @@ import { type RaftStatus, statusOf } from './status.ts';
  * `advance()`. A leader may send its MsgApp before the write is done.
  */
 export interface Ready {
-  /** Undefined when unchanged, like the hard state. */
+  /** Undefined when unchanged, as is `hardState`. */
   readonly softState: SoftState | undefined;
   readonly hardState: HardState | undefined;
   /** Reads that may be answered once their index is applied. */
@@ -70,7 +70,7 @@ export interface RawNode {
   step(message: Message): StepOutcome;
   campaign(): void;
   /** Proposes entries to the leader, here or elsewhere. Even `accepted` entries may still be lost. */
-  propose(...datas: readonly Uint8Array[]): StepOutcome;
+  propose(...payloads: readonly Uint8Array[]): StepOutcome;
   proposeConfChange(change: ConfChange, type?: Exclude<EntryType, 'EntryNormal'>): StepOutcome;
   /**
    * Must be called for each committed configuration change; the result belongs in snapshots. Undefined when a leader's
@@ -81,21 +81,21 @@ export interface RawNode {
   readIndex(context: string): StepOutcome;
   /** Asks the leader to transfer leadership to that voter. */
   transferLeader(transferee: MemberId): StepOutcome;
-  /** Follows nobody until the leader is heard again: the next candidate gets this member's vote. */
+  /** Forgets the leader until its next message, so that this member votes for the next candidate. */
   forgetLeader(): StepOutcome;
   /** Reports that the last message to that member was not delivered. */
   reportUnreachable(id: MemberId): void;
   reportSnapshot(id: MemberId, isDelivered: boolean): void;
   hasReady(): boolean;
-  /** Returns the work that the caller must do. Must not be called again before `advance()`. */
+  /** Must not be called again before `advance()`. */
   ready(): Ready;
   advance(): void;
   status(): RaftStatus;
 }
 
-/** Wraps a state created by the caller, who may read it but no longer change it. */
+/** The caller may still read the state, but must not change it. */
 export function rawNodeOf(state: RaftState): RawNode {
-  const handout = createHandout(state);
+  const output = createOutput(state);
   const { id } = state.settings;
   const local = (message: MessageFields): StepOutcome =>
     stepRaft(state, makeMessage(message, message.from ?? id));
@@ -104,15 +104,15 @@ export function rawNodeOf(state: RaftState): RawNode {
     step: (message) => {
       const isFromStorage = isStorageThread(message.from);
       if (isLocalMessage(message.type) && !isFromStorage) return 'local-message';
-      const isStranger = !isFromStorage && !state.tracker.progress.has(message.from);
-      if (isResponseMessage(message.type) && isStranger) return 'peer-not-found';
+      const isUnknownPeer = !isFromStorage && !state.tracker.progress.has(message.from);
+      if (isResponseMessage(message.type) && isUnknownPeer) return 'peer-not-found';
       return stepRaft(state, message);
     },
     campaign: () => {
       local({ type: 'MsgHup' });
     },
-    propose: (...datas) =>
-      local({ type: 'MsgProp', entries: datas.map((data) => proposal('EntryNormal', data)) }),
+    propose: (...payloads) =>
+      local({ type: 'MsgProp', entries: payloads.map((data) => proposal('EntryNormal', data)) }),
     proposeConfChange: (change, type = 'EntryConfChangeV2') =>
       local({ type: 'MsgProp', entries: [proposal(type, encodeConfChange(change))] }),
     applyConfChange: (entry) => applyConfChange(state, entry),
@@ -128,7 +128,7 @@ export function rawNodeOf(state: RaftState): RawNode {
     reportSnapshot: (from, isDelivered) => {
       local({ type: 'MsgSnapStatus', from, reject: !isDelivered });
     },
-    ...handout,
+    ...output,
     status: () => statusOf(state),
   };
 }
@@ -137,11 +137,12 @@ function proposal(type: EntryType, data: Uint8Array): Entry {
   return { term: 0, index: 0, type, data };
 }
 
-/** Tracks the work handed out last, and the responses due when it is done. */
-function createHandout(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'advance'> {
+/** Creates the methods that return the work to do. They remember what the last `Ready` contained. */
+function createOutput(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'advance'> {
   let softState = softStateOf(state);
   let hardState = hardStateOf(state);
-  let stepsOnAdvance: readonly Message[] = [];
+  /** Messages of this member to itself, which are due when the work of the last `Ready` is done. */
+  let messagesOnAdvance: readonly Message[] = [];
   let isWaiting = false;
   const isAsync = state.settings.asyncStorageWrites;
   // Entries may be applied before they are on disk only if both happen within the same Ready.
@@ -189,30 +190,33 @@ function createHandout(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | '
       hasNewHardState(state, hardState),
     ready: () => {
       assert(!isWaiting, 'advance() is called before the next ready()');
-      const bare = describeReady();
-      const promises = state.messagesAfterAppend;
-      const stored = storageResponse(state, bare);
+      const work = describeReady();
+      const { messagesAfterAppend } = state;
+      const stored = storageResponse(state, work.snapshot);
       if (isAsync) {
-        const messages = [...bare.messages, ...storageMessages(state, bare, promises, stored)];
-        accept(bare);
-        return { ...bare, messages };
+        const messages = [...work.messages, ...storageMessages(state, work, messagesAfterAppend, stored)];
+        accept(work);
+        return { ...work, messages };
       }
       const { id } = state.settings;
-      stepsOnAdvance = [
-        ...promises.filter((message) => message.to === id),
+      messagesOnAdvance = [
+        ...messagesAfterAppend.filter((message) => message.to === id),
         ...(stored === undefined ? [] : [stored]),
-        ...(bare.committedEntries.length === 0 ? [] : [applyResponse(state, bare.committedEntries)]),
+        ...(work.committedEntries.length === 0 ? [] : [applyResponse(state, work.committedEntries)]),
       ];
       isWaiting = true;
-      accept(bare);
-      return { ...bare, messages: [...bare.messages, ...promises.filter((message) => message.to !== id)] };
+      accept(work);
+      return {
+        ...work,
+        messages: [...work.messages, ...messagesAfterAppend.filter((message) => message.to !== id)],
+      };
     },
     advance: () => {
       assert(!isAsync, 'advance() is not used with asynchronous storage');
       isWaiting = false;
-      const steps = stepsOnAdvance;
-      stepsOnAdvance = [];
-      for (const message of steps) stepRaft(state, message);
+      const messages = messagesOnAdvance;
+      messagesOnAdvance = [];
+      for (const message of messages) stepRaft(state, message);
     },
   };
 }
@@ -222,36 +226,28 @@ function hasNewHardState(state: RaftState, known: HardState): boolean {
   return !isEmptyHardState(next) && !isSameHardState(next, known);
 }
 
-/** The parts of a Ready that concern the storage. */
-interface StorageWork {
-  readonly hardState: HardState | undefined;
-  readonly entries: readonly Entry[];
-  readonly snapshot: Snapshot | undefined;
-  readonly committedEntries: readonly Entry[];
-}
-
 /**
- * Returns the storage's response for completed work; undefined when none is needed. It names the last entry of the
- * whole log, not of this write: with several writes in progress, the last one covers the earlier ones, even if one of
- * them wrote entries that were replaced and then came back.
+ * Returns the message that this member gets when the write is done; undefined when none is needed. The message names
+ * the last entry of the whole log, not of this write. When several writes are in progress, the response to the last one
+ * therefore covers the earlier ones, even if their entries were replaced and later written again.
  */
-function storageResponse(state: RaftState, work: StorageWork): Message | undefined {
+function storageResponse(state: RaftState, snapshot: Snapshot | undefined): Message | undefined {
   const hasEntries = hasUnstableEntries(state.log);
-  if (!hasEntries && work.snapshot === undefined) return undefined;
+  if (!hasEntries && snapshot === undefined) return undefined;
   const last = hasEntries ? lastEntryId(state.log) : { term: 0, index: 0 };
   return makeMessage({
     type: 'MsgStorageAppendResp',
     to: state.settings.id,
     from: LOCAL_APPEND_THREAD,
-    // Invalid once the term has changed, because the entries may be different by then.
+    // The message is ignored in a later term, because the entries may have been replaced by then.
     term: state.term,
     index: last.index,
     logTerm: last.term,
-    snapshot: work.snapshot,
+    snapshot,
   });
 }
 
-/** Returns the application's response for applied entries. */
+/** Returns the message that this member gets when the application has applied the entries. */
 function applyResponse(state: RaftState, entries: readonly Entry[]): Message {
   return makeMessage({
     type: 'MsgStorageApplyResp',
@@ -261,18 +257,18 @@ function applyResponse(state: RaftState, entries: readonly Entry[]): Message {
   });
 }
 
-/** Returns the work as messages to the storage. Messages that promise durability are attached as responses. */
+/** Messages to other members that must wait until the work is on disk are attached as `responses`. */
 function storageMessages(
   state: RaftState,
-  work: StorageWork,
-  promises: readonly Message[],
+  work: Ready,
+  messagesAfterAppend: readonly Message[],
   stored: Message | undefined,
 ): readonly Message[] {
   const { id } = state.settings;
   const { hardState, entries, snapshot, committedEntries } = work;
   const messages: Message[] = [];
   const hasWrites = entries.length > 0 || hardState !== undefined || snapshot !== undefined;
-  if (hasWrites || promises.length > 0) {
+  if (hasWrites || messagesAfterAppend.length > 0) {
     messages.push(
       makeMessage({
         type: 'MsgStorageAppend',
@@ -281,7 +277,7 @@ function storageMessages(
         entries,
         snapshot,
         ...hardState,
-        responses: stored === undefined ? promises : [...promises, stored],
+        responses: stored === undefined ? messagesAfterAppend : [...messagesAfterAppend, stored],
       }),
     );
   }

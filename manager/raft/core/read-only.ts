@@ -56,7 +56,7 @@ export function takeReadsThrough(
   return taken;
 }
 
-/** Returns the context of the newest pending read, which every heartbeat repeats; '' without one. */
+/** Returns the context of the newest pending read, which every heartbeat repeats; '' if there is none. */
 export function lastPendingContext(readOnly: ReadOnly): string {
   let last = '';
   for (const key of readOnly.pending.keys()) last = key;

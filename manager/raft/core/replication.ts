@@ -26,8 +26,8 @@ export function appendOwnEntries(state: RaftState, proposals: readonly ProposedE
   if (!reserveUncommitted(state, proposals)) return false;
   const first = lastIndex(state.log) + 1;
   const entries: Entry[] = [];
-  for (const [place, { type, data }] of proposals.entries()) {
-    entries.push({ term: state.term, index: first + place, type, data });
+  for (const [index, { type, data }] of proposals.entries()) {
+    entries.push({ term: state.term, index: first + index, type, data });
   }
   const index = appendToLog(state.log, entries);
   send(state, { type: 'MsgAppResp', to: state.settings.id, index });

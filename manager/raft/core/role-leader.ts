@@ -2,9 +2,14 @@ import { assert } from '../../../lib/errors.ts';
 import { confChangeOf, isLeaveJoint } from './confchange.ts';
 import { type Entry, NO_DATA, NO_MEMBER } from './entry.ts';
 import type { ConfChangeRefusal } from './events.ts';
-import { countReadConfirmation, leadRead, releaseHeldReads } from './leader-reads.ts';
 import { findConflictByTerm, firstIndex, lastIndex } from './log/raft-log.ts';
-import { fitsConfig } from './membership.ts';
+import {
+  becomeFollower,
+  countReadConfirmation,
+  fitsConfig,
+  handleRead,
+  releaseHeldReads,
+} from './membership.ts';
 import type { Message } from './message.ts';
 import {
   appendOwnEntries,
@@ -16,13 +21,12 @@ import {
   sendAppend,
   sendTimeoutNow,
 } from './replication.ts';
-import { becomeFollower } from './role-change.ts';
 import { type RaftState, type StepOutcome, trace } from './state.ts';
 import {
-  acknowledgeInflights,
   becomeProbe,
   becomeReplicate,
   canBumpCommit,
+  freeInflights,
   isJoint,
   isQuorumActive,
   maybeDecrease,
@@ -40,9 +44,9 @@ export function stepLeader(state: RaftState, message: Message): StepOutcome {
       checkQuorum(state);
       return 'accepted';
     case 'MsgProp':
-      return leadProposal(state, message.entries);
+      return handleProposal(state, message.entries);
     case 'MsgReadIndex':
-      return leadRead(state, message);
+      return handleRead(state, message);
     default:
       break;
   }
@@ -63,10 +67,10 @@ function stepPeer(state: RaftState, progress: Progress, message: Message): void 
       return;
     case 'MsgSnapStatus':
       if (progress.state !== 'StateSnapshot') return;
-      // Do not continue from a snapshot that failed.
+      // If the transfer failed, the member does not have the entries of the snapshot.
       if (message.reject) progress.pendingSnapshot = 0;
       becomeProbe(progress);
-      // Next comes either the response to the snapshot, or a heartbeat, which is early enough for another attempt.
+      // Send nothing before the next message from the member: its response to the snapshot, or to a heartbeat.
       progress.isAppendPaused = true;
       return;
     case 'MsgUnreachable':
@@ -93,7 +97,7 @@ function checkQuorum(state: RaftState): void {
 }
 
 /** Appends and sends proposals; an invalid configuration change becomes an empty entry. */
-export function leadProposal(state: RaftState, proposals: readonly Entry[]): StepOutcome {
+export function handleProposal(state: RaftState, proposals: readonly Entry[]): StepOutcome {
   assert(proposals.length > 0, 'a proposal has entries');
   if (!state.tracker.progress.has(state.settings.id)) return 'not-a-member';
   if (state.leadTransferee !== NO_MEMBER) return 'transferring-leadership';
@@ -120,9 +124,8 @@ export function leadProposal(state: RaftState, proposals: readonly Entry[]): Ste
 }
 
 /**
- * Returns why a configuration change is refused. Only one change may be in progress, and a joint configuration must be
- * left before the next. The previous change counts as applied when the leader has applied it, slightly later than
- * necessary.
+ * Returns why a configuration change is refused; undefined when it is allowed. Only one change may be in progress,
+ * until the leader has applied it, and a joint configuration must be left before the next change.
  */
 function confChangeRefusal(state: RaftState, proposal: Entry): ConfChangeRefusal | undefined {
   const change = confChangeOf(proposal);
@@ -150,11 +153,11 @@ function handleRejectedAppend(state: RaftState, progress: Progress, message: Mes
 /** Handles an accepted MsgApp: the follower, or the leader's own disk, holds everything up to its index. */
 function handleAcceptedAppend(state: RaftState, progress: Progress, message: Message): void {
   const { id } = state.settings;
-  const isNews = maybeUpdate(progress, message.index);
+  const isNewMatch = maybeUpdate(progress, message.index);
   // A response to a probe shows that the follower is back, even if it confirms nothing new.
   const isRecovered = progress.match === message.index && progress.state === 'StateProbe';
-  if (!isNews && !isRecovered) return;
-  leaveState(state, progress, message.index);
+  if (!isNewMatch && !isRecovered) return;
+  updateProgressState(state, progress, message.index);
   if (maybeCommit(state)) {
     releaseHeldReads(state);
     broadcastAppend(state);
@@ -169,20 +172,20 @@ function handleAcceptedAppend(state: RaftState, progress: Progress, message: Mes
   }
 }
 
-/** Starts replicating, or frees the window. */
-function leaveState(state: RaftState, progress: Progress, index: number): void {
+/** Begins to replicate to a follower that was probed or got a snapshot. Otherwise, makes room for more messages. */
+function updateProgressState(state: RaftState, progress: Progress, index: number): void {
   switch (progress.state) {
     case 'StateProbe':
       becomeReplicate(progress);
       return;
     case 'StateSnapshot':
-      // Any snapshot that the follower has is enough if the log reaches back to it.
+      // The follower may have an older snapshot than the one sent. That is enough if the log continues after it.
       if (progress.match + 1 < firstIndex(state.log)) return;
       becomeProbe(progress);
       becomeReplicate(progress);
       return;
     case 'StateReplicate':
-      acknowledgeInflights(progress, index);
+      freeInflights(progress.inflights, index);
       return;
   }
 }

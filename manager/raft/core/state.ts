@@ -34,12 +34,12 @@ export interface RaftState {
   /** Payload of the leader's entries that are not applied yet. */
   uncommittedBytes: number;
   readOnly: ReadOnly;
-  /** Reads that arrived before the leader committed an entry in its term. */
+  /** Read requests that arrived before the leader committed an entry in its term. */
   heldReads: Message[];
   readStates: ReadState[];
-  /** To be sent at once. */
+  /** Messages that may be sent at once. */
   messages: Message[];
-  /** Sent only after everything in the same Ready is on disk: promises, and responses to itself. */
+  /** Messages that are sent after everything in the same Ready is on disk, also those of this member to itself. */
   messagesAfterAppend: Message[];
   /** Ticks since the last message from the leader or, on a leader, since the last quorum check. */
   electionElapsed: number;
@@ -47,7 +47,7 @@ export interface RaftState {
   randomizedElectionTicks: number;
 }
 
-/** The result of a step. All except `accepted` and `conf-change-ignored` mean that nothing was appended. */
+/** All except `accepted` and `conf-change-ignored` mean that nothing was appended. */
 export type StepOutcome =
   | 'accepted'
   /** The entry was appended empty, because the change is invalid for the configuration. */
@@ -75,10 +75,10 @@ export function softStateOf(state: RaftState): SoftState {
 
 const VOTE_TYPES: ReadonlySet<string> = new Set(['MsgVote', 'MsgVoteResp', 'MsgPreVote', 'MsgPreVoteResp']);
 
-/** Messages that promise durability: the promised data must be on disk before they are sent. */
-const PROMISE_TYPES: ReadonlySet<string> = new Set(['MsgAppResp', 'MsgVoteResp', 'MsgPreVoteResp']);
+/** Messages that confirm entries or votes, which must be on disk before the message is sent. */
+const CONFIRMATION_TYPES: ReadonlySet<string> = new Set(['MsgAppResp', 'MsgVoteResp', 'MsgPreVoteResp']);
 
-/** Queues a message with the current term. Votes set their own; proposals and reads have none. */
+/** Queues a message with the current term. Messages about votes already have a term; proposals and reads have none. */
 export function send(state: RaftState, fields: MessageFields & Pick<Message, 'to'>): void {
   const from = fields.from ?? state.settings.id;
   let term = fields.term ?? 0;
@@ -89,7 +89,7 @@ export function send(state: RaftState, fields: MessageFields & Pick<Message, 'to
     term = state.term;
   }
   const message = makeMessage(fields, from, term);
-  if (PROMISE_TYPES.has(fields.type)) {
+  if (CONFIRMATION_TYPES.has(fields.type)) {
     state.messagesAfterAppend.push(message);
   } else {
     assert(message.to !== state.settings.id, 'a member sends itself only what must be on disk first');
@@ -141,10 +141,12 @@ function freshProgress(state: RaftState): ProgressMap {
   return fresh;
 }
 
-/** Counts proposed entries; false above the limit. The first and those without payload are always accepted. */
+/**
+ * Adds proposed entries to the count of uncommitted bytes. Returns false if they exceed the limit. If nothing else is
+ * uncommitted, or they have no payload, they are always accepted.
+ */
 export function reserveUncommitted(state: RaftState, entries: readonly Pick<Entry, 'data'>[]): boolean {
-  let bytes = 0;
-  for (const { data } of entries) bytes += data.byteLength;
+  const bytes = payloadBytes(entries);
   const { maxUncommittedBytes } = state.settings;
   if (state.uncommittedBytes > 0 && bytes > 0 && state.uncommittedBytes + bytes > maxUncommittedBytes) {
     return false;
@@ -153,7 +155,7 @@ export function reserveUncommitted(state: RaftState, entries: readonly Pick<Entr
   return true;
 }
 
-/** Removes applied entries from the count, down to zero: entries of an earlier leader were never counted. */
+/** The count stays at least 0, because it lacks entries of earlier leaders. */
 export function releaseUncommitted(state: RaftState, entries: readonly Entry[]): void {
   state.uncommittedBytes = Math.max(0, state.uncommittedBytes - payloadBytes(entries));
 }

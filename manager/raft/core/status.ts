@@ -12,7 +12,7 @@ export interface ProgressStatus {
   readonly isLearner: boolean;
   readonly isPaused: boolean;
   readonly isRecentlyActive: boolean;
-  /** Index of the snapshot being sent; 0 without one. */
+  /** The index of the snapshot being sent; 0 if there is none. */
   readonly pendingSnapshot: number;
   readonly inflightMessages: number;
   readonly isInflightFull: boolean;
@@ -49,8 +49,8 @@ export function progressStatusOf(progress: Progress): ProgressStatus {
 export function statusOf(state: RaftState): RaftStatus {
   const progress = new Map<MemberId, ProgressStatus>();
   if (state.role === 'StateLeader') {
-    for (const [id, one] of state.tracker.progress) {
-      progress.set(id, progressStatusOf(one));
+    for (const [id, memberProgress] of state.tracker.progress) {
+      progress.set(id, progressStatusOf(memberProgress));
     }
   }
   return {

@@ -41,9 +41,9 @@ export function isInflightsFull(inflights: Inflights): boolean {
 export function addInflight(inflights: Inflights, index: number, bytes: number): void {
   assert(!isInflightsFull(inflights), 'no message is sent while the window is full');
   if (inflights.count === inflights.indexes.length) grow(inflights);
-  const at = (inflights.start + inflights.count) % inflights.indexes.length;
-  inflights.indexes[at] = index;
-  inflights.sizes[at] = bytes;
+  const position = (inflights.start + inflights.count) % inflights.indexes.length;
+  inflights.indexes[position] = index;
+  inflights.sizes[position] = bytes;
   inflights.count++;
   inflights.bytes += bytes;
 }
@@ -69,10 +69,10 @@ function grow(inflights: Inflights): void {
   const capacity = Math.min(Math.max(old * 2, FIRST_CAPACITY), inflights.maxMessages);
   const indexes = new Array<number>(capacity).fill(0);
   const sizes = new Array<number>(capacity).fill(0);
-  for (let place = 0; place < inflights.count; place++) {
-    const at = (inflights.start + place) % old;
-    indexes[place] = inflights.indexes[at] ?? 0;
-    sizes[place] = inflights.sizes[at] ?? 0;
+  for (let position = 0; position < inflights.count; position++) {
+    const oldPosition = (inflights.start + position) % old;
+    indexes[position] = inflights.indexes[oldPosition] ?? 0;
+    sizes[position] = inflights.sizes[oldPosition] ?? 0;
   }
   inflights.indexes = indexes;
   inflights.sizes = sizes;
@@ -136,8 +136,8 @@ function enterState(progress: Progress, state: ProgressState): void {
   resetInflights(progress.inflights);
 }
 
-/** Resets the sent commit index to below `next`: messages beyond it may never have arrived. */
-function forgetUnsentCommit(progress: Progress): void {
+/** Lowers the sent commit index to below `next`, because later messages may not have arrived. */
+function lowerSentCommit(progress: Progress): void {
   progress.sentCommit = Math.min(progress.sentCommit, progress.next - 1);
 }
 
@@ -146,7 +146,7 @@ export function becomeProbe(progress: Progress): void {
   const afterSnapshot = progress.state === 'StateSnapshot' ? progress.pendingSnapshot + 1 : 0;
   enterState(progress, 'StateProbe');
   progress.next = Math.max(progress.match + 1, afterSnapshot);
-  forgetUnsentCommit(progress);
+  lowerSentCommit(progress);
 }
 
 export function becomeReplicate(progress: Progress): void {
@@ -184,12 +184,12 @@ export function noteSentEntries(progress: Progress, count: number, bytes: number
   }
 }
 
-/** Reports whether sending this commit index could advance the member's own, unlike any earlier message. */
+/** Reports whether this commit index is news for the member, and it has the entries to use it. */
 export function canBumpCommit(progress: Progress, commit: number): boolean {
   return commit > progress.sentCommit && progress.sentCommit < progress.next - 1;
 }
 
-/** Records that the member holds everything up to `index`. Returns false when that was known. */
+/** Records that the member has all entries up to `index`. Returns false when that was already known. */
 export function maybeUpdate(progress: Progress, index: number): boolean {
   if (index <= progress.match) return false;
   progress.match = index;
@@ -198,24 +198,23 @@ export function maybeUpdate(progress: Progress, index: number): boolean {
   return true;
 }
 
-/** Moves `next` back after a refused MsgApp; the logs match at `matchHint` at best. False if outdated. */
+/**
+ * Moves `next` back after a refused MsgApp. `matchHint` is the highest index at which the logs may match. Returns false
+ * if the refusal is outdated.
+ */
 export function maybeDecrease(progress: Progress, rejected: number, matchHint: number): boolean {
   if (progress.state === 'StateReplicate') {
     if (rejected <= progress.match) return false;
     progress.next = progress.match + 1;
-    forgetUnsentCommit(progress);
+    lowerSentCommit(progress);
     return true;
   }
   // Probes are sent one at a time, so only a refusal of the last one is current.
   if (progress.next - 1 !== rejected) return false;
   progress.next = Math.max(Math.min(rejected, matchHint + 1), progress.match + 1);
-  forgetUnsentCommit(progress);
+  lowerSentCommit(progress);
   progress.isAppendPaused = false;
   return true;
-}
-
-export function acknowledgeInflights(progress: Progress, index: number): void {
-  freeInflights(progress.inflights, index);
 }
 
 /** Reports whether no MsgApp may be sent. */
@@ -316,7 +315,6 @@ export function recordVote(tracker: Tracker, id: MemberId, isGranted: boolean): 
   if (!tracker.votes.has(id)) tracker.votes.set(id, isGranted);
 }
 
-/** Returns the current result of the election. */
 export function tallyVotes(tracker: Tracker): VoteResult {
   return jointVoteResult(tracker.config.voters, tracker.votes);
 }

@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { SkepError } from '../../../lib/errors.ts';
-import { createSealer, KEY_BYTES, newSalt, type Sealer } from '../seal.ts';
+import { createSealer, KEY_BYTES, newSalt } from '../seal.ts';
 
 /*
  * The key file is a line of JSON followed by a line with its SHA-256 in hexadecimal digits.
@@ -19,12 +19,15 @@ export const MAX_DATA_KEYS = 8;
 /** Much larger than any key file. */
 export const MAX_KEY_FILE_BYTES = 64 * 1024;
 
+/** The keys of a manager, as the key file contains them. */
 export interface Envelope {
-  /** Encrypt log and snapshots; newest first, at least one. An older key is dropped once no file uses it. */
+  /** Encrypt log and snapshots. The newest is first; an older key is removed once no file uses it. */
   readonly dataKeys: readonly [Uint8Array, ...(readonly Uint8Array[])];
-  /** Encrypts the TLS key of a locked manager. Stored here so that one write replaces it with the data keys. */
+  /** Encrypts the TLS key of a locked manager. It is stored here to be replaced together with the data keys. */
   readonly identityKey: Uint8Array;
-  /** Version of the cluster object with the current unlock key, or with none; 0 if not known yet. */
+  /**
+   * The version of the cluster object from which the unlock key, or its absence, was taken; 0 if there was none yet.
+   */
   readonly unlockKeyVersion: number;
 }
 
@@ -51,13 +54,13 @@ export function encodeEnvelope(envelope: Envelope, unlockKey: Uint8Array | null)
   const line = JSON.stringify({
     format: FORMAT,
     unlockKeyVersion,
-    ...(unlockKey === null ? secrets : sealed(secrets, unlockKey, unlockKeyVersion)),
+    ...(unlockKey === null ? secrets : sealSecrets(secrets, unlockKey, unlockKeyVersion)),
   });
   return Buffer.from(`${line}\n${sha256(line)}\n`);
 }
 
 /**
- * Decodes a key file. Throws DATA_LOSS when damaged, FAILED_PRECONDITION when written by a newer version of Skep, and
+ * Throws DATA_LOSS when damaged, FAILED_PRECONDITION when written by a newer version of Skep, and
  * PERMISSION_DENIED when locked with a key other than `unlockKey`. An unlocked file ignores `unlockKey`.
  */
 export function decodeEnvelope(
@@ -71,7 +74,7 @@ export function decodeEnvelope(
     return { kind: 'open', envelope: readSecrets(file, fields, unlockKeyVersion), isLocked: false };
   }
   if (unlockKey === null) return { kind: 'locked' };
-  const secrets = opened(file, fields, unlockKey);
+  const secrets = openSecrets(file, fields, unlockKey);
   return { kind: 'open', envelope: readSecrets(file, secrets, unlockKeyVersion), isLocked: true };
 }
 
@@ -88,25 +91,21 @@ interface Fields extends Secrets {
   readonly sealed?: string;
 }
 
-function sealed(secrets: Secrets, unlockKey: Uint8Array, version: number): Partial<Fields> {
+function sealSecrets(secrets: Secrets, unlockKey: Uint8Array, version: number): Partial<Fields> {
   const sealer = createSealer(unlockKey, newSalt());
   const text = sealer.seal(Buffer.from(JSON.stringify(secrets)), contextOf(version));
   return { salt: toBase64(sealer.salt), keyCheck: toBase64(sealer.keyCheck), sealed: toBase64(text) };
 }
 
-function opened(file: string, fields: Fields, unlockKey: Uint8Array): Secrets {
+function openSecrets(file: string, fields: Fields, unlockKey: Uint8Array): Secrets {
   const sealer = createSealer(unlockKey, fromBase64(fields.salt));
-  if (!isKeyOf(sealer, fromBase64(fields.keyCheck))) throw wrongUnlockKey();
+  if (Buffer.compare(sealer.keyCheck, fromBase64(fields.keyCheck)) !== 0) throw wrongUnlockKey();
   try {
     const text = sealer.open(fromBase64(fields.sealed), contextOf(fields.unlockKeyVersion));
     return JSON.parse(Buffer.from(text).toString()) as Secrets;
   } catch (cause) {
     throw damaged(file, 'its content cannot be decrypted', cause);
   }
-}
-
-function isKeyOf(sealer: Sealer, keyCheck: Uint8Array): boolean {
-  return Buffer.compare(sealer.keyCheck, keyCheck) === 0;
 }
 
 function wrongUnlockKey(): SkepError {
@@ -131,9 +130,7 @@ function readFields(file: string, bytes: Uint8Array): Fields {
     throw new SkepError(
       'FAILED_PRECONDITION',
       `the key file ${file} was written by a newer version of Skep`,
-      {
-        help: 'start that version',
-      },
+      { help: 'start that version' },
     );
   }
   if (fields.format !== FORMAT || !Number.isSafeInteger(fields.unlockKeyVersion)) {
@@ -145,8 +142,8 @@ function readFields(file: string, bytes: Uint8Array): Fields {
 function readSecrets(file: string, secrets: Secrets, unlockKeyVersion: number): Envelope {
   const [newest, ...older] = (secrets.dataKeys ?? []).map(fromBase64);
   const identityKey = fromBase64(secrets.identityKey);
-  const isWhole = [newest, ...older, identityKey].every((key) => key?.byteLength === KEY_BYTES);
-  if (newest === undefined || !isWhole || older.length >= MAX_DATA_KEYS)
+  const isComplete = [newest, ...older, identityKey].every((key) => key?.byteLength === KEY_BYTES);
+  if (newest === undefined || !isComplete || older.length >= MAX_DATA_KEYS)
     throw damaged(file, 'keys are missing');
   return { dataKeys: [newest, ...older], identityKey, unlockKeyVersion };
 }

@@ -1,22 +1,21 @@
-/** One key, or several while old files still use older ones. Each has 32 bytes. */
-export type FileKey = Uint8Array | KeyRing;
+/** The keys that encrypt the files of a manager: a single one, or a ring while some files still use an older key. */
+export type KeyOrRing = Uint8Array | KeyRing;
 
-/** The keys of a data folder. New files use the newest; any key can open a file. */
+/** The keys of a data folder, each of 32 bytes. New files use the newest; existing files may use any of them. */
 export interface KeyRing {
   newest(): Uint8Array;
   /** Returns all keys, newest first. */
   all(): readonly Uint8Array[];
-  /** Makes the key the newest, used for every new file. A known key keeps its position. */
+  /** Adds a key as the newest, which all new files use. Does nothing if the ring contains the key. */
   add(key: Uint8Array): void;
-  /** Drops all other keys when no file needs them any more. */
+  /** Removes all keys except the newest. Call this when no file uses another one. */
   keepNewest(): void;
-  /** Runs `write`, which creates a file with the newest key. */
+  /** Runs `write`, which creates a file with the newest key. In the meantime, `isWriting` returns true. */
   whileWriting<Result>(write: () => Promise<Result>): Promise<Result>;
-  /** Reports whether a call of `whileWriting` is running, so that a file with an older key may still appear. */
+  /** Reports whether a file is being created, which may use a key that was the newest before. */
   isWriting(): boolean;
 }
 
-/** Creates a key ring from at least one key, newest first. */
 export function createKeyRing([newest, ...older]: readonly [
   Uint8Array,
   ...(readonly Uint8Array[]),
@@ -45,27 +44,26 @@ export function createKeyRing([newest, ...older]: readonly [
   };
 }
 
-/** Runs `write`, which creates a file with the newest key, and protects that key until the file exists. */
-export function whileWriting<Result>(key: FileKey, write: () => Promise<Result>): Promise<Result> {
+/** Runs `write`, which creates a file with the newest key. The key is not removed before the file exists. */
+export function whileWriting<Result>(key: KeyOrRing, write: () => Promise<Result>): Promise<Result> {
   return key instanceof Uint8Array ? write() : key.whileWriting(write);
 }
 
 /** Returns the key ring itself, or a fixed ring for a single key. */
-export function keyRingOf(key: FileKey): KeyRing {
+export function keyRingOf(key: KeyOrRing): KeyRing {
   return key instanceof Uint8Array ? createKeyRing([key]) : key;
 }
 
-/** Returns the key for new files. */
-export function newestKey(key: FileKey): Uint8Array {
+export function newestKey(key: KeyOrRing): Uint8Array {
   return key instanceof Uint8Array ? key : key.newest();
 }
 
 /** Returns every key that a file may use, newest first. */
-export function allKeys(key: FileKey): readonly Uint8Array[] {
+export function allKeys(key: KeyOrRing): readonly Uint8Array[] {
   return key instanceof Uint8Array ? [key] : key.all();
 }
 
 /** Not constant-time: both keys are secrets of this process, so the timing reveals nothing to others. */
 export function isSameKey(one: Uint8Array, other: Uint8Array): boolean {
-  return one.byteLength === other.byteLength && one.every((byte, place) => byte === other[place]);
+  return one.byteLength === other.byteLength && one.every((byte, index) => byte === other[index]);
 }

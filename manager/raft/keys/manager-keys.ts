@@ -15,10 +15,13 @@ import {
 } from './envelope.ts';
 import { isSameKey } from './key-ring.ts';
 
-/** The unlock key of a cluster, with the version of the cluster object that contains it. */
+/**
+ * The autolock setting of a cluster. With autolock, a manager needs the unlock key to read its own keys at the start.
+ */
 export interface ClusterLock {
-  /** 32 bytes; null when autolock is off. */
+  /** The unlock key of 32 bytes; null when autolock is off. */
   readonly unlockKey: Uint8Array | null;
+  /** The version of the cluster object that contains the key. */
   readonly version: number;
 }
 
@@ -28,14 +31,15 @@ export interface ManagerKeys {
   /** Reports whether the key file requires the unlock key. */
   isLocked(): boolean;
   /**
-   * Locks the key file with the cluster's unlock key, or unlocks it, in one write. Does nothing if that is already done
-   * or the version is older. Locking creates new keys, because the old ones were readable: the data is moved to the new
-   * key by rotateDataKey, and the identity must be unlocked at that moment. Resolves with true if the file was written.
+   * Encrypts the key file with the unlock key of the cluster or, without autolock, stores it unencrypted. Does nothing
+   * if the file is up to date or `lock` is older. When the file is encrypted for the first time, it gets new keys,
+   * because others could have read the old ones. The caller must then encrypt the data (finishDataKeyRotation) and the
+   * TLS key with the new keys. Resolves with true if the file was written.
    */
   follow(lock: ClusterLock): Promise<boolean>;
   /** Adds a data key as the newest. Throws RESOURCE_EXHAUSTED while too many old ones are in use. */
   addDataKey(): Promise<void>;
-  /** Drops all data keys except `newest`, once no file uses them. Does nothing if there is a newer key. */
+  /** Removes all data keys except `newest`, because no file uses them. Does nothing if there is a newer key. */
   dropOldDataKeys(newest: Uint8Array): Promise<void>;
 }
 
@@ -45,9 +49,8 @@ export type OpenedKeys =
   | { readonly kind: 'locked' };
 
 /**
- * Opens a manager's key file. Undefined without a file. Throws DATA_LOSS
- * (damaged), PERMISSION_DENIED (wrong unlock key), FAILED_PRECONDITION (readable by others, or written by a newer
- * version of Skep).
+ * Opens the key file of a manager; undefined if there is none. Throws DATA_LOSS when it is damaged, PERMISSION_DENIED
+ * for a wrong unlock key, and FAILED_PRECONDITION when others can read it or a newer version of Skep wrote it.
  */
 export async function openManagerKeys(
   file: string,
@@ -66,9 +69,13 @@ export async function createManagerKeys(file: string, unlockKey: Uint8Array | nu
   return runningKeys(file, envelope, unlockKey);
 }
 
-function runningKeys(file: string, opened: Envelope, openedWith: Uint8Array | null): ManagerKeys {
-  let envelope = opened;
-  let unlockKey = openedWith;
+function runningKeys(
+  file: string,
+  initialEnvelope: Envelope,
+  initialUnlockKey: Uint8Array | null,
+): ManagerKeys {
+  let envelope = initialEnvelope;
+  let unlockKey = initialUnlockKey;
   const inTurn = createTurns();
   const write = async (next: Envelope, nextUnlockKey: Uint8Array | null): Promise<void> => {
     await writeKeyFile(file, next, nextUnlockKey);
@@ -83,8 +90,9 @@ function runningKeys(file: string, opened: Envelope, openedWith: Uint8Array | nu
       inTurn(async () => {
         const change = lockChange({ unlockKey, version: envelope.unlockKeyVersion }, lock);
         if (change === 'none') return false;
-        const fresh = change === 'lock' ? { ...withNewDataKey(envelope), identityKey: newKey() } : envelope;
-        await write({ ...fresh, unlockKeyVersion: lock.version }, lock.unlockKey);
+        const nextEnvelope =
+          change === 'lock' ? { ...withNewDataKey(envelope), identityKey: newKey() } : envelope;
+        await write({ ...nextEnvelope, unlockKeyVersion: lock.version }, lock.unlockKey);
         return true;
       }),
     addDataKey: () => inTurn(() => write(withNewDataKey(envelope), unlockKey)),
@@ -108,21 +116,24 @@ function withNewDataKey(envelope: Envelope): Envelope {
   );
 }
 
-/** The part of a running member that rotateDataKey needs. */
+/** What rotateDataKey needs of a running member. */
 export interface KeyedMember {
-  /** Uses `key` for new files; resolves once no file uses another. UNAVAILABLE when the member stops first. */
+  /**
+   * Uses `key` for new files. Resolves once no file uses another key, and rejects with UNAVAILABLE if the member stops.
+   */
   rotateDataKey(key: Uint8Array): Promise<void>;
 }
 
-/** Moves a member's data to a new key and drops the old ones. May take as long as writing two snapshots. */
+/** Encrypts the data of a member with a new key and removes the old ones. May take as long as writing two snapshots. */
 export async function rotateDataKey(keys: ManagerKeys, member: KeyedMember): Promise<void> {
   await keys.addDataKey();
   await finishDataKeyRotation(keys, member);
 }
 
 /**
- * Moves a member's data to the newest key if necessary. Call it after `follow` and at each start, because a crash may
- * have interrupted the rotation. If a new key arrives in the meantime, the next call drops the older ones.
+ * Encrypts the data of a member with the newest key if some files may use an older one. Call it after `follow`, and at
+ * each start because a crash may have interrupted the rotation. If another key is added in the meantime, the next call
+ * removes the older ones.
  */
 export async function finishDataKeyRotation(keys: ManagerKeys, member: KeyedMember): Promise<void> {
   const [newest, ...older] = keys.current().dataKeys;
@@ -131,13 +142,11 @@ export async function finishDataKeyRotation(keys: ManagerKeys, member: KeyedMemb
   await keys.dropOldDataKeys(newest);
 }
 
-interface Lock {
-  readonly unlockKey: Uint8Array | null;
-  readonly version: number;
-}
-
-/** Returns the change that follows the cluster. A version that is not newer is a replay of the log. */
-export function lockChange(current: Lock, wanted: Lock): 'none' | 'lock' | 'change-key' | 'unlock' {
+/** An older version of `wanted` comes from the log, which is applied again at a start. */
+export function lockChange(
+  current: ClusterLock,
+  wanted: ClusterLock,
+): 'none' | 'lock' | 'change-key' | 'unlock' {
   if (wanted.version <= current.version) return 'none';
   if (wanted.unlockKey === null) return current.unlockKey === null ? 'none' : 'unlock';
   if (current.unlockKey === null) return 'lock';
@@ -146,7 +155,7 @@ export function lockChange(current: Lock, wanted: Lock): 'none' | 'lock' | 'chan
 
 const OTHERS_MAY_READ = 0o077;
 
-/** Reads the key file; undefined without one. Throws FAILED_PRECONDITION when others may read it. */
+/** Throws FAILED_PRECONDITION when others may read the file. */
 async function readKeyFile(file: string, unlockKey: Uint8Array | null): Promise<KeyFileContent | undefined> {
   // A crash may have left a temporary file with keys that are less protected than those in the file itself.
   await rm(temporaryName(file), { force: true });

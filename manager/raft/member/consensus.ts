@@ -1,9 +1,9 @@
 import type { SkepError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import type { RaftMessage } from '../../../proto/raft-messages.ts';
-import { replaced } from '../../store/replica.ts';
+import { leaderReplaced } from '../../store/replica.ts';
 import { confChangeOf } from '../core/confchange.ts';
-import { type Entry, type EntryId, type MemberId, NO_DATA, payloadBytes } from '../core/entry.ts';
+import { type Entry, type EntryId, type MemberId, NO_DATA, NO_MEMBER, payloadBytes } from '../core/entry.ts';
 import type { MemoryStorage } from '../core/log/memory-storage.ts';
 import { lastIndex } from '../core/log/raft-log.ts';
 import {
@@ -21,27 +21,28 @@ import { keyRingOf } from '../keys/key-ring.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import { openSnapshot } from '../snapshot-file.ts';
 import { type NumberedEntry, packBatch, unpackProposals } from './core/committed-batch.ts';
-import { createPendingProposals, type PendingProposals, type Waiting } from './core/pending-proposals.ts';
 import { createKeyRotation, type KeyRotation } from './key-rotation.ts';
 import type { MemberData } from './member-data.ts';
 import {
   type ChangeContext,
-  createMemberRequests,
+  createPendingEntries,
+  createRequestHandler,
   leadershipLost,
-  type MemberRequests,
   notProposed,
+  type PendingEntries,
+  type RequestHandler,
+  type WaitingRequest,
 } from './member-requests.ts';
 import type { Outbox } from './outbox.ts';
-import { createOwnSnapshots, type OwnSnapshots } from './own-snapshots.ts';
+import { createOwnSnapshots, lowestMatch, type OwnSnapshots } from './own-snapshots.ts';
 import { createPeerSender, type PeerSender } from './peer-sender.ts';
 import { createReadBatches, type ReadBatches } from './reads.ts';
 import {
+  type ApplicationChannel,
+  createApplicationChannel,
   createReceivedSnapshots,
-  createRestoring,
-  lowestMatch,
   type ReceivedSnapshot,
   type ReceivedSnapshots,
-  type Restoring,
 } from './snapshots.ts';
 import {
   type EventLoopDelay,
@@ -50,11 +51,16 @@ import {
   type ToConsensus,
   toPlainError,
 } from './thread-messages.ts';
-import { createTurnLoop, createWriteQueue, type TurnLoop, type WriteQueue } from './write-queue.ts';
+import { createReadyLoop, createWriteQueue, type ReadyLoop, type WriteQueue } from './write-queue.ts';
 
 /** An election starts after 10 to 20 ticks without a leader. */
 const ELECTION_TICKS = 10;
 const HEARTBEAT_TICKS = 1;
+/** After this time without heartbeats, a member begins to check whether the leader still accepts connections. */
+const SILENT_LEADER_TICKS = 2;
+/** When the leader's process has ended, each member starts an election after a random delay up to this limit. */
+const MAX_ELECTION_DELAY_TICKS = 3;
+const ELECTION_RETRY_TICKS = 2;
 const MAX_MESSAGE_BYTES = 1024 * 1024;
 const MAX_INFLIGHT_MESSAGES = 256;
 const MAX_UNCOMMITTED_BYTES = 64 * 1024 * 1024;
@@ -65,7 +71,7 @@ export interface ConsensusOptions {
   readonly data: MemberData;
   readonly outbox: Outbox;
   readonly log: Log;
-  /** Unique among all starts of all members. */
+  /** Differs for each start of each member. */
   readonly startId: string;
   readonly random: () => number;
   readonly eventLoopDelay: () => EventLoopDelay;
@@ -74,7 +80,10 @@ export interface ConsensusOptions {
   readonly onFailure: (thrown: unknown) => void;
 }
 
-/** The Raft core with everything around it except sockets and threads. All calls come from one thread. */
+/**
+ * The work of the consensus thread, without its connections: passes messages, ticks and requests to the Raft core, and
+ * does what the core returns: write the log, send messages, and apply committed entries.
+ */
 export interface Consensus {
   tick(): void;
   receive(messages: readonly RaftMessage[]): void;
@@ -82,78 +91,123 @@ export interface Consensus {
   receiveSnapshot(received: ReceivedSnapshot): void;
   /** Resolves once the application has restored the state from disk. */
   restored(): Promise<void>;
-  unreachable(id: MemberId): void;
+  /** Reports that messages to a member were lost. */
+  reportUnreachable(id: MemberId): void;
+  /** Reports that the process of a member has ended. If it was the leader, an election follows soon. */
+  reportEnded(id: MemberId): void;
+  /** Returns the common name in the certificate of a member, if known. */
   commonNameOf(id: MemberId): string | undefined;
   handle(message: ToConsensus): void;
   /** Resolves once all pending work is written. */
   stop(): Promise<void>;
 }
 
-/** Starts a member on its data. */
+/** A running member: first its state, then its components. */
+interface RunningMember {
+  readonly id: MemberId;
+  readonly core: RaftState;
+  readonly storage: MemoryStorage;
+  readonly addresses: Map<MemberId, MemberAddress>;
+  /** The requests that wait until their log entry is applied. */
+  readonly pending: PendingEntries;
+  /** For each batch that the application is applying: the messages that are due when the batch is applied. */
+  readonly applying: (readonly Message[])[];
+  confState: ConfState;
+  /** The last entry passed to the application. */
+  applied: EntryId;
+  /** The term in which this member is the leader (0 when it is not), and whether the application knows. */
+  ownLeadership: { readonly term: number; readonly isAnnounced: boolean };
+  /** The time until this member starts an election, because the leader's process has ended; 0 if none is planned. */
+  ticksToElection: number;
+
+  readonly node: RawNode;
+  readonly loop: ReadyLoop;
+  readonly peers: PeerSender;
+  readonly writes: WriteQueue;
+  readonly ownSnapshots: OwnSnapshots;
+  readonly receivedSnapshots: ReceivedSnapshots;
+  /** Sends messages to the application. A message waits while an earlier snapshot is being restored. */
+  readonly application: ApplicationChannel;
+  readonly reads: ReadBatches;
+  readonly requests: RequestHandler;
+  readonly keyRotation: KeyRotation;
+}
+
 export function createConsensus(options: ConsensusOptions): Consensus {
   const { data } = options;
   const member = createMember(options);
-  const { core, node, turns, requests } = member;
-  setAddresses(member, []);
-  if (data.snapshot !== undefined) member.application.begin(data.snapshot);
-  // No other member can become leader, so do not wait for an election timeout.
-  if (isOnlyVoter(member.confState, member.id)) turns.guarded(() => node.campaign());
+  const { core, node, loop, requests } = member;
+  member.peers.setAddresses(member.addresses);
+  if (data.snapshot !== undefined) member.application.restore(data.snapshot);
+  // The only voter always wins, so it does not wait for an election timeout.
+  if (isOnlyVoter(member.confState, member.id)) loop.run(() => node.campaign());
   return {
     tick: () =>
-      turns.guarded(() => {
+      loop.run(() => {
         node.tick();
+        void checkSilentLeader(member, options);
+        tickPlannedElection(member);
         member.reads.tick();
-        requests.settleTransfers();
+        requests.completeTransfers();
         member.keyRotation.tick();
       }),
     receive: (messages) =>
-      turns.guarded(() => messages.forEach((message) => void node.step(toCore(message)))),
+      loop.run(() => {
+        for (const message of messages) node.step(toCore(message));
+      }),
     receiveSnapshot: ({ message, staged }) => {
       const { snapshot } = message;
-      turns.guarded(() => {
+      loop.run(() => {
         if (snapshot === undefined) return;
         node.step(makeMessage({ ...message, snapshot: { ...snapshot, data: NO_DATA } }));
       });
-      member.receivedSnapshots.keep(staged, turns.isStopped() ? undefined : core.log.unstable.snapshot);
+      member.receivedSnapshots.keep(staged, loop.isStopped() ? undefined : core.log.unstable.snapshot);
     },
     restored: member.application.idle,
-    unreachable: (id) => turns.guarded(() => node.reportUnreachable(id)),
+    reportUnreachable: (id) => loop.run(() => node.reportUnreachable(id)),
+    reportEnded: (id) =>
+      loop.run(() => {
+        if (core.lead === id) planElection(member, options);
+      }),
     commonNameOf: (id) => member.addresses.get(id)?.commonName,
-    handle: (message) => turns.guarded(() => handle(member, message)),
+    handle: (message) => loop.run(() => handle(member, message)),
     stop: () => stopMember(member),
   };
 }
 
-/** Creates all parts; nothing happens before the first turn. */
+/** Creates all components, which do nothing before the first input. */
 function createMember(options: ConsensusOptions): RunningMember {
   const { settings, data, log } = options;
   const { id, folder, key } = settings;
   const { storage, diskLog } = data;
-  const core = createCore(options, () => member.ownSnapshots.want());
+  const core = createCore(options, () => member.ownSnapshots.request());
   const node = rawNodeOf(core);
   const addresses = new Map(data.addresses);
-  const pending = createPendingProposals();
-  const turns = createTurnLoop(
-    () => takeTurn(member),
-    // `onFailure` ends this thread.
+  const pending = createPendingEntries();
+  const loop = createReadyLoop(
+    () => processReady(member),
+    // `onFailure` ends this thread, so close the files of snapshots first.
     (thrown) => void member.application.stop().finally(() => options.onFailure(thrown)),
   );
-  const application = createRestoring(options.post, turns.fail);
+  const application = createApplicationChannel(options.post, loop.fail);
   const { post } = application;
   const peers = createPeerSender({
     outbox: options.outbox,
     log,
     openSnapshot: (index) => openSnapshot(folder, key, index),
-    onSnapshotSent: (to, isDelivered) => turns.guarded(() => node.reportSnapshot(to, isDelivered)),
-    guarded: turns.guarded,
+    onSnapshotSent: (to, isDelivered) => loop.run(() => node.reportSnapshot(to, isDelivered)),
+    run: loop.run,
   });
   const writes = createWriteQueue({
     diskLog,
     storage,
     isSending: peers.isSendingEntries,
-    saveSnapshot: (snapshot) => takeOver(member, snapshot),
-    onDone: (work) => turns.guarded(() => work.forEach(({ responses }) => void deliver(member, responses))),
-    onFailure: turns.fail,
+    saveSnapshot: (snapshot) => installSnapshot(member, snapshot),
+    onDone: (work) =>
+      loop.run(() => {
+        for (const { responses } of work) deliver(member, responses);
+      }),
+    onFailure: loop.fail,
   });
   const { startSegment } = writes;
   const ownSnapshots = createOwnSnapshots({
@@ -161,8 +215,8 @@ function createMember(options: ConsensusOptions): RunningMember {
     diskLog,
     storage,
     log,
-    take: () => post({ kind: 'take-snapshot' }),
-    more: () => post({ kind: 'snapshot-more' }),
+    requestState: () => post({ kind: 'take-snapshot' }),
+    onPartDone: () => post({ kind: 'snapshot-more' }),
     startSegment,
     lowestMatch: () => lowestMatch(core),
   });
@@ -171,16 +225,14 @@ function createMember(options: ConsensusOptions): RunningMember {
     ask: (context) => void node.readIndex(context),
     onConfirmed: (readIds, index) => post({ kind: 'read-confirmed', readIds, index }),
   });
-  const { eventLoopDelay } = options;
-  const diskWriteSeconds = diskLog.writeSeconds;
-  const measures = { eventLoopDelay, diskWriteSeconds };
-  const requests = createMemberRequests({ core, node, storage, pending, addresses, ...measures, post });
+  const measurements = { eventLoopDelay: options.eventLoopDelay, diskWriteSeconds: diskLog.writeSeconds };
+  const requests = createRequestHandler({ core, node, storage, pending, addresses, ...measurements, post });
   const keyRotation = createKeyRotation({
     folder,
     keyRing: keyRingOf(key),
     log,
     startSegment,
-    wantSnapshot: ownSnapshots.wantAgain,
+    requestSnapshot: ownSnapshots.requestReplacement,
     removeCovered: () => diskLog.removeThrough(storage.snapshot()?.index ?? 0),
     onDone: (requestId) => requests.answer(requestId),
   });
@@ -193,9 +245,10 @@ function createMember(options: ConsensusOptions): RunningMember {
     applying: [],
     confState: data.confState,
     applied: { index: data.appliedIndex, term: storage.term(data.appliedIndex) ?? 0 },
-    lead: { term: 0, isAnnounced: false },
+    ownLeadership: { term: 0, isAnnounced: false },
+    ticksToElection: 0,
     node,
-    turns,
+    loop,
     peers,
     writes,
     ownSnapshots,
@@ -208,64 +261,8 @@ function createMember(options: ConsensusOptions): RunningMember {
   return member;
 }
 
-/** Handles a message from the application's thread. */
-function handle(member: RunningMember, message: ToConsensus): void {
-  const { ownSnapshots, requests } = member;
-  if (message.kind === 'propose') propose(member, message.firstProposal, unpackProposals(message));
-  else if (message.kind === 'read') member.reads.add(message.readId);
-  else if (message.kind === 'applied') deliver(member, member.applying.splice(0, message.batches).flat());
-  else if (message.kind === 'snapshot-part') ownSnapshots.add(message.part);
-  else if (message.kind === 'snapshot-end') ownSnapshots.end();
-  else if (message.kind === 'restored-part') member.application.taken();
-  else if (message.request.kind === 'rotate-key') {
-    member.keyRotation.begin(message.requestId, message.request.key);
-  } else requests.handle(message.requestId, message.request);
-}
-
-function propose(member: RunningMember, firstProposal: number, datas: readonly Uint8Array[]): void {
-  const { core, node, pending } = member;
-  const first = lastIndex(core.log) + 1;
-  const outcome = node.propose(...datas);
-  const waiting = datas.map((_, place): Waiting => ({ kind: 'proposal', proposal: firstProposal + place }));
-  if (outcome !== 'accepted') refuse(member, waiting, notProposed(outcome));
-  else waiting.forEach((one, place) => void pending.add({ index: first + place, term: core.term }, one));
-}
-
-/** Delivers the responses of completed work, here or to the other members. */
-function deliver({ id, node, peers }: RunningMember, responses: readonly Message[]): void {
-  for (const message of responses) {
-    if (message.to === id) node.step(message);
-    else peers.send(message);
-  }
-}
-
-/** Replaces all of this member's state by a leader's snapshot. */
-async function takeOver(member: RunningMember, snapshot: Snapshot): Promise<void> {
-  const saved = await member.receivedSnapshots.save(snapshot);
-  member.confState = snapshot.confState;
-  member.applied = { index: snapshot.index, term: snapshot.term };
-  const known = Object.entries(saved.description?.addresses ?? {});
-  setAddresses(
-    member,
-    known.map(([id, address]) => [Number(id), address]),
-  );
-  member.application.begin(saved);
-}
-
-async function stopMember(member: RunningMember): Promise<void> {
-  member.turns.stop();
-  member.peers.stop();
-  await Promise.all([member.application.stop(), member.writes.idle()]);
-  await member.ownSnapshots.stop();
-  await member.keyRotation.stop();
-}
-
-function isOnlyVoter({ voters, votersOutgoing }: ConfState, id: MemberId): boolean {
-  return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
-}
-
-/** Creates the core with the settings shared by all members. */
-function createCore({ settings, data, random }: ConsensusOptions, onOutdated: () => void): RaftState {
+/** Most settings of the core are the same on all members. */
+function createCore({ settings, data, random }: ConsensusOptions, onSnapshotOutdated: () => void): RaftState {
   return createRaft({
     id: settings.id,
     storage: data.storage,
@@ -283,23 +280,60 @@ function createCore({ settings, data, random }: ConsensusOptions, onOutdated: ()
     disableProposalForwarding: true,
     asyncStorageWrites: true,
     trace: (event) => {
-      if (event.kind === 'snapshot-outdated') onOutdated();
+      if (event.kind === 'snapshot-outdated') onSnapshotOutdated();
     },
   });
 }
 
-/** Converts a received message. Snapshots arrive separately, so only their data is missing. */
+function isOnlyVoter({ voters, votersOutgoing }: ConfState, id: MemberId): boolean {
+  return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
+}
+
+async function stopMember(member: RunningMember): Promise<void> {
+  member.loop.stop();
+  member.peers.stop();
+  await Promise.all([member.application.stop(), member.writes.idle()]);
+  await member.ownSnapshots.stop();
+  await member.keyRotation.stop();
+}
+
+function handle(member: RunningMember, message: ToConsensus): void {
+  const { ownSnapshots, requests } = member;
+  if (message.kind === 'propose') propose(member, message.firstProposal, unpackProposals(message));
+  else if (message.kind === 'read') member.reads.add(message.readId);
+  else if (message.kind === 'applied') deliver(member, member.applying.splice(0, message.batches).flat());
+  else if (message.kind === 'snapshot-part') ownSnapshots.add(message.part);
+  else if (message.kind === 'snapshot-end') ownSnapshots.end();
+  else if (message.kind === 'restored-part') member.application.onPartProcessed();
+  else if (message.request.kind === 'rotate-key') {
+    member.keyRotation.begin(message.requestId, message.request.key);
+  } else requests.handle(message.requestId, message.request);
+}
+
+function propose(member: RunningMember, firstProposal: number, payloads: readonly Uint8Array[]): void {
+  const { core, node, pending } = member;
+  const firstIndex = lastIndex(core.log) + 1;
+  const outcome = node.propose(...payloads);
+  const requests = payloads.map(
+    (_, position): WaitingRequest => ({ kind: 'proposal', proposal: firstProposal + position }),
+  );
+  if (outcome !== 'accepted') return void rejectRequests(member, requests, notProposed(outcome));
+  for (const [position, request] of requests.entries()) {
+    pending.add({ index: firstIndex + position, term: core.term }, request);
+  }
+}
+
+/** Snapshots arrive in a different way: see receiveSnapshot. */
 function toCore(message: RaftMessage): Message {
   return makeMessage({ ...message, snapshot: undefined });
 }
 
-/** Processes all work that the core has ready. */
-function takeTurn(member: RunningMember): void {
-  const { node, turns, peers, reads } = member;
-  while (!turns.isStopped() && node.hasReady()) {
+function processReady(member: RunningMember): void {
+  const { node, loop, peers, reads } = member;
+  while (!loop.isStopped() && node.hasReady()) {
     const ready = node.ready();
     for (const message of ready.messages) route(member, message);
-    followRole(member, ready);
+    updateRole(member, ready);
     reads.confirm(ready.readStates);
   }
   peers.flush();
@@ -312,20 +346,20 @@ function route(member: RunningMember, message: Message): void {
   else member.peers.send(message);
 }
 
-function beginSnapshotWhenDue(member: RunningMember): void {
-  const { core, storage, applied, confState, addresses, ownSnapshots } = member;
-  // Take no snapshot without any local state, or while one from the leader is being installed.
-  if (applied.index === 0 || core.log.unstable.snapshot !== undefined || !ownSnapshots.isDue()) return;
-  const latest = storage.snapshot()?.index ?? 0;
-  if (applied.index < latest || (applied.index === latest && !ownSnapshots.mayRepeat())) return;
-  ownSnapshots.begin({ ...applied, confState, addresses: new Map(addresses) });
+/** Delivers the `responses` that the core attached to a piece of work, because that work is done now. */
+function deliver({ id, node, peers }: RunningMember, responses: readonly Message[]): void {
+  for (const message of responses) {
+    if (message.to === id) node.step(message);
+    else peers.send(message);
+  }
 }
 
-/** Passes committed entries to the application, and the result to the waiting proposals. */
+/** Applies committed membership changes, and passes all other committed entries to the application. */
 function applyCommitted(member: RunningMember, { entries, responses }: Message): void {
   const numbered: NumberedEntry[] = [];
   for (const entry of entries) {
-    const proposal = settleEntry(member, entry);
+    if (entry.type !== 'EntryNormal') changeMembers(member, entry);
+    const proposal = completeRequest(member, entry);
     if (entry.type === 'EntryNormal' && entry.data.byteLength > 0) numbered.push({ entry, proposal });
   }
   const { index, term } = entries.at(-1) ?? member.applied;
@@ -334,104 +368,121 @@ function applyCommitted(member: RunningMember, { entries, responses }: Message):
   member.applying.push(responses);
   const batch = packBatch(numbered, index);
   member.application.post(batch, [batch.bytes.buffer as ArrayBuffer]);
-  announceLead(member);
+  announceLeadership(member);
 }
 
-/** Returns the number of the entry's proposal; 0 for an entry that was not proposed here. */
-function settleEntry(member: RunningMember, entry: Entry): number {
-  const settled = member.pending.settle(entry);
-  if (settled?.isApplied === false) refuse(member, [settled.waiting], replaced());
-  if (entry.type !== 'EntryNormal') changeMembers(member, entry);
-  if (settled?.isApplied !== true) return 0;
-  if (settled.waiting.kind === 'proposal') return settled.waiting.proposal;
-  member.requests.answer(settled.waiting.requestId);
+/**
+ * Completes the request that waits for the entry. A proposal also waits for the application: its number is returned. In
+ * all other cases, returns 0.
+ */
+function completeRequest(member: RunningMember, entry: Entry): number {
+  const completed = member.pending.complete(entry);
+  if (completed === undefined) return 0;
+  const { request, isApplied } = completed;
+  if (!isApplied) rejectRequests(member, [request], leaderReplaced());
+  else if (request.kind === 'proposal') return request.proposal;
+  else member.requests.answer(request.requestId);
   return 0;
 }
 
 function changeMembers(member: RunningMember, entry: Entry): void {
-  member.confState = member.node.applyConfChange(entry) ?? member.confState;
+  const { node, addresses, peers } = member;
+  member.confState = node.applyConfChange(entry) ?? member.confState;
   const change = confChangeOf(entry);
-  for (const { kind, memberId } of change?.changes ?? []) {
-    if (kind === 'remove') member.addresses.delete(memberId);
-  }
+  for (const { kind, memberId } of change?.changes ?? []) if (kind === 'remove') addresses.delete(memberId);
   const text = Buffer.from(change?.context ?? NO_DATA).toString();
-  const context = text === '' ? undefined : (JSON.parse(text) as ChangeContext);
-  setAddresses(member, context === undefined ? [] : [[context.memberId, context.address]]);
+  if (text !== '') {
+    const { memberId, address } = JSON.parse(text) as ChangeContext;
+    addresses.set(memberId, address);
+  }
+  peers.setAddresses(addresses);
 }
 
-/** Follows changes of the core's role and notifies the application. */
-function followRole(member: RunningMember, { softState }: Ready): void {
+/** Replaces the whole state of this member by a snapshot from the leader. */
+async function installSnapshot(member: RunningMember, snapshot: Snapshot): Promise<void> {
+  const saved = await member.receivedSnapshots.save(snapshot);
+  member.confState = snapshot.confState;
+  member.applied = { index: snapshot.index, term: snapshot.term };
+  const { addresses, peers } = member;
+  for (const [id, address] of Object.entries(saved.description.addresses)) addresses.set(Number(id), address);
+  peers.setAddresses(addresses);
+  member.application.restore(saved);
+}
+
+function beginSnapshotWhenDue(member: RunningMember): void {
+  const { core, storage, applied, confState, addresses, ownSnapshots } = member;
+  // Take no snapshot without any local state, or while one from the leader is being installed.
+  if (applied.index === 0 || core.log.unstable.snapshot !== undefined || !ownSnapshots.isDue()) return;
+  const latest = storage.snapshot()?.index ?? 0;
+  if (applied.index < latest || (applied.index === latest && !ownSnapshots.mayReplaceLatest())) return;
+  ownSnapshots.begin({ ...applied, confState, addresses: new Map(addresses) });
+}
+
+/** Tells the application when this member becomes leader or follower, or follows another leader. */
+function updateRole(member: RunningMember, { softState }: Ready): void {
   const { core, pending, application } = member;
   const term = core.role === 'StateLeader' ? core.term : 0;
-  const hasChanged = term !== member.lead.term;
+  const hasChanged = term !== member.ownLeadership.term;
   if (hasChanged) {
-    member.lead = { term, isAnnounced: false };
-    refuse(member, pending.takeAll(), leadershipLost());
+    member.ownLeadership = { term, isAnnounced: false };
+    rejectRequests(member, pending.takeAll(), leadershipLost());
   }
   if (term === 0 && (hasChanged || softState !== undefined)) {
     application.post({ kind: 'leadership', isLeader: false, leader: core.lead, term: core.term });
   }
-  announceLead(member);
-  member.requests.settleTransfers();
+  announceLeadership(member);
+  member.requests.completeTransfers();
 }
 
-/** A leader may act once an entry of its own term is applied: it then knows everything committed before. */
-function announceLead(member: RunningMember): void {
-  const { id, lead, applied, application } = member;
-  if (lead.isAnnounced || lead.term === 0 || applied.term !== lead.term) return;
-  member.lead = { ...lead, isAnnounced: true };
-  application.post({ kind: 'leadership', isLeader: true, leader: id, term: lead.term });
+/**
+ * Tells the application that this member is the leader, once an entry of its own term is applied: only then does the
+ * application have everything that earlier leaders committed.
+ */
+function announceLeadership(member: RunningMember): void {
+  const { id, applied, application } = member;
+  const { term, isAnnounced } = member.ownLeadership;
+  if (isAnnounced || term === 0 || applied.term !== term) return;
+  member.ownLeadership = { term, isAnnounced: true };
+  application.post({ kind: 'leadership', isLeader: true, leader: id, term });
 }
 
-interface Lead {
-  /** The term in which this member leads; 0 when it does not. */
-  readonly term: number;
-  /** True when the application knows that it may act as leader. */
-  readonly isAnnounced: boolean;
-}
-
-/** A running member: first its state, then the components that do the work. */
-interface RunningMember {
-  readonly id: MemberId;
-  readonly core: RaftState;
-  readonly storage: MemoryStorage;
-  readonly addresses: Map<MemberId, MemberAddress>;
-  /** The requests that wait for an entry. */
-  readonly pending: PendingProposals;
-  /** For each batch passed to the application: the messages for the core once it is applied. */
-  readonly applying: (readonly Message[])[];
-  confState: ConfState;
-  /** The last entry passed to the application. */
-  applied: EntryId;
-  lead: Lead;
-
-  readonly node: RawNode;
-  readonly turns: TurnLoop;
-  readonly peers: PeerSender;
-  readonly writes: WriteQueue;
-  readonly ownSnapshots: OwnSnapshots;
-  readonly receivedSnapshots: ReceivedSnapshots;
-  /** The channel to the application: messages stay in order with the snapshots being restored. */
-  readonly application: Restoring;
-  readonly reads: ReadBatches;
-  readonly requests: MemberRequests;
-  readonly keyRotation: KeyRotation;
-}
-
-/** Rejects the waiting requests. */
-function refuse(member: RunningMember, waiting: readonly Waiting[], error: SkepError): void {
-  const proposals = waiting.flatMap((one) => (one.kind === 'proposal' ? [one.proposal] : []));
+function rejectRequests(member: RunningMember, requests: readonly WaitingRequest[], error: SkepError): void {
+  const proposals = requests.flatMap((request) => (request.kind === 'proposal' ? [request.proposal] : []));
   if (proposals.length > 0) {
     member.application.post({ kind: 'proposals-failed', proposals, error: toPlainError(error) });
   }
-  for (const one of waiting) if (one.kind === 'change') member.requests.answer(one.requestId, error);
+  for (const request of requests) {
+    if (request.kind === 'change') member.requests.answer(request.requestId, error);
+  }
 }
 
-/** Updates the members' addresses; a member without an address gets no connection. */
-function setAddresses(
-  { addresses, peers }: RunningMember,
-  changed: Iterable<readonly [MemberId, MemberAddress]>,
-): void {
-  for (const [member, address] of changed) addresses.set(member, address);
-  peers.setAddresses(addresses);
+/**
+ * Starts an election early if a leader without heartbeats no longer accepts connections, because its machine has lost
+ * power or network. If that is wrong, the cost is one unnecessary election.
+ */
+async function checkSilentLeader(member: RunningMember, options: ConsensusOptions): Promise<void> {
+  const { core, loop } = member;
+  const { lead, role } = core;
+  const mustCheck = core.electionElapsed % SILENT_LEADER_TICKS === 0;
+  if (!mustCheck || role !== 'StateFollower' || lead === NO_MEMBER) return;
+  if (await options.outbox.isListening(lead)) return;
+  loop.run(() => {
+    if (core.lead === lead && core.electionElapsed >= SILENT_LEADER_TICKS) planElection(member, options);
+  });
+}
+
+/** This member forgets the leader at once, so that it can vote for others who also noticed its end. */
+function planElection(member: RunningMember, { random }: ConsensusOptions): void {
+  member.node.forgetLeader();
+  member.ticksToElection = 1 + Math.floor(random() * MAX_ELECTION_DELAY_TICKS);
+}
+
+/** Counts down to a planned election, and starts it unless there is a new leader. */
+function tickPlannedElection(member: RunningMember): void {
+  if (member.ticksToElection === 0 || --member.ticksToElection > 0) return;
+  const { lead, role } = member.core;
+  if (lead !== NO_MEMBER) return;
+  // Members that notice the end of the leader a moment later ignore the first attempt, so repeat it.
+  member.ticksToElection = ELECTION_RETRY_TICKS;
+  if (role !== 'StateCandidate') member.node.campaign();
 }

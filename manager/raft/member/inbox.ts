@@ -12,10 +12,10 @@ import { FRAMES_PROTOCOL, FROM_HEADER, receiveFrames, TO_HEADER } from './peer-s
 import { type ReceivedSnapshot, type ReceiveOptions, receiveChunks } from './snapshots.ts';
 import { checkSubject, contextOptions, splitAddress, type Transport } from './transport-settings.ts';
 
-/** The limit of snapshots received at once: the leader's, and the rest of one from the previous leader. */
-const MAX_RECEIVING = 2;
-/** The minimum interval between log messages about refused members, which retry at once. */
-const REFUSAL_PAUSE_MS = 10_000;
+/** The limit of snapshots received at once: one from the leader, and an unfinished one from the previous leader. */
+const MAX_INCOMING_SNAPSHOTS = 2;
+/** The minimum interval between log messages about refused members, because these try again at once. */
+const REFUSAL_LOG_INTERVAL_MS = 10_000;
 
 export interface InboxOptions {
   readonly id: MemberId;
@@ -31,13 +31,13 @@ export interface InboxOptions {
   readonly log: Log;
 }
 
-/** The listener for the other members. */
+/** Receives messages and snapshots from the other members. */
 export interface Inbox {
   readonly port: number;
   close(): void;
 }
 
-/** Starts listening. Throws UNAVAILABLE when the address is not available. */
+/** Throws UNAVAILABLE when the address is not available. */
 export async function openInbox(options: InboxOptions): Promise<Inbox> {
   const server = new Server({
     'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
@@ -46,8 +46,8 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
     'grpc.keepalive_timeout_ms': 2_000,
     'grpc.enable_channelz': 0,
   });
-  let receiving = 0;
-  const takeFrom = (from: MemberId, messages: readonly RaftMessage[]): void => {
+  let incomingSnapshots = 0;
+  const receiveFrom = (from: MemberId, messages: readonly RaftMessage[]): void => {
     for (const message of messages) checkMessage(message, from, options.id);
     if (messages.some(({ type }) => type === 'MsgSnap')) {
       throw new SkepError('INVALID_ARGUMENT', `member ${from} sent a snapshot over the message stream`);
@@ -58,45 +58,44 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
     // Members of the first version send their messages this way.
     send: async (frames, call) => {
       const from = authenticate(callerOf(call), options);
-      for await (const { messages } of frames) takeFrom(from, messages);
+      for await (const { messages } of frames) receiveFrom(from, messages);
       return {};
     },
     sendSnapshot: async (chunks, call) => {
       const from = authenticate(callerOf(call), options);
-      if (receiving >= MAX_RECEIVING) {
+      if (incomingSnapshots >= MAX_INCOMING_SNAPSHOTS) {
         throw new SkepError(
           'UNAVAILABLE',
-          `member ${options.id} is already receiving ${receiving} snapshots`,
-          {
-            help: 'the snapshot will be sent again',
-          },
+          `member ${options.id} is already receiving ${incomingSnapshots} snapshots`,
+          { help: 'the snapshot will be sent again' },
         );
       }
-      receiving++;
+      incomingSnapshots++;
       try {
         const check = (message: RaftMessage): void => checkMessage(message, from, options.id);
         options.onSnapshot(await receiveChunks(chunks, { check, open: options.openSnapshot }));
       } finally {
-        receiving--;
+        incomingSnapshots--;
       }
       return {};
     },
   });
+  // The gRPC server has no port of its own: it gets its connections from the listener below.
   const http2 = server.createConnectionInjector(ServerCredentials.createInsecure());
-  let quietUntilMs = 0;
+  let nextRefusalLogMs = 0;
   const listener = await openPeerListener({
     transport: options.transport,
     onHttp2: http2.injectConnection,
     onFrames: (socket) =>
       receiveFrames(socket, {
         authenticate: ({ from, to }) => {
-          const member = authenticate({ from, to, ...endOf(socket) }, options);
-          return (messages) => takeFrom(member, messages);
+          const member = authenticate({ from, to, ...peerOf(socket) }, options);
+          return (messages) => receiveFrom(member, messages);
         },
         onRefused: (thrown) => {
-          if (Date.now() < quietUntilMs) return;
-          quietUntilMs = Date.now() + REFUSAL_PAUSE_MS;
-          const fields = { address: endOf(socket).peerAddress, error: ensureError(thrown).message };
+          if (Date.now() < nextRefusalLogMs) return;
+          nextRefusalLogMs = Date.now() + REFUSAL_LOG_INTERVAL_MS;
+          const fields = { address: peerOf(socket).peerAddress, error: ensureError(thrown).message };
           options.log('warn', 'Closed a connection from another member.', fields);
         },
       }),
@@ -110,7 +109,7 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
   };
 }
 
-/** The identity claimed by the other end of a connection, and its certificate. */
+/** Who the other end of a connection claims to be, with its certificate as the proof. */
 interface Caller {
   readonly from: number;
   /** The member that the caller wants to reach. */
@@ -129,7 +128,7 @@ function callerOf(call: Call): Caller {
   };
 }
 
-function endOf(socket: Socket): Pick<Caller, 'peerAddress' | 'peerCertificate'> {
+function peerOf(socket: Socket): Pick<Caller, 'peerAddress' | 'peerCertificate'> {
   const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
   return {
     peerAddress: `${socket.remoteAddress}:${socket.remotePort}`,
@@ -141,7 +140,7 @@ function endOf(socket: Socket): Pick<Caller, 'peerAddress' | 'peerCertificate'> 
 function authenticate(caller: Caller, { id, transport, commonNameOf }: InboxOptions): MemberId {
   const { from, to, peerAddress, peerCertificate } = caller;
   if (!Number.isSafeInteger(from) || from <= 0 || from === id) {
-    throw new SkepError('INVALID_ARGUMENT', `a stream from ${peerAddress} has no valid member id`);
+    throw new SkepError('INVALID_ARGUMENT', `${peerAddress} sent the invalid member id ${from}`);
   }
   if (to !== id) {
     throw new SkepError('FAILED_PRECONDITION', `this is member ${id}, not ${to}`, {
@@ -153,37 +152,40 @@ function authenticate(caller: Caller, { id, transport, commonNameOf }: InboxOpti
   if (peerCertificate === null) {
     throw new SkepError('UNAUTHENTICATED', `a stream from ${peerAddress} has no certificate`);
   }
-  const fault = checkSubject(tls, subjectOf(peerCertificate), commonNameOf(from));
-  if (fault !== undefined) throw fault;
+  const error = checkSubject(tls, subjectOf(peerCertificate), commonNameOf(from));
+  if (error !== undefined) throw error;
   return from;
 }
 
-/** Returns the three relevant attributes from a subject with one attribute per line. */
+/** Returns the organization, organizational unit and common name in a certificate. */
 function subjectOf(der: Uint8Array): { O: string; OU: string; CN: string } {
-  const found = { O: '', OU: '', CN: '' };
+  const subject = { O: '', OU: '', CN: '' };
   for (const line of new X509Certificate(der).subject.split('\n')) {
-    const at = line.indexOf('=');
-    const name = line.slice(0, at);
-    if (name === 'O' || name === 'OU' || name === 'CN') found[name] = line.slice(at + 1);
+    const separator = line.indexOf('=');
+    const name = line.slice(0, separator);
+    if (name === 'O' || name === 'OU' || name === 'CN') subject[name] = line.slice(separator + 1);
   }
-  return found;
+  return subject;
 }
 
 function checkMessage(message: RaftMessage, from: MemberId, to: MemberId): void {
   if (message.from === from && message.to === to) return;
   throw new SkepError(
     'PERMISSION_DENIED',
-    `member ${from} sent a message from ${message.from} to ${message.to} over its stream to ${to}`,
+    `member ${from} sent member ${to} a message from ${message.from} to ${message.to}`,
   );
 }
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** HTTP/2 begins with `PRI`, a connection of frames with the length of a short frame. */
+/** HTTP/2 begins with the text `PRI`. The protocol of frames begins with a length, which is much smaller. */
 const FIRST_BYTE_OF_HTTP2 = 0x50;
 
 interface PeerListenerOptions {
   readonly transport: Transport;
-  /** Both functions take over connections; with TLS, the other end has a certificate of the cluster's root. */
+  /**
+   * `onFrames` and `onHttp2` take over new connections. With TLS, the root of the cluster has signed the certificate of
+   * the other end.
+   */
   readonly onFrames: (socket: Socket) => void;
   readonly onHttp2: (socket: Socket) => void;
 }
@@ -202,7 +204,7 @@ async function openPeerListener(options: PeerListenerOptions): Promise<PeerListe
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);
     socket.setNoDelay(true);
-    // A broken connection is detected by its end.
+    // The `close` event follows each error.
     socket.on('error', () => undefined);
     socket.once('close', () => sockets.delete(socket));
   });

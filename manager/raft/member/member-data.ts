@@ -12,10 +12,12 @@ import {
 } from '../snapshot-file.ts';
 import type { MemberSettings } from './thread-messages.ts';
 
-/** The index of a cluster's first snapshot. Stored as received, so that a crash before the log exists is harmless. */
-const BOOTSTRAP_ID = { index: 1, term: 1, origin: 'received' } as const;
+/**
+ * The last entry of the first snapshot of a cluster. With the origin `received`, the log may be missing, as after a
+ * crash before its creation.
+ */
+const FIRST_SNAPSHOT = { index: 1, term: 1, origin: 'received' } as const;
 
-/** The settings that a member's data depends on. */
 export type DataSettings = Pick<
   MemberSettings,
   'folder' | 'key' | 'id' | 'peers' | 'bootstrapVoters' | 'segmentBytes'
@@ -24,33 +26,33 @@ export type DataSettings = Pick<
 /** The content of a member's folder. */
 export interface MemberData {
   readonly diskLog: DiskLog;
-  /** The copy of the disk that the core reads. */
+  /** The content of the log in memory, for the core. */
   readonly storage: MemoryStorage;
   readonly addresses: ReadonlyMap<MemberId, MemberAddress>;
   readonly confState: ConfState;
-  /** Index of the snapshot, after which entries are applied again; 0 without one. */
+  /** The index of the snapshot, because the later entries must be applied again; 0 without a snapshot. */
   readonly appliedIndex: number;
-  /** The application's state at `appliedIndex`; open, must be read to the end and closed. */
+  /** The state of the application at `appliedIndex`. The caller must read the open file to its end and close it. */
   readonly snapshot: SnapshotReader | undefined;
 }
 
 /**
- * Opens a member's folder. An empty one starts a new cluster if `bootstrapVoters` is set, otherwise a member that waits
- * for a leader. Throws like openNewestSnapshot and openDiskLog.
+ * An empty folder starts a new cluster if `bootstrapVoters` is set, otherwise a member that waits for a
+ * leader. Throws like openNewestSnapshot and openDiskLog.
  */
 export async function openMemberData(settings: DataSettings, log: Log): Promise<MemberData> {
   const { folder, key } = settings;
   let snapshot = await openNewestSnapshot(folder, key);
   if (snapshot === undefined && (await bootstrap(settings))) snapshot = await openNewestSnapshot(folder, key);
   try {
-    return await openBehind(snapshot, settings, log);
+    return await openLogAfter(snapshot, settings, log);
   } catch (thrown) {
     await snapshot?.close();
     throw thrown;
   }
 }
 
-async function openBehind(
+async function openLogAfter(
   snapshot: SnapshotReader | undefined,
   settings: DataSettings,
   log: Log,
@@ -68,35 +70,35 @@ async function openBehind(
   });
   await diskLog.removeThrough(snapshot?.index ?? 0);
   const confState = snapshot?.description.confState ?? EMPTY_CONF_STATE;
-  const storage = fillStorage(snapshot, confState, entries);
+  const storage = createFilledStorage(snapshot, confState, entries);
   storage.setHardState(hardStateOf(diskLog, snapshot));
   const addresses = new Map<MemberId, MemberAddress>();
-  const known = { ...snapshot?.description.addresses, ...settings.peers };
-  for (const [member, address] of Object.entries(known)) addresses.set(Number(member), address);
+  const allAddresses = { ...snapshot?.description.addresses, ...settings.peers };
+  for (const [member, address] of Object.entries(allAddresses)) addresses.set(Number(member), address);
   return { diskLog, storage, addresses, confState, appliedIndex: snapshot?.index ?? 0, snapshot };
 }
 
-/** Creates the first snapshot, identical on every voter. Returns false when this member does not bootstrap. */
+/** Creates the first snapshot, which is the same on every voter. Returns false when this member joins a cluster. */
 async function bootstrap(settings: DataSettings): Promise<boolean> {
   const { folder, key, bootstrapVoters, peers } = settings;
   if (bootstrapVoters === undefined) return false;
   const confState = { ...EMPTY_CONF_STATE, voters: [...bootstrapVoters].sort((one, other) => one - other) };
   const description = { confState, addresses: peers, hasState: false };
-  await writeSnapshot(folder, key, { ...BOOTSTRAP_ID, description }, []);
+  await writeSnapshot(folder, key, { ...FIRST_SNAPSHOT, description }, []);
   return true;
 }
 
-function fillStorage(
+function createFilledStorage(
   snapshot: SnapshotHead | undefined,
   confState: ConfState,
   entries: readonly LogEntry[],
 ): MemoryStorage {
-  const memory = createMemoryStorage();
+  const storage = createMemoryStorage();
   if (snapshot !== undefined) {
     const { index, term } = snapshot;
-    memory.applySnapshot({ index, term, confState, data: NO_DATA });
+    storage.applySnapshot({ index, term, confState, data: NO_DATA });
   }
-  memory.append(
+  storage.append(
     entries.map(({ index, term, payload, type }) => ({
       index,
       term,
@@ -104,10 +106,10 @@ function fillStorage(
       data: payload,
     })),
   );
-  return memory;
+  return storage;
 }
 
-/** Returns the stored hard state; without one, that of a member which starts from its snapshot. */
+/** Returns the stored hard state, or creates it from the log and the snapshot if there is none. */
 function hardStateOf(diskLog: DiskLog, snapshot: SnapshotHead | undefined): HardState {
   const stored = diskLog.hardState();
   const snapshotIndex = snapshot?.index ?? 0;

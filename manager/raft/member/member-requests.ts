@@ -1,14 +1,15 @@
+// Both ends of the requests from the main thread to the consensus thread: first the handler in the consensus thread,
+// then `createRequests` for the main thread.
 import { SkepError } from '../../../lib/errors.ts';
 import type { Distribution } from '../../../lib/time/histogram.ts';
 import { notLeading } from '../../store/replica.ts';
-import { type MemberId, NO_DATA, NO_MEMBER } from '../core/entry.ts';
+import { type EntryId, type MemberId, NO_DATA, NO_MEMBER } from '../core/entry.ts';
 import type { MemoryStorage } from '../core/log/memory-storage.ts';
 import { lastIndex } from '../core/log/raft-log.ts';
 import type { RawNode } from '../core/raw-node.ts';
 import type { RaftState, StepOutcome } from '../core/state.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import { bestTransferee, planChange } from './core/change-rules.ts';
-import type { PendingProposals } from './core/pending-proposals.ts';
 import {
   type EventLoopDelay,
   type FromConsensus,
@@ -21,40 +22,47 @@ import {
 } from './thread-messages.ts';
 import type { MemberTls } from './transport-settings.ts';
 
-export interface MemberRequestsOptions {
+export interface RequestHandlerOptions {
+  /** The state of `node`, only to be read. */
   readonly core: RaftState;
   readonly node: RawNode;
   readonly storage: MemoryStorage;
-  readonly pending: PendingProposals;
+  readonly pending: PendingEntries;
   readonly addresses: ReadonlyMap<MemberId, MemberAddress>;
   readonly eventLoopDelay: () => EventLoopDelay;
   readonly diskWriteSeconds: () => Distribution;
   readonly post: (message: FromConsensus) => void;
 }
 
-/** The context of a membership change: the member's address. */
+/** The additional data in the log entry of a membership change: the address of the member. */
 export interface ChangeContext {
   readonly memberId: MemberId;
   readonly address: MemberAddress;
 }
 
-/** The individual requests to the consensus: membership changes, transfers and status. */
-export interface MemberRequests {
+/** Handles membership changes, leadership transfers and requests for the status. */
+export interface RequestHandler {
   handle(requestId: number, request: MemberRequest): void;
+  /** Sends the result of a request: success, or the error `thrown`. */
   answer(requestId: number, thrown?: unknown): void;
-  /** Completes finished transfers. Call it regularly and when roles may have changed. */
-  settleTransfers(): void;
+  /** Answers the requests whose transfer has ended. Call it regularly and when roles may have changed. */
+  completeTransfers(): void;
 }
 
-export function createMemberRequests(options: MemberRequestsOptions): MemberRequests {
+interface Transfer {
+  readonly requestId: number;
+  readonly to: MemberId;
+}
+
+export function createRequestHandler(options: RequestHandlerOptions): RequestHandler {
   const { core, node, post } = options;
-  let transfers: { readonly requestId: number; readonly to: MemberId }[] = [];
+  let transfers: Transfer[] = [];
 
   const answer = (requestId: number, thrown?: unknown): void => {
     post({ kind: 'answer', requestId, ...(thrown === undefined ? {} : { error: toPlainError(thrown) }) });
   };
 
-  const transfer = (requestId: number, wanted: MemberId | undefined): void => {
+  const startTransfer = (requestId: number, wanted: MemberId | undefined): void => {
     if (core.role !== 'StateLeader') throw notProposed('no-leader');
     const status = node.status();
     const to = wanted ?? bestTransferee(status);
@@ -69,7 +77,7 @@ export function createMemberRequests(options: MemberRequestsOptions): MemberRequ
 
   const handle = (requestId: number, request: MemberRequest): void => {
     if (request.kind === 'change') proposeChange(options, requestId, request.change);
-    else if (request.kind === 'transfer') transfer(requestId, request.to);
+    else if (request.kind === 'transfer') startTransfer(requestId, request.to);
     else if (request.kind === 'status') {
       const addresses = [...options.addresses].map(([id, address]) => [String(id), address]);
       post({
@@ -91,18 +99,19 @@ export function createMemberRequests(options: MemberRequestsOptions): MemberRequ
       try {
         handle(requestId, request);
       } catch (thrown) {
-        // Refusals go to the caller; any other error is a fault of this member.
+        // The caller gets the reason for a refusal. Any other error is a fault of this member, which must stop.
         if (!(thrown instanceof SkepError) || thrown.code === 'INTERNAL') throw thrown;
         answer(requestId, thrown);
       }
     },
-    settleTransfers: () => {
+    completeTransfers: () => {
       const isLeader = core.role === 'StateLeader';
-      const isOver = (to: MemberId): boolean =>
+      // A leader gives up a transfer after an election timeout. Another member knows the result once it has a leader.
+      const hasEnded = ({ to }: Transfer): boolean =>
         isLeader ? core.leadTransferee !== to : core.lead !== NO_MEMBER;
-      const over = transfers.filter(({ to }) => isOver(to));
-      transfers = transfers.filter(({ to }) => !isOver(to));
-      for (const { requestId, to } of over) {
+      const ended = transfers.filter(hasEnded);
+      transfers = transfers.filter((transfer) => !hasEnded(transfer));
+      for (const { requestId, to } of ended) {
         answer(requestId, !isLeader && core.lead === to ? undefined : transferFailed(to));
       }
     },
@@ -110,7 +119,7 @@ export function createMemberRequests(options: MemberRequestsOptions): MemberRequ
 }
 
 function proposeChange(
-  { core, node, storage, pending }: MemberRequestsOptions,
+  { core, node, storage, pending }: RequestHandlerOptions,
   requestId: number,
   request: MembershipRequest,
 ): void {
@@ -138,20 +147,88 @@ function proposeChange(
   pending.add({ index, term: core.term }, { kind: 'change', requestId });
 }
 
-/** Longer than any election; a request without an answer by then was lost with its leader. */
+/** Returns the error for a proposal that the core did not accept. */
+export function notProposed(outcome: StepOutcome): SkepError {
+  if (outcome === 'too-much-uncommitted') {
+    return new SkepError('RESOURCE_EXHAUSTED', 'too many changes are waiting for a quorum of managers', {
+      help: 'try again in a moment',
+    });
+  }
+  return notLeading();
+}
+
+/** Returns the error for requests whose entry may or may not be committed by the next leader. */
+export function leadershipLost(): SkepError {
+  return new SkepError(
+    'UNAVAILABLE',
+    'this manager lost leadership: the change may or may not have been made',
+    { help: 'check whether it was made, then try again' },
+  );
+}
+
+function transferFailed(to: MemberId): SkepError {
+  return new SkepError('UNAVAILABLE', `cannot transfer leadership to member ${to}`, {
+    help: 'check that the member is a voter and reachable',
+  });
+}
+
+/** A proposal of the application, or a membership change. */
+export type WaitingRequest =
+  | { readonly kind: 'proposal'; readonly proposal: number }
+  | { readonly kind: 'change'; readonly requestId: number };
+
+interface CompletedEntry {
+  readonly request: WaitingRequest;
+  /** False when a later leader committed another entry at this index, so the requested change was not made. */
+  readonly isApplied: boolean;
+}
+
+/**
+ * The requests that wait until their log entry is applied. The leader knows term and index of each entry that it
+ * proposes, so the entry itself needs no id.
+ */
+export interface PendingEntries {
+  add(entry: EntryId, request: WaitingRequest): void;
+  /** Removes and returns the request that waits for the index of an applied entry; undefined if there is none. */
+  complete(entry: EntryId): CompletedEntry | undefined;
+  /** Removes and returns all requests, because after a loss of leadership their result is unknown. */
+  takeAll(): readonly WaitingRequest[];
+}
+
+export function createPendingEntries(): PendingEntries {
+  const pending = new Map<number, { readonly term: number; readonly request: WaitingRequest }>();
+  return {
+    add: ({ index, term }, request) => {
+      pending.set(index, { term, request });
+    },
+    complete: ({ index, term }) => {
+      const entry = pending.get(index);
+      if (entry === undefined) return undefined;
+      pending.delete(index);
+      return { request: entry.request, isApplied: entry.term === term };
+    },
+    takeAll: () => {
+      const all = [...pending.values()].map(({ request }) => request);
+      pending.clear();
+      return all;
+    },
+  };
+}
+
+/** Longer than any election. A request without an answer after this time was lost together with its leader. */
 const TIMEOUT_MS = 15_000;
-/** Enough for two snapshots of any size. */
+/** Enough to write two snapshots of any size. */
 const KEY_ROTATION_TIMEOUT_MS = 600_000;
 
 type Answer = Extract<FromConsensus, { readonly kind: 'answer' }>;
 
-interface Asked {
+interface PendingRequest {
   readonly resolve: (answer: Answer) => void;
   readonly reject: (error: Error) => void;
   readonly timer: NodeJS.Timeout;
 }
 
-/** The individual requests to the consensus thread. */
+/** Sends requests to the consensus thread, and waits for the answers. */
 export interface Requests {
   change(change: MembershipRequest): Promise<void>;
   transfer(to?: MemberId): Promise<void>;
@@ -164,76 +241,52 @@ export interface Requests {
 }
 
 export function createRequests(post: (message: ToConsensus) => void): Requests {
-  const asked = new Map<number, Asked>();
+  const pending = new Map<number, PendingRequest>();
   let nextId = 1;
 
-  const ask = (request: MemberRequest, timeoutMs = TIMEOUT_MS): Promise<Answer> =>
+  const send = (request: MemberRequest, timeoutMs = TIMEOUT_MS): Promise<Answer> =>
     new Promise((resolve, reject) => {
       const requestId = nextId++;
       const timer = setTimeout(() => {
-        asked.delete(requestId);
+        pending.delete(requestId);
         reject(unanswered(request));
       }, timeoutMs);
-      asked.set(requestId, { resolve, reject, timer });
+      pending.set(requestId, { resolve, reject, timer });
       post({ kind: 'request', requestId, request });
     });
 
   return {
-    change: async (change) => void (await ask({ kind: 'change', change })),
-    transfer: async (to) => void (await ask({ kind: 'transfer', ...(to === undefined ? {} : { to }) })),
+    change: async (change) => void (await send({ kind: 'change', change })),
+    transfer: async (to) => void (await send({ kind: 'transfer', ...(to === undefined ? {} : { to }) })),
     status: async () => {
-      const { status } = await ask({ kind: 'status' });
+      const { status } = await send({ kind: 'status' });
       if (status === undefined) throw new SkepError('INTERNAL', 'the consensus returned no status');
       return status;
     },
-    renew: async (tls) => void (await ask({ kind: 'renew', tls })),
-    rotateKey: async (key) => void (await ask({ kind: 'rotate-key', key }, KEY_ROTATION_TIMEOUT_MS)),
-    close: async () => void (await ask({ kind: 'close' })),
+    renew: async (tls) => void (await send({ kind: 'renew', tls })),
+    rotateKey: async (key) => void (await send({ kind: 'rotate-key', key }, KEY_ROTATION_TIMEOUT_MS)),
+    close: async () => void (await send({ kind: 'close' })),
     answer: (answer) => {
-      const found = asked.get(answer.requestId);
-      if (found === undefined) return;
-      asked.delete(answer.requestId);
-      clearTimeout(found.timer);
-      if (answer.error === undefined) found.resolve(answer);
-      else found.reject(fromPlainError(answer.error));
+      const request = pending.get(answer.requestId);
+      if (request === undefined) return;
+      pending.delete(answer.requestId);
+      clearTimeout(request.timer);
+      if (answer.error === undefined) request.resolve(answer);
+      else request.reject(fromPlainError(answer.error));
     },
     rejectAll: (error) => {
-      for (const { reject, timer } of asked.values()) {
+      for (const { reject, timer } of pending.values()) {
         clearTimeout(timer);
         reject(error);
       }
-      asked.clear();
+      pending.clear();
     },
   };
 }
 
 function unanswered(request: MemberRequest): SkepError {
-  return new SkepError('UNAVAILABLE', `the managers did not complete "${request.kind}" in time`, {
+  const what = request.kind === 'change' ? `membership change "${request.change.kind}"` : `"${request.kind}"`;
+  return new SkepError('UNAVAILABLE', `the managers did not complete ${what} in time`, {
     help: 'check that the managers are up and can reach one another, and whether the change was made',
-  });
-}
-
-/** Returns the error for a proposal that the core did not accept. */
-export function notProposed(outcome: StepOutcome): SkepError {
-  if (outcome === 'too-much-uncommitted') {
-    return new SkepError('RESOURCE_EXHAUSTED', 'too many changes are waiting for a quorum of managers', {
-      help: 'try again in a moment',
-    });
-  }
-  return notLeading();
-}
-
-/** Returns the error for requests whose result stays unknown. */
-export function leadershipLost(): SkepError {
-  return new SkepError(
-    'UNAVAILABLE',
-    'this manager lost leadership: the change may or may not have been made',
-    { help: 'check whether it was made, then try again' },
-  );
-}
-
-function transferFailed(to: MemberId): SkepError {
-  return new SkepError('UNAVAILABLE', `cannot transfer leadership to member ${to}`, {
-    help: 'check that the member is a voter and reachable',
   });
 }

@@ -1,5 +1,4 @@
 import { mkdir, readdir } from 'node:fs/promises';
-import path from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { encodeConfChange } from '../core/confchange.ts';
@@ -7,49 +6,45 @@ import type { MemberId } from '../core/entry.ts';
 import { encodeBatch } from '../core/log-records.ts';
 import { encodeSegmentHeader } from '../core/log-segment.ts';
 import type { HardState } from '../core/message.ts';
-import type { LogEntry } from '../disk-log.ts';
+import { type LogEntry, SEGMENT_NAME, segmentFile } from '../disk-log.ts';
 import { createSealer, newSalt } from '../seal.ts';
-import { writeSnapshot } from '../snapshot-file.ts';
+import { SNAPSHOT_NAME, writeSnapshot } from '../snapshot-file.ts';
 import { putFile } from '../unfinished-file.ts';
 import { planSingleVoter, singleVoter } from './core/rescue-plan.ts';
 import { type MemberData, openMemberData } from './member-data.ts';
 import type { ChangeContext } from './member-requests.ts';
 import type { MemberSettings } from './thread-messages.ts';
 
-const SEGMENT_NAME = /^log-(\d{16})\.segment$/;
-const SNAPSHOT_NAME = /^snapshot-\d{16}\.skep$/;
 const HELP_EMPTY = 'create a new cluster or restore a backup';
 
 export interface RescueOptions {
-  /** The folder of a stopped member. */
   readonly folder: string;
   readonly key: MemberSettings['key'];
   readonly id: MemberId;
-  /** The new `host:port` of its Raft listener. */
+  /** The `host:port` at which the member will listen for others. */
   readonly address: string;
   readonly commonName?: string;
   readonly log: Log;
 }
 
 export interface Rescued {
-  /** Index of the last entry, which now counts as committed. */
+  /** The index of the last entry. All entries up to this one now count as committed. */
   readonly lastIndex: number;
-  /** The members that were removed. */
   readonly removed: readonly MemberId[];
 }
 
 /**
  * Makes a stopped member the only voter of its cluster, after a permanent loss of the quorum. All entries of its log
- * count as committed, even if that is not certain, because they may be the only copy of acknowledged data. The other
- * members must not be started again with their data. The change is a single new file, so it is atomic and can be
+ * then count as committed: some may never have been, but others may be the only copy of acknowledged data. The other
+ * members must not start again with their data. The change is atomic, because it consists of one new file, and can be
  * repeated. Throws like openMemberData, and FAILED_PRECONDITION for an empty folder or the data of another member.
  */
 export async function forceSingleVoter(options: RescueOptions): Promise<Rescued> {
   const { folder, key, id, log } = options;
-  await refuseMissing(folder);
+  await checkFolderExists(folder);
   const data = await openMemberData({ folder, key, id, peers: {} }, log);
   await data.snapshot?.close();
-  // Opening only writes truncations and restarts; everything else goes to the new segment.
+  // The new entries are not appended to this log, but written to a new segment.
   await data.diskLog.close();
   const lastIndex = data.storage.lastIndex();
   if (lastIndex === 0) {
@@ -61,13 +56,13 @@ export async function forceSingleVoter(options: RescueOptions): Promise<Rescued>
   const { changes, removed } = planSingleVoter({ confState: data.confState, entries, id });
   const term = highestTerm(data) + 1;
   const context = Buffer.from(JSON.stringify(contextOf(options)));
-  const added = changes.map((change, place): LogEntry => {
-    const isLast = place === changes.length - 1;
+  const newEntries = changes.map((change, position): LogEntry => {
+    const isLast = position === changes.length - 1;
     const payload = encodeConfChange(isLast ? { ...change, context } : change);
-    return { index: lastIndex + 1 + place, term, payload, type: 'EntryConfChangeV2' };
+    return { index: lastIndex + 1 + position, term, payload, type: 'EntryConfChangeV2' };
   });
-  const commit = lastIndex + added.length;
-  await addSegment(options, lastIndex, added, { term, vote: id, commit });
+  const commit = lastIndex + newEntries.length;
+  await addSegment(options, lastIndex, newEntries, { term, vote: id, commit });
   return { lastIndex: commit, removed };
 }
 
@@ -78,15 +73,16 @@ export interface SeedOptions {
   readonly id: MemberId;
   readonly address: string;
   readonly commonName?: string;
-  /** The index of the state; no version in it is higher. */
+  /** The index of the log at which the new cluster starts. No object of the state has a higher version. */
   readonly index: number;
   /** The state, as returned by `MemberOptions.snapshot`. */
   readonly parts: Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 }
 
 /**
- * Creates the folder of the only voter of a new cluster with the given state, to restore a backup. Atomic. Throws
- * FAILED_PRECONDITION when the folder contains data, and any error from reading the parts.
+ * Restores a backup: creates the folder of the only voter of a new cluster, with the given state. A crash leaves the
+ * folder without data. Throws FAILED_PRECONDITION when the folder already contains data, and any error from reading the
+ * parts.
  */
 export async function seedMember(options: SeedOptions): Promise<void> {
   const { folder, key, id, index, parts } = options;
@@ -99,7 +95,7 @@ export async function seedMember(options: SeedOptions): Promise<void> {
   }
   const { memberId, address } = contextOf(options);
   const description = { confState: singleVoter(id), addresses: { [memberId]: address }, hasState: true };
-  // Stored as a received snapshot: the log begins after it.
+  // The origin `received` means that the log begins after the snapshot.
   const head = { index: Math.max(1, index), term: 1, origin: 'received', description } as const;
   await writeSnapshot(folder, key, head, parts);
 }
@@ -108,8 +104,8 @@ function contextOf({ id, address, commonName }: RescueOptions | SeedOptions): Ch
   return { memberId: id, address: { address, ...(commonName === undefined ? {} : { commonName }) } };
 }
 
-/** Throws when the folder is missing, because opening it would create it. */
-async function refuseMissing(folder: string): Promise<void> {
+/** Throws when the folder is missing, because openMemberData would create it. */
+async function checkFolderExists(folder: string): Promise<void> {
   await readdir(folder).catch((cause: unknown) => {
     throw new SkepError('FAILED_PRECONDITION', `cannot read the data folder ${folder}`, {
       help: HELP_EMPTY,
@@ -123,7 +119,7 @@ function highestTerm({ storage }: MemberData): number {
   return Math.max(storage.initialState().hardState.term, lastTerm, storage.snapshot()?.term ?? 0);
 }
 
-/** Adds a segment. It gets its name when complete, so entries and hard state take effect together. */
+/** Adds a segment to the log. The file gets its name when it is complete, so a crash leaves all of it or nothing. */
 async function addSegment(
   { folder, key }: RescueOptions,
   lastIndex: number,
@@ -137,7 +133,7 @@ async function addSegment(
   number++;
   const sealer = createSealer(key, newSalt());
   const { salt, keyCheck } = sealer;
-  await putFile(path.join(folder, `log-${String(number).padStart(16, '0')}.segment`), [
+  await putFile(segmentFile(folder, number), [
     encodeSegmentHeader({ salt, keyCheck, firstIndex: lastIndex + 1 }),
     encodeBatch(sealer, lastIndex, entries),
     // A separate batch, because within a batch the entries after the hard state do not count as committed.

@@ -1,3 +1,5 @@
+// A member of a Raft cluster, as the main thread uses it. The consensus itself runs in a separate thread (thread.ts).
+// The "application" is the code whose state is replicated: in a manager, the store.
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
@@ -26,7 +28,7 @@ const DEFAULT_TICK_MS = 100;
 const DEFAULT_SNAPSHOT_EVERY_ENTRIES = 10_000;
 const DEFAULT_SNAPSHOT_EVERY_BYTES = 64 * 1024 * 1024;
 const DEFAULT_RETAIN_ENTRIES = 5_000;
-/** The time that a promotion waits for the member to catch up, and the interval of its checks. */
+/** How long a promotion waits for the member to catch up, and how often it tries. */
 const PROMOTION_TIMEOUT_MS = 30_000;
 const PROMOTION_RETRY_MS = 100;
 /** The time limit for the leadership transfer of a leader that stops. */
@@ -43,7 +45,10 @@ export interface Leadership {
 export interface MemberOptions {
   /** The folder for log and snapshots; created if missing. Only one process may use it. */
   readonly folder: string;
-  /** One key of 32 bytes, or several, newest first, while old files use older ones. See keys/. */
+  /**
+   * The key of 32 bytes that encrypts the files, or several keys, newest first, while some files still use an older one
+   * (see keys/).
+   */
   readonly key: Uint8Array | DataKeys;
   /** Positive and never reused in this cluster, even after a removal. */
   readonly id: MemberId;
@@ -55,11 +60,11 @@ export interface MemberOptions {
   /** Called with every committed entry after the snapshot, in order. */
   readonly apply: (entry: Uint8Array, index: number) => void;
   /**
-   * Returns the complete state at the last entry applied before the call, in parts of at most 8 MiB that nothing else
-   * uses. They are read later, for a few milliseconds at a time, while more entries are applied.
+   * Returns the complete state after the last entry applied before the call, in parts of at most 8 MiB. The parts are
+   * requested one by one while more entries are applied, and their memory moves to the other thread.
    */
   readonly snapshot: () => Iterable<Uint8Array>;
-  /** Starts to replace the state by such parts. Entries may be applied to the old state until all have arrived. */
+  /** Begins to replace the state by the snapshot of entry `index`, which arrives in such parts. */
   readonly restore: (index: number) => Restoration;
   /** Called when this member gains or loses leadership, and when it learns of another leader. */
   readonly onLeadership?: (leadership: Leadership) => void;
@@ -77,19 +82,25 @@ export interface MemberOptions {
 export interface Member extends Proposer {
   readonly port: number;
   leadership(): Leadership;
-  /** Resolves once everything acknowledged on any member is applied here. UNAVAILABLE without a leader in time. */
+  /**
+   * Resolves once everything that any member acknowledged before the call is applied here. Rejects with UNAVAILABLE if
+   * no leader confirms the read in time.
+   */
   readIndex(): Promise<number>;
   status(): Promise<MemberStatus>;
-  /** Adds a learner. This and the next methods only work on the leader and resolve once the change is applied. */
+  /** Adds a learner. All membership changes only work on the leader, and resolve once they are applied. */
   addMember(id: MemberId, address: MemberAddress): Promise<void>;
   /** Makes a learner a voter once it has caught up. */
   promote(id: MemberId): Promise<void>;
   demote(id: MemberId): Promise<void>;
   removeMember(id: MemberId): Promise<void>;
-  /** Publishes a member's new address. */
+  /** Replaces the address at which the other members reach member `id`. */
   announceAddress(id: MemberId, address: MemberAddress): Promise<void>;
   transferLeadership(to: MemberId): Promise<void>;
-  /** Moves all files to `key`, which may be the current one. Rejects with UNAVAILABLE on a timeout. */
+  /**
+   * Encrypts all files with `key`, which may be the current one, by writing them again. Rejects with UNAVAILABLE on a
+   * timeout.
+   */
   rotateDataKey(key: Uint8Array): Promise<void>;
   /** Replaces the certificate. Connections to other members are reopened, without data loss or election. */
   renew(tls: MemberTls): Promise<void>;
@@ -112,7 +123,10 @@ interface MemberState {
   isClosed: boolean;
 }
 
-/** Resolves once the snapshot is restored and the member listens; UNAVAILABLE when it cannot listen. */
+/**
+ * Resolves once the snapshot is restored and the member listens. Rejects with UNAVAILABLE if its address is not
+ * available.
+ */
 export async function startMember(options: MemberOptions): Promise<Member> {
   const here = fileURLToPath(import.meta.url);
   const file = path.join(path.dirname(here), `thread${path.extname(here)}`);
@@ -141,22 +155,22 @@ export async function startMember(options: MemberOptions): Promise<Member> {
     isClosed: false,
   };
   const port = await new Promise<number>((resolve, reject) => {
-    const stop = (thrown: unknown): void => {
+    const onError = (thrown: unknown): void => {
       reject(ensureError(thrown));
       fail(state, thrown);
     };
     worker.on('message', (message: FromConsensus) => {
       try {
         if (message.kind === 'started') resolve(message.port);
-        else if (message.kind === 'failed') stop(fromPlainError(message.error));
+        else if (message.kind === 'failed') onError(fromPlainError(message.error));
         else receive(state, message);
       } catch (thrown) {
-        // An entry that fails here fails on every member: continuing would make the states differ.
-        stop(thrown);
+        // The application failed to apply an entry. Without it, the state would differ from that of the other members.
+        onError(thrown);
       }
     });
-    worker.on('error', stop);
-    worker.on('exit', () => stop(new SkepError('UNAVAILABLE', 'the consensus thread has ended')));
+    worker.on('error', onError);
+    worker.on('exit', () => onError(new SkepError('UNAVAILABLE', 'the consensus thread has ended')));
   });
   return runningMember(state, port);
 }
@@ -182,7 +196,7 @@ function runningMember(state: MemberState, port: number): Member {
   const { requests } = state;
   const refuseWhenStopped = (): void => {
     if (state.failure !== undefined) throw state.failure;
-    if (state.isClosed) throw new SkepError('UNAVAILABLE', 'this manager is stopping');
+    if (state.isClosed) throw stopping();
   };
   const change = async (request: Parameters<Requests['change']>[0]): Promise<void> => {
     refuseWhenStopped();
@@ -227,7 +241,6 @@ function runningMember(state: MemberState, port: number): Member {
   };
 }
 
-/** Retries until the member has caught up, or the timeout ends. */
 async function promoteWhenCaughtUp(promote: () => Promise<void>): Promise<void> {
   const untilMs = Date.now() + PROMOTION_TIMEOUT_MS;
   for (;;) {
@@ -245,13 +258,13 @@ async function closeMember(state: MemberState): Promise<void> {
   if (state.isClosed) return;
   const { requests, worker } = state;
   if (state.leadership.isLeader && state.failure === undefined) {
-    const timer = new Promise((resolve) => setTimeout(resolve, HAND_OVER_TIMEOUT_MS).unref());
-    // Without another member that can take over, it stops directly.
-    await Promise.race([requests.transfer().catch(() => undefined), timer]);
+    const timeout = new Promise((resolve) => setTimeout(resolve, HAND_OVER_TIMEOUT_MS).unref());
+    // The transfer fails at once if no other member can take over.
+    await Promise.race([requests.transfer().catch(() => undefined), timeout]);
   }
   state.isClosed = true;
   if (state.failure === undefined) await requests.close().catch(() => undefined);
-  fail(state, undefined);
+  rejectRequests(state, stopping());
   await worker.terminate();
 }
 
@@ -299,14 +312,14 @@ function receive(
 function applyBatch(state: MemberState, batch: CommittedBatch): void {
   const { bytes, indexes, ends, proposals, lastIndex } = batch;
   let start = 0;
-  for (const [place, index] of indexes.entries()) {
-    const end = ends[place] ?? start;
+  for (const [position, index] of indexes.entries()) {
+    const end = ends[position] ?? start;
     // A snapshot from the leader may have overtaken these entries.
     if (index > state.appliedIndex) {
       state.options.apply(bytes.subarray(start, end), index);
       state.appliedIndex = index;
     }
-    state.proposals.resolve(proposals[place] ?? 0, index);
+    state.proposals.resolve(proposals[position] ?? 0, index);
     start = end;
   }
   state.appliedIndex = Math.max(state.appliedIndex, lastIndex);
@@ -314,25 +327,16 @@ function applyBatch(state: MemberState, batch: CommittedBatch): void {
   state.reads.applied(state.appliedIndex);
 }
 
-/** Rejects all pending requests, once, and accepts no more. */
+/** Stops the member after its first error. During `close`, the end of the thread is expected. */
 function fail(state: MemberState, thrown: unknown): void {
   if (state.failure !== undefined) return;
-  const isClosing = state.isClosed;
-  const failure = isClosing
-    ? new SkepError('UNAVAILABLE', 'this manager is stopping')
-    : new SkepError('UNAVAILABLE', 'this manager accepts no changes after an error', {
-        help: 'check its disk and data, then restart this manager',
-        cause: thrown,
-      });
-  state.failure = failure;
-  state.exchange.stop();
+  if (state.isClosed) return void rejectRequests(state, stopping());
+  const failure = new SkepError('UNAVAILABLE', 'this manager accepts no changes after an error', {
+    help: 'check its disk and data, then restart this manager',
+    cause: thrown,
+  });
   const wasLeader = state.leadership.isLeader;
-  state.leadership = { ...state.leadership, isLeader: false };
-  state.proposals.rejectAll(failure);
-  state.reads.rejectAll(failure);
-  state.requests.rejectAll(failure);
-  state.appliedReports.stop();
-  if (isClosing) return;
+  rejectRequests(state, failure);
   state.options.log('error', 'The consensus stopped; this manager accepts no more changes.', {
     error: ensureError(thrown).message,
   });
@@ -341,14 +345,30 @@ function fail(state: MemberState, thrown: unknown): void {
   void state.worker.terminate();
 }
 
-/** The longest delay of a report to collect others, because each one wakes the consensus thread. */
-const MAX_DELAY_MS = 10;
-/** The number of applied bytes that triggers a report, far below the core's limit. */
-const MAX_BYTES = 512 * 1024;
+/** Rejects all pending and future requests, unless an earlier failure already has. */
+function rejectRequests(state: MemberState, failure: SkepError): void {
+  if (state.failure !== undefined) return;
+  state.failure = failure;
+  state.exchange.stop();
+  state.leadership = { ...state.leadership, isLeader: false };
+  state.proposals.rejectAll(failure);
+  state.reads.rejectAll(failure);
+  state.requests.rejectAll(failure);
+  state.appliedReports.stop();
+}
 
-/** Reports applied entries to the consensus in groups. No caller waits for these reports. */
+function stopping(): SkepError {
+  return new SkepError('UNAVAILABLE', 'this manager is stopping');
+}
+
+/** One report covers several batches, because each report wakes the consensus thread. */
+const REPORT_DELAY_MS = 10;
+/** The size of applied entries that triggers a report, far below the 4 MiB after which no more entries would arrive. */
+const REPORT_AFTER_BYTES = 512 * 1024;
+
+/** Tells the consensus thread which batches of committed entries are applied. No caller waits for these reports. */
 interface AppliedReports {
-  /** Adds an applied batch. */
+  /** Adds one applied batch with its size. */
   add(bytes: number): void;
   stop(): void;
 }
@@ -370,8 +390,8 @@ export function createAppliedReports(post: (message: ToConsensus) => void): Appl
     add: (moreBytes) => {
       batches++;
       bytes += moreBytes;
-      if (bytes >= MAX_BYTES) report();
-      else timer ??= setTimeout(report, MAX_DELAY_MS);
+      if (bytes >= REPORT_AFTER_BYTES) report();
+      else timer ??= setTimeout(report, REPORT_DELAY_MS);
     },
     stop: () => clearTimeout(timer),
   };

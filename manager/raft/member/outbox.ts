@@ -1,15 +1,18 @@
-import { ensureError } from '../../../lib/errors.ts';
+import { ensureError, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
+import { findPortState } from '../../../platform/try-ports.ts';
 import type { RaftFrame, RaftMessage } from '../../../proto/raft-messages.ts';
 import { type Entry, type MemberId, totalEntryBytes } from '../core/entry.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import type { SnapshotReader } from '../snapshot-file.ts';
 import { connectToPeer, type FrameSource, peerHeaders, streamToPeer } from './peer-stream.ts';
 import { sendChunks } from './snapshots.ts';
-import type { Transport } from './transport-settings.ts';
+import { splitAddress, type Transport } from './transport-settings.ts';
 
 const RETRY_MS = 100;
-/** A stream that lasted this long worked, so its end is worth a log message. */
+/** The timeout for a new connection. A kernel accepts it within a round trip, even if the program is busy. */
+const ACCEPT_TIMEOUT_MS = 300;
+/** The end of a stream that lasted this long is logged; failed attempts after that are not. */
 const WORKING_STREAM_MS = 5_000;
 /** The timeout after which a snapshot transfer starts again. */
 const SNAPSHOT_TIMEOUT_MS = 10 * 60_000;
@@ -18,11 +21,13 @@ export interface OutboxOptions {
   readonly id: MemberId;
   readonly transport: Transport;
   readonly log: Log;
-  /** Called when the connection to that member broke, or messages to it were dropped. */
+  /** Called when messages to that member were lost, because the connection broke or too many were waiting. */
   readonly onUnreachable: (id: MemberId) => void;
+  /** Called when that member's machine refuses connections, which means that the member's process has ended. */
+  readonly onEnded: (id: MemberId) => void;
 }
 
-/** The queues of messages to the other members. */
+/** The connections to the other members. */
 export interface Outbox {
   /** Opens, moves and closes connections according to the addresses. */
   setAddresses(addresses: ReadonlyMap<MemberId, MemberAddress>): void;
@@ -32,6 +37,8 @@ export interface Outbox {
   flush(): void;
   /** Streams a snapshot as fast as the member accepts it; resolves once the member has all of it. */
   sendSnapshot(message: RaftMessage, snapshot: SnapshotReader): Promise<void>;
+  /** Reports whether the member still accepts connections. The kernel accepts them even while the member is busy. */
+  isListening(id: MemberId): Promise<boolean>;
   close(): void;
 }
 
@@ -40,16 +47,17 @@ interface Peer extends FrameSource {
   readonly address: MemberAddress;
   readonly queue: PeerQueue;
   /** Aborted when the member is removed or its address changes. */
-  readonly over: AbortController;
-  /** True when the stream must end after the queued messages, and the next one needs a new connection. */
+  readonly closing: AbortController;
+  /** True when the stream must end after the messages in transit, so that the next one uses a new certificate. */
   mustReconnect: boolean;
 }
 
 /** Creates the queues; connections start with `setAddresses`. */
 export function createOutbox(options: OutboxOptions): Outbox {
   const peers = new Map<MemberId, Peer>();
-  const dirty = new Set<Peer>();
-  const sending = new Set<ReturnType<typeof connectToPeer>>();
+  /** The members with messages that were queued since the last flush. */
+  const unflushed = new Set<Peer>();
+  const snapshotConnections = new Set<ReturnType<typeof connectToPeer>>();
 
   const open = (memberId: MemberId, address: MemberAddress): void => {
     const queue = createPeerQueue();
@@ -57,7 +65,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
       memberId,
       address,
       queue,
-      over: new AbortController(),
+      closing: new AbortController(),
       mustReconnect: false,
       take: queue.take,
       isEnding: () => peer.mustReconnect,
@@ -68,17 +76,17 @@ export function createOutbox(options: OutboxOptions): Outbox {
   };
 
   const close = (peer: Peer): void => {
-    peer.over.abort();
+    peer.closing.abort();
     peers.delete(peer.memberId);
-    dirty.delete(peer);
+    unflushed.delete(peer);
   };
 
-  let shown = options.transport.tls()?.certificatePem;
+  let usedCertificate = options.transport.tls()?.certificatePem;
   options.transport.onRenewal(() => {
     const certificate = options.transport.tls()?.certificatePem;
     // Changed roots only matter for connections opened later.
-    if (certificate === shown) return;
-    shown = certificate;
+    if (certificate === usedCertificate) return;
+    usedCertificate = certificate;
     for (const peer of peers.values()) {
       peer.mustReconnect = true;
       peer.wake();
@@ -97,75 +105,87 @@ export function createOutbox(options: OutboxOptions): Outbox {
     send: (message) => {
       const peer = peers.get(message.to);
       if (peer === undefined) return;
-      if (peer.queue.push(message)) dirty.add(peer);
+      if (peer.queue.push(message)) unflushed.add(peer);
       else options.onUnreachable(peer.memberId);
     },
     flush: () => {
-      for (const peer of dirty) peer.wake();
-      dirty.clear();
+      for (const peer of unflushed) peer.wake();
+      unflushed.clear();
     },
     sendSnapshot: async (message, snapshot) => {
       const peer = peers.get(message.to);
       if (peer === undefined) throw new Error(`the address of member ${message.to} is unknown`);
       // A separate connection, so that heartbeats do not wait behind the snapshot.
       const connection = connectToPeer(peer.address, options.transport);
-      sending.add(connection);
+      snapshotConnections.add(connection);
       try {
         await connection.call.sendSnapshot(sendChunks(message, snapshot), {
           timeoutMs: SNAPSHOT_TIMEOUT_MS,
           headers: peerHeaders(options.id, message.to),
         });
       } finally {
-        sending.delete(connection);
+        snapshotConnections.delete(connection);
         connection.close();
       }
     },
+    isListening: async (id) => {
+      const peer = peers.get(id);
+      if (peer === undefined) return true;
+      const { host, port } = splitAddress(peer.address.address);
+      return (await findPortState(host, port, ACCEPT_TIMEOUT_MS)) === 'open';
+    },
     close: () => {
       for (const peer of [...peers.values()]) close(peer);
-      for (const connection of sending) connection.close();
+      for (const connection of snapshotConnections) connection.close();
     },
   };
 }
 
-/** Opens one stream after the other until the member is removed. */
+/** Keeps a stream to the member open until the member is removed or its address changes. */
 async function keepStreaming(peer: Peer, options: OutboxOptions): Promise<void> {
   const { memberId: to, address } = peer;
   const { id: from, transport } = options;
-  const { signal } = peer.over;
-  let isKnownToFail = false;
+  const { signal } = peer.closing;
+  let isFailureLogged = false;
   while (!signal.aborted) {
     const startedAtMs = Date.now();
+    const hasWorked = () => Date.now() - startedAtMs >= WORKING_STREAM_MS;
     peer.mustReconnect = false;
     try {
       await streamToPeer(peer, { from, to, address, transport, signal });
     } catch (thrown) {
       if (signal.aborted) return;
-      isKnownToFail &&= Date.now() - startedAtMs < WORKING_STREAM_MS;
-      if (!isKnownToFail) {
+      if (!isFailureLogged || hasWorked()) {
         options.log('warn', 'Cannot reach a member.', {
           member: to,
           address: address.address,
           error: ensureError(thrown).message,
         });
       }
-      isKnownToFail = true;
+      isFailureLogged = true;
+      if (isConnectionRefused(thrown)) options.onEnded(to);
     }
     if (peer.mustReconnect) continue;
-    // Queued messages will be outdated when the member returns; the core sends what is still needed.
+    // Drop the queued messages: when the member returns, the core sends everything that is still needed.
     peer.queue.clear();
     options.onUnreachable(to);
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    // After a working stream, connect at once: this shows whether the member's process has ended.
+    if (!hasWorked()) await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
 }
 
-/** The limit above which messages to a slow member are dropped: the core resends what matters. */
+function isConnectionRefused(thrown: unknown): boolean {
+  return thrown instanceof SkepError && systemCodeOf(thrown.cause) === 'ECONNREFUSED';
+}
+
+/** The limit above which messages to a slow member are dropped. The core repeats the important ones. */
 const MAX_QUEUED_BYTES = 32 * 1024 * 1024;
-/** The size limit of a frame, unless a single message is larger. Far below the protocol's limit. */
+/** The size limit of a frame, unless a single message is larger. */
 const MAX_FRAME_BYTES = 2 * 1024 * 1024;
 const MESSAGE_OVERHEAD_BYTES = 64;
 
 interface PeerQueue {
-  /** Adds a message. Returns false when the queue is full. */
+  /** Returns false when the queue is full. */
   push(message: RaftMessage): boolean;
   /** Removes the first messages and returns them as one frame; undefined when empty. */
   take(): RaftFrame | undefined;

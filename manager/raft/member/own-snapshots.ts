@@ -3,6 +3,7 @@ import type { Log } from '../../../lib/seams.ts';
 import { type EntryId, type MemberId, NO_DATA } from '../core/entry.ts';
 import type { MemoryStorage } from '../core/log/memory-storage.ts';
 import type { ConfState } from '../core/message.ts';
+import type { RaftState } from '../core/state.ts';
 import type { DiskLog } from '../disk-log.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import {
@@ -13,10 +14,10 @@ import {
 } from '../snapshot-file.ts';
 import type { MemberSettings } from './thread-messages.ts';
 
-/** The limit of entries kept in memory before a snapshot, for members slightly behind. */
+/** After a snapshot, this much of the log before it stays in memory, for members that are slightly behind. */
 const MAX_RETAINED_BYTES = 16 * 1024 * 1024;
-/** The limit for an active member further behind, such as one that is receiving a snapshot. */
-const MAX_HELD_BYTES = 64 * 1024 * 1024;
+/** The same limit if an active member is further behind, such as one that is receiving a snapshot. */
+const MAX_RETAINED_BYTES_IF_NEEDED = 64 * 1024 * 1024;
 
 export interface OwnSnapshotsOptions {
   readonly settings: Pick<
@@ -26,104 +27,109 @@ export interface OwnSnapshotsOptions {
   readonly diskLog: Pick<DiskLog, 'removeThrough'>;
   readonly storage: MemoryStorage;
   readonly log: Log;
-  /** Asks the application for its state, which arrives by `add`, followed by `end`. */
-  readonly take: () => void;
-  /** Called when a part is written or discarded, so that the next one may follow. */
-  readonly more: () => void;
+  /** Asks the application for its state, whose parts are then passed to `add`, followed by `end`. */
+  readonly requestState: () => void;
+  /** Called when a part is written or discarded, so that the application can send another one. */
+  readonly onPartDone: () => void;
   readonly startSegment: () => void;
-  /** Returns the lowest index held by all active members; Infinity unless this member is leader. */
+  /** See lowestMatch in this file. */
   readonly lowestMatch: () => number;
 }
 
-/** The position of the next snapshot: the state at the moment of the request. */
+/** The last entry in a snapshot, with the members of the cluster after that entry. */
 export interface SnapshotPoint extends EntryId {
   readonly confState: ConfState;
   readonly addresses: ReadonlyMap<MemberId, MemberAddress>;
 }
 
-/** Takes snapshots as the log grows and coordinates them with received ones. */
+/**
+ * Takes snapshots of this member's state when the log has grown, and coordinates them with snapshots from the leader.
+ */
 export interface OwnSnapshots {
-  /** Counts applied entries. */
+  /** Counts entries that were passed to the application since the last snapshot. */
   count(entries: number, bytes: number): void;
-  /** Requests a snapshot as soon as possible, however small the log is. */
-  want(): void;
-  /** Like `want`, but also replaces a snapshot with the same index. */
-  wantAgain(): void;
+  /** Makes a snapshot due, however small the log is. */
+  request(): void;
+  /** Like `request`, but also if the latest snapshot has the same index: the new one replaces it. */
+  requestReplacement(): void;
   isDue(): boolean;
-  /** Reports whether a snapshot with the same index as the last one is also due. */
-  mayRepeat(): boolean;
+  /** Reports whether the due snapshot may have the same index as the latest one. */
+  mayReplaceLatest(): boolean;
   /** Starts a snapshot at this point by asking the application for its state. */
   begin(point: SnapshotPoint): void;
-  /** Adds the next part of that state. */
   add(part: Uint8Array): void;
   /** Completes the snapshot after its last part. */
   end(): void;
-  /** Publishes a snapshot received from another member, which cancels a local one in progress. */
+  /** Publishes a snapshot received from the leader, which cancels a local one in progress. */
   saveReceived(staged: StagedSnapshot): Promise<void>;
-  /** Cancels the snapshot in progress. */
   stop(): Promise<void>;
 }
 
-/** A snapshot in progress. */
-interface Taking {
+interface SnapshotInProgress {
   readonly point: SnapshotPoint;
-  /** The entries that stay in memory before it, and the maximum if a member needs more. */
+  /** How many entries before the snapshot stay in memory, and how many at most if an active member needs them. */
   readonly retained: number;
-  readonly mostRetained: number;
+  readonly maxRetained: number;
   readonly writer: Promise<SnapshotWriter>;
-  /** True when it will not be published: overtaken, or its file cannot be written. */
-  isVoid: boolean;
+  /** True when it will not be published, because a newer one arrived or its file cannot be written. */
+  isCancelled: boolean;
 }
 
 export function createOwnSnapshots(options: OwnSnapshotsOptions): OwnSnapshots {
   const { settings } = options;
   let entries = 0;
   let bytes = 0;
-  let isWanted = false;
-  let isWantedAgain = false;
-  let taking: Taking | undefined;
-  /** Resolves when all parts so far are written. */
+  let isRequested = false;
+  let isReplacementRequested = false;
+  let current: SnapshotInProgress | undefined;
+  /** Resolves when all earlier steps of the current snapshot are done. */
   let writing: Promise<void> = Promise.resolve();
 
-  const retention = (): Pick<Taking, 'retained' | 'mostRetained'> => {
-    // Without counted entries, as after an adoption, no entries are kept.
-    if (isWanted || isWantedAgain) return { retained: 0, mostRetained: 0 };
+  const retention = (): Pick<SnapshotInProgress, 'retained' | 'maxRetained'> => {
+    // A requested snapshot may follow no or few counted entries, which say nothing about the average size: keep none.
+    if (isRequested || isReplacementRequested) return { retained: 0, maxRetained: 0 };
     const averageBytes = Math.max(1, bytes / Math.max(1, entries));
     const retained = Math.min(settings.retainEntries, Math.floor(MAX_RETAINED_BYTES / averageBytes));
-    return { retained, mostRetained: Math.max(retained, Math.floor(MAX_HELD_BYTES / averageBytes)) };
+    return {
+      retained,
+      maxRetained: Math.max(retained, Math.floor(MAX_RETAINED_BYTES_IF_NEEDED / averageBytes)),
+    };
   };
-  /** Runs a step after the earlier ones; an error only cancels the snapshot. */
-  const step = (taken: Taking, run: (writer: SnapshotWriter) => Promise<void>): Promise<void> => {
-    const before = writing;
-    const attempt = async (): Promise<void> => {
-      await before;
-      if (taken.isVoid) return;
+  /** Runs `step` after all earlier steps. An error cancels the snapshot, but the member continues. */
+  const enqueue = (
+    snapshot: SnapshotInProgress,
+    step: (writer: SnapshotWriter) => Promise<void>,
+  ): Promise<void> => {
+    const earlierSteps = writing;
+    const runStep = async (): Promise<void> => {
+      await earlierSteps;
+      if (snapshot.isCancelled) return;
       try {
-        await run(await taken.writer);
+        await step(await snapshot.writer);
       } catch (thrown) {
-        await discard(taken);
+        await discard(snapshot);
         options.log('error', 'Cannot write a snapshot; the log keeps growing.', {
-          index: taken.point.index,
+          index: snapshot.point.index,
           error: ensureError(thrown).message,
         });
       }
     };
-    writing = attempt();
+    writing = runStep();
     return writing;
   };
-  const finish = async (taken: Taking): Promise<void> => {
-    await step(taken, async (writer) => {
+  const finish = async (snapshot: SnapshotInProgress): Promise<void> => {
+    await enqueue(snapshot, async (writer) => {
       const staged = await writer.finish();
-      await (taken.isVoid ? staged.discard() : publish(options, taken, staged));
+      await (snapshot.isCancelled ? staged.discard() : publish(options, snapshot, staged));
     });
-    taking = undefined;
+    current = undefined;
   };
-  const giveUp = async (): Promise<void> => {
-    const taken = taking;
-    if (taken === undefined || taken.isVoid) return;
-    taken.isVoid = true;
+  const cancelCurrent = async (): Promise<void> => {
+    const snapshot = current;
+    if (snapshot === undefined || snapshot.isCancelled) return;
+    snapshot.isCancelled = true;
     await writing;
-    await discard(taken);
+    await discard(snapshot);
   };
 
   return {
@@ -131,41 +137,41 @@ export function createOwnSnapshots(options: OwnSnapshotsOptions): OwnSnapshots {
       entries += moreEntries;
       bytes += moreBytes;
     },
-    want: () => {
-      isWanted = true;
+    request: () => {
+      isRequested = true;
     },
-    wantAgain: () => {
-      isWantedAgain = true;
+    requestReplacement: () => {
+      isReplacementRequested = true;
     },
-    mayRepeat: () => isWantedAgain,
+    mayReplaceLatest: () => isReplacementRequested,
     isDue: () =>
-      taking === undefined &&
-      (isWanted ||
-        isWantedAgain ||
+      current === undefined &&
+      (isRequested ||
+        isReplacementRequested ||
         entries >= settings.snapshotEveryEntries ||
         bytes >= settings.snapshotEveryBytes),
     begin: (point) => {
-      taking = { point, ...retention(), writer: openWriter(options, point), isVoid: false };
-      // An error from opening the file is reported by the first step.
-      taking.writer.catch(() => undefined);
+      current = { point, ...retention(), writer: openWriter(options, point), isCancelled: false };
+      // The first step reports an error from opening the file.
+      current.writer.catch(() => undefined);
       entries = 0;
       bytes = 0;
-      isWanted = false;
-      isWantedAgain = false;
+      isRequested = false;
+      isReplacementRequested = false;
       options.startSegment();
-      options.take();
+      options.requestState();
     },
     add: (part) => {
-      if (taking !== undefined) void step(taking, (writer) => writer.add(part)).then(options.more);
+      if (current !== undefined) void enqueue(current, (writer) => writer.add(part)).then(options.onPartDone);
     },
     end: () => {
-      if (taking !== undefined) void finish(taking);
+      if (current !== undefined) void finish(current);
     },
     saveReceived: async (staged) => {
-      await giveUp();
+      await cancelCurrent();
       await publishSnapshot(settings.folder, staged);
     },
-    stop: giveUp,
+    stop: cancelCurrent,
   };
 }
 
@@ -176,23 +182,42 @@ function openWriter({ settings }: OwnSnapshotsOptions, point: SnapshotPoint): Pr
   return createSnapshot(settings.folder, settings.key, { index, term, origin: 'own', description });
 }
 
-async function discard(taken: Taking): Promise<void> {
-  taken.isVoid = true;
-  await taken.writer.then((writer) => writer.discard()).catch(() => undefined);
+async function discard(snapshot: SnapshotInProgress): Promise<void> {
+  snapshot.isCancelled = true;
+  await snapshot.writer.then((writer) => writer.discard()).catch(() => undefined);
 }
 
-/** Publishes a snapshot, which replaces the log before it. */
-async function publish(options: OwnSnapshotsOptions, taken: Taking, staged: StagedSnapshot): Promise<void> {
+/** Publishes a snapshot, and removes the part of the log that the snapshot makes unnecessary. */
+async function publish(
+  options: OwnSnapshotsOptions,
+  snapshot: SnapshotInProgress,
+  staged: StagedSnapshot,
+): Promise<void> {
   const { storage } = options;
-  const { index, confState } = taken.point;
+  const { index, confState } = snapshot.point;
   const latestIndex = (): number => storage.snapshot()?.index ?? 0;
   // A snapshot from the leader may have overtaken this one.
   if (index < latestIndex()) return staged.discard();
   await publishSnapshot(options.settings.folder, staged);
   if (index < latestIndex()) return;
   if (index > latestIndex()) storage.createSnapshot(index, confState, NO_DATA);
-  const needed = Math.min(index - taken.retained, options.lowestMatch());
-  const compactIndex = Math.max(needed, index - taken.mostRetained);
+  const lowestNeeded = Math.min(index - snapshot.retained, options.lowestMatch());
+  const compactIndex = Math.max(lowestNeeded, index - snapshot.maxRetained);
   if (compactIndex >= storage.firstIndex()) storage.compact(compactIndex);
   await options.diskLog.removeThrough(index);
+}
+
+/**
+ * Returns the index up to which every active member has the log, or will have it after the snapshot that it is
+ * receiving. Infinity unless this member is the leader.
+ */
+export function lowestMatch(state: RaftState): number {
+  if (state.role !== 'StateLeader') return Number.POSITIVE_INFINITY;
+  let lowest = Number.POSITIVE_INFINITY;
+  for (const [id, progress] of state.tracker.progress) {
+    // A member in StateProbe may never return. If it does, it can get a snapshot.
+    if (id === state.settings.id || !progress.isRecentlyActive || progress.state === 'StateProbe') continue;
+    lowest = Math.min(lowest, Math.max(progress.match, progress.pendingSnapshot));
+  }
+  return lowest;
 }

@@ -6,40 +6,38 @@ import type { Message } from '../core/message.ts';
 import type { SnapshotReader } from '../snapshot-file.ts';
 import type { Outbox } from './outbox.ts';
 
-/** The longest delay of a commit notification that no entries can carry. */
-const NOTICE_DELAY_MS = 10;
+/** How long a message with only a new commit index waits for entries that could carry the index too. */
+const COMMIT_DELAY_MS = 10;
 
 export interface PeerSenderOptions {
   readonly outbox: Outbox;
   readonly log: Log;
-  /** Opens the snapshot with that index; undefined when it no longer exists. */
   readonly openSnapshot: (index: number) => Promise<SnapshotReader | undefined>;
   readonly onSnapshotSent: (to: MemberId, isDelivered: boolean) => void;
-  /** Runs a timer's callback. */
-  readonly guarded: (step: () => void) => void;
+  /** Runs the callback of a timer like any other input of the member: see ReadyLoop. */
+  readonly run: (input: () => void) => void;
 }
 
-/** Sends messages to the other members in the best order and at the best time. */
+/** Sends messages to the other members: snapshots separately, and commit indexes together with entries if possible. */
 export interface PeerSender extends Pick<Outbox, 'setAddresses'> {
-  /** Queues a message; a snapshot is sent at once, separately. */
+  /** Queues a message until `flush`. The transfer of a snapshot starts at once. */
   send(message: Message): void;
-  /** Sends all queued messages. */
   flush(): void;
-  /** Reports whether entries are queued. */
+  /** Reports whether a queued message contains entries. */
   isSendingEntries(): boolean;
   stop(): void;
 }
 
 export function createPeerSender(options: PeerSenderOptions): PeerSender {
   const { outbox } = options;
-  const notices = createCommitNotices();
-  let noticeTimer: NodeJS.Timeout | undefined;
+  const commits = createDelayedCommits();
+  let commitTimer: NodeJS.Timeout | undefined;
   let hasEntries = false;
 
-  const sendNotices = (): void => {
-    noticeTimer = undefined;
-    options.guarded(() => {
-      for (const message of takeHeld(notices)) outbox.send(message as RaftMessage);
+  const sendCommits = (): void => {
+    commitTimer = undefined;
+    options.run(() => {
+      for (const message of takeDelayed(commits)) outbox.send(message as RaftMessage);
     });
   };
 
@@ -48,15 +46,15 @@ export function createPeerSender(options: PeerSenderOptions): PeerSender {
     send: (message) => {
       if (message.type === 'MsgSnap') return void sendSnapshot(options, message);
       hasEntries ||= message.entries.length > 0;
-      for (const admitted of admitMessage(notices, message)) outbox.send(admitted as RaftMessage);
-      if (notices.held.size > 0) noticeTimer ??= setTimeout(sendNotices, NOTICE_DELAY_MS);
+      for (const current of delayCommit(commits, message)) outbox.send(current as RaftMessage);
+      if (commits.delayed.size > 0) commitTimer ??= setTimeout(sendCommits, COMMIT_DELAY_MS);
     },
     flush: () => {
       outbox.flush();
       hasEntries = false;
     },
     isSendingEntries: () => hasEntries,
-    stop: () => clearTimeout(noticeTimer),
+    stop: () => clearTimeout(commitTimer),
   };
 }
 
@@ -77,34 +75,33 @@ async function sendSnapshot(options: PeerSenderOptions, message: Message): Promi
   options.onSnapshotSent(message.to, isDelivered);
 }
 
-/** Delayed empty MsgApps, at most one for each member. */
-interface CommitNotices {
-  readonly held: Map<MemberId, Message>;
+/** The delayed messages that only contain a commit index, at most one for each member. */
+interface DelayedCommits {
+  readonly delayed: Map<MemberId, Message>;
 }
 
-export function createCommitNotices(): CommitNotices {
-  return { held: new Map() };
+export function createDelayedCommits(): DelayedCommits {
+  return { delayed: new Map() };
 }
 
 /**
- * Returns the messages to send now when the core sends `message`. A MsgApp without entries only carries the commit
- * index: it is delayed, and dropped if a later MsgApp to the same member carries it too. Other messages do not wait for
- * it. Raft tolerates lost and reordered messages (Raft paper, section 5.1).
+ * Returns the messages to send now when the core sends `message`. A MsgApp without entries only tells the member the
+ * commit index. It is delayed, and not sent at all if a later MsgApp to the same member contains the index too.
+ * Messages may overtake it, because Raft tolerates lost and reordered messages (Raft paper, section 5.1).
  */
-export function admitMessage({ held }: CommitNotices, message: Message): readonly Message[] {
+export function delayCommit({ delayed }: DelayedCommits, message: Message): readonly Message[] {
   if (message.type !== 'MsgApp') return [message];
-  const earlier = held.get(message.to);
-  const isCovered = earlier === undefined || covers(message, earlier);
-  held.delete(message.to);
-  if (message.entries.length > 0) return isCovered ? [message] : [earlier, message];
-  held.set(message.to, message);
-  return isCovered ? [] : [earlier];
+  const earlier = delayed.get(message.to);
+  const isEarlierCovered = earlier === undefined || covers(message, earlier);
+  delayed.delete(message.to);
+  if (message.entries.length > 0) return isEarlierCovered ? [message] : [earlier, message];
+  delayed.set(message.to, message);
+  return isEarlierCovered ? [] : [earlier];
 }
 
-/** Removes and returns all delayed messages. */
-export function takeHeld({ held }: CommitNotices): readonly Message[] {
-  const all = [...held.values()];
-  held.clear();
+export function takeDelayed({ delayed }: DelayedCommits): readonly Message[] {
+  const all = [...delayed.values()];
+  delayed.clear();
   return all;
 }
 

@@ -26,9 +26,9 @@ import {
 
 /** The timeout from the first packet to the end of the handshake. */
 const CONNECT_TIMEOUT_MS = 5_000;
-/** The keepalive interval; a member is considered lost after several missing replies. */
-const PROBE_MS = 1_000;
-const MAX_SILENT_PROBES = 3;
+/** The interval of keepalives, and the number without a reply after which the connection counts as broken. */
+const KEEPALIVE_MS = 1_000;
+const MAX_UNANSWERED_KEEPALIVES = 3;
 /** The size limit of the reason for a refused connection. */
 const MAX_REFUSAL_BYTES = 16 * 1024;
 
@@ -36,11 +36,11 @@ const MAX_REFUSAL_BYTES = 16 * 1024;
 export const FROM_HEADER = 'skep-raft-from';
 export const TO_HEADER = 'skep-raft-to';
 
-/** The data for the streams to one member, which follow one another. */
+/** Where the streams to one member get their frames. There is one stream at a time. */
 export interface FrameSource {
-  /** Returns the next frame to send; undefined when there is none. */
+  /** Removes and returns the next frame to send; undefined when there is none. */
   take(): RaftFrame | undefined;
-  /** Reports whether the current stream must end after its frames have arrived. */
+  /** Reports whether the current stream must send no more frames, and end when the sent ones have arrived. */
   isEnding(): boolean;
   /** Set by the current stream and called when `take` or `isEnding` may return something new. */
   wake: () => void;
@@ -57,13 +57,12 @@ export interface PeerStreamOptions {
 /** Sends frames as fast as the member accepts them. Resolves when the source ends the stream; throws if it breaks. */
 export async function streamToPeer(source: FrameSource, options: PeerStreamOptions): Promise<void> {
   const socket = await openSocket(options);
-  const isEarlierVersion = 'alpnProtocol' in socket && socket.alpnProtocol !== FRAMES_PROTOCOL;
-  if (!isEarlierVersion) return sendFrames(source, socket, options);
+  const isFirstVersion = 'alpnProtocol' in socket && socket.alpnProtocol !== FRAMES_PROTOCOL;
+  if (!isFirstVersion) return sendFrames(source, socket, options);
   socket.destroy();
-  await callSend(source, options);
+  await sendWithGrpc(source, options);
 }
 
-/** Opens a connection for calls of the Raft service. */
 export function connectToPeer(
   { address, commonName }: MemberAddress,
   transport: Transport,
@@ -76,40 +75,40 @@ export function peerHeaders(from: MemberId, to: MemberId): Record<string, string
   return { [FROM_HEADER]: String(from), [TO_HEADER]: String(to) };
 }
 
-/** Opens a socket. Without TLS, which is for tests, all members support frames. */
+/** Without TLS, which only tests use, the protocol is not negotiated: all members support frames. */
 function openSocket({ address, transport, signal }: PeerStreamOptions): Promise<Socket> {
-  const place = splitAddress(address.address);
+  const hostAndPort = splitAddress(address.address);
   const tls = peerTlsOptions(transport, address.commonName);
   const socket =
     tls === undefined
-      ? connectTcp(place)
-      : connectTls({ ...place, ...tls, ALPNProtocols: [FRAMES_PROTOCOL, 'h2'] });
+      ? connectTcp(hostAndPort)
+      : connectTls({ ...hostAndPort, ...tls, ALPNProtocols: [FRAMES_PROTOCOL, 'h2'] });
   socket.setNoDelay(true);
   return new Promise((resolve, reject) => {
-    const abort = (): void => void socket.destroy(cutOff(address, 'the connection is no longer needed'));
-    const timer = setTimeout(() => socket.destroy(cutOff(address, 'timeout')), CONNECT_TIMEOUT_MS);
+    const abort = (): void => void socket.destroy(unreachable(address, 'the connection is no longer needed'));
+    const timer = setTimeout(() => socket.destroy(unreachable(address, 'timeout')), CONNECT_TIMEOUT_MS);
     if (signal.aborted) abort();
     signal.addEventListener('abort', abort);
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => {
       clearTimeout(timer);
       resolve(socket);
     });
-    socket.on('error', (cause) => reject(cutOff(address, cause.message)));
+    socket.on('error', (cause) => reject(unreachable(address, cause.message, cause)));
     socket.once('close', () => {
       clearTimeout(timer);
       signal.removeEventListener('abort', abort);
-      reject(cutOff(address, 'the connection was closed'));
+      reject(unreachable(address, 'the connection was closed'));
     });
   });
 }
 
-function cutOff({ address }: MemberAddress, reason: string): SkepError {
-  return new SkepError('UNAVAILABLE', `cannot reach ${address}: ${reason}`);
+function unreachable({ address }: MemberAddress, reason: string, cause?: Error): SkepError {
+  return new SkepError('UNAVAILABLE', `cannot reach ${address}: ${reason}`, { cause });
 }
 
 function sendFrames(source: FrameSource, socket: Socket, options: PeerStreamOptions): Promise<void> {
   const { from, to, address } = options;
-  const pump = (): void => {
+  const sendNext = (): void => {
     while (socket.writable && !socket.writableNeedDrain) {
       const frame = source.isEnding() ? undefined : source.take();
       if (frame === undefined) break;
@@ -119,35 +118,36 @@ function sendFrames(source: FrameSource, socket: Socket, options: PeerStreamOpti
   };
   return new Promise((resolve, reject) => {
     const read = createFrameReader(MAX_REFUSAL_BYTES);
-    let silentProbes = 0;
-    const probing = setInterval(() => {
-      if (silentProbes++ >= MAX_SILENT_PROBES) socket.destroy(cutOff(address, 'no response to keepalives'));
-      else if (socket.writable) socket.write(EMPTY_FRAME);
-    }, PROBE_MS);
+    let unansweredKeepalives = 0;
+    const keepalive = setInterval(() => {
+      if (unansweredKeepalives++ >= MAX_UNANSWERED_KEEPALIVES)
+        socket.destroy(unreachable(address, 'no response to keepalives'));
+      else if (socket.writable) socket.write(KEEPALIVE_FRAME);
+    }, KEEPALIVE_MS);
     socket.on('data', (piece: Buffer) => {
-      silentProbes = 0;
+      unansweredKeepalives = 0;
       try {
         const refusal = read(piece).find(({ byteLength }) => byteLength > 0);
         if (refusal !== undefined) socket.destroy(detailToError(errorDetailCodec.decode(refusal)));
       } catch (cause) {
-        socket.destroy(cutOff(address, `it does not support ${FRAMES_PROTOCOL}: ${String(cause)}`));
+        socket.destroy(unreachable(address, `it does not support ${FRAMES_PROTOCOL}: ${String(cause)}`));
       }
     });
-    socket.on('drain', pump);
+    socket.on('drain', sendNext);
     socket.once('error', reject);
     socket.once('close', () => {
-      clearInterval(probing);
+      clearInterval(keepalive);
       if (source.isEnding() && socket.writableFinished) resolve();
-      else reject(cutOff(address, 'the connection was closed'));
+      else reject(unreachable(address, 'the connection was closed'));
     });
     socket.write(packFrame(raftHelloCodec.encode({ from, to })));
-    source.wake = pump;
-    pump();
+    source.wake = sendNext;
+    sendNext();
   });
 }
 
-/** Sends the same messages with gRPC, the only protocol of the first version. */
-async function callSend(source: FrameSource, options: PeerStreamOptions): Promise<void> {
+/** Sends the frames with gRPC, the only protocol of the first version. */
+async function sendWithGrpc(source: FrameSource, options: PeerStreamOptions): Promise<void> {
   const { from, to, address, transport, signal } = options;
   const connection = connectToPeer(address, transport);
   let isOver = false;
@@ -182,10 +182,9 @@ export const FRAMES_PROTOCOL = 'skep-raft/1';
 
 const LENGTH_BYTES = 4;
 
-/** A keepalive. */
-const EMPTY_FRAME = packFrame(new Uint8Array(0));
+const KEEPALIVE_FRAME = packFrame(new Uint8Array(0));
 
-/** Returns the frame in one buffer, because a single write is sent as one packet. */
+/** Returns a frame with its length, in one buffer: a single write is sent as one packet. */
 export function packFrame(bytes: Uint8Array): Uint8Array {
   const frame = Buffer.allocUnsafe(LENGTH_BYTES + bytes.byteLength);
   frame.writeUInt32LE(bytes.byteLength);
@@ -193,45 +192,48 @@ export function packFrame(bytes: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** Returns a function that reassembles frames. Throws RESOURCE_EXHAUSTED once a frame announces over `maxBytes`. */
+/**
+ * Returns a function that takes the received pieces and returns the frames that are complete. It throws
+ * RESOURCE_EXHAUSTED for a frame larger than `maxBytes`.
+ */
 export function createFrameReader(maxBytes: number): (piece: Buffer) => readonly Uint8Array[] {
   let pieces: Buffer[] = [];
-  let heldBytes = 0;
+  let receivedBytes = 0;
   let neededBytes = LENGTH_BYTES;
   return (piece) => {
     pieces.push(piece);
-    heldBytes += piece.byteLength;
-    if (heldBytes < neededBytes) return [];
-    const held = pieces.length === 1 ? piece : Buffer.concat(pieces);
+    receivedBytes += piece.byteLength;
+    if (receivedBytes < neededBytes) return [];
+    const received = pieces.length === 1 ? piece : Buffer.concat(pieces);
     const frames: Uint8Array[] = [];
-    let at = 0;
+    let offset = 0;
     neededBytes = LENGTH_BYTES;
-    while (at + LENGTH_BYTES <= held.byteLength) {
-      const byteLength = held.readUInt32LE(at);
+    while (offset + LENGTH_BYTES <= received.byteLength) {
+      const byteLength = received.readUInt32LE(offset);
       if (byteLength > maxBytes) {
         throw new SkepError(
           'RESOURCE_EXHAUSTED',
           `a frame of ${byteLength} bytes exceeds the limit of ${maxBytes}`,
         );
       }
-      const start = at + LENGTH_BYTES;
-      if (start + byteLength > held.byteLength) {
+      const start = offset + LENGTH_BYTES;
+      if (start + byteLength > received.byteLength) {
         neededBytes = LENGTH_BYTES + byteLength;
         break;
       }
-      frames.push(held.subarray(start, start + byteLength));
-      at = start + byteLength;
+      frames.push(received.subarray(start, start + byteLength));
+      offset = start + byteLength;
     }
-    heldBytes = held.byteLength - at;
-    pieces = heldBytes === 0 ? [] : [held.subarray(at)];
+    receivedBytes = received.byteLength - offset;
+    pieces = receivedBytes === 0 ? [] : [received.subarray(offset)];
     return frames;
   };
 }
 
-/** The timeout without any data; the client sends a keepalive every second. */
-const IDLE_MS = 10_000;
-/** The time for the client to read the reason before the connection closes. */
-const LEAVE_MS = 1_000;
+/** The connection closes after this time without data, because the client sends a keepalive every second. */
+const IDLE_TIMEOUT_MS = 10_000;
+/** How long a refused client can read the reason before the connection closes. */
+const REFUSAL_READ_MS = 1_000;
 
 interface ReceiveFramesOptions {
   /** Throws when the client is not the member that it claims to be. Returns the message handler, which may throw. */
@@ -240,15 +242,15 @@ interface ReceiveFramesOptions {
   readonly onRefused: (thrown: unknown) => void;
 }
 
-/** Receives a member's messages over a connection of frames. Any invalid data ends it. */
+/** Receives the messages of another member from a connection with frames. Invalid data ends the connection. */
 export function receiveFrames(socket: Socket, { authenticate, onRefused }: ReceiveFramesOptions): void {
   const read = createFrameReader(MAX_MESSAGE_BYTES);
-  let take: ((messages: readonly RaftMessage[]) => void) | undefined;
+  let handleMessages: ((messages: readonly RaftMessage[]) => void) | undefined;
 
   const receive = (frame: Uint8Array): void => {
-    if (take === undefined) take = authenticate(raftHelloCodec.decode(frame));
-    else if (frame.byteLength > 0) take(raftFrameCodec.decode(frame).messages);
-    else if (socket.writable) socket.write(EMPTY_FRAME);
+    if (handleMessages === undefined) handleMessages = authenticate(raftHelloCodec.decode(frame));
+    else if (frame.byteLength > 0) handleMessages(raftFrameCodec.decode(frame).messages);
+    else if (socket.writable) socket.write(KEEPALIVE_FRAME);
   };
   const onData = (piece: Buffer): void => {
     try {
@@ -258,10 +260,10 @@ export function receiveFrames(socket: Socket, { authenticate, onRefused }: Recei
       // Discard all remaining data.
       socket.resume();
       socket.end(packFrame(encodeError(toSkepError(thrown))));
-      setTimeout(() => socket.destroy(), LEAVE_MS).unref();
+      setTimeout(() => socket.destroy(), REFUSAL_READ_MS).unref();
       onRefused(thrown);
     }
   };
-  socket.setTimeout(IDLE_MS, () => socket.destroy());
+  socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy());
   socket.on('data', onData);
 }

@@ -4,17 +4,20 @@ import type { ToConsensus } from './thread-messages.ts';
 
 /** The limit of waiting proposals; more are refused instead of held in memory. */
 const MAX_WAITING = 4_096;
-/** The limit for one message to the consensus, unless a single entry is larger: it becomes one proposal. */
+/** The limits of one message to the consensus thread. A larger entry is sent alone. */
 const MAX_BATCH_ENTRIES = 512;
 const MAX_BATCH_BYTES = 1024 * 1024;
-/** Without a quorum a leader steps down much earlier; this is for a disk or thread that hangs. */
+/** For a disk or thread that hangs. A leader without a quorum steps down much earlier, which rejects its proposals. */
 const TIMEOUT_MS = 15_000;
 const CHECK_MS = 1_000;
 
-/** The application's side of its proposals: they get a number, which identifies the result. */
+/**
+ * Runs in the main thread: sends proposals to the consensus thread. Each proposal has a number, which its result names.
+ */
 export interface Proposals {
+  /** Resolves with the index of the entry once the entry is applied here. */
   propose(entry: Uint8Array): Promise<number>;
-  /** Resolves the proposal whose entry was applied at `index`; 0 is no proposal. */
+  /** Resolves the proposal with this number, whose entry was applied at `index`. Does nothing for the number 0. */
   resolve(proposal: number, index: number): void;
   reject(proposals: readonly number[], error: SkepError): void;
   rejectAll(error: SkepError): void;
@@ -37,14 +40,14 @@ export function createProposals(
 
   const flush = (): void => {
     let first = nextProposal - queued.length;
-    for (const datas of splitBatches(queued)) {
-      const batch = packProposals(datas, first);
+    for (const entries of splitBatches(queued)) {
+      const batch = packProposals(entries, first);
       post(batch, [batch.bytes.buffer as ArrayBuffer]);
-      first += datas.length;
+      first += entries.length;
     }
     queued = [];
   };
-  const settle = (proposal: number): Waiter | undefined => {
+  const takeWaiter = (proposal: number): Waiter | undefined => {
     const waiter = waiters.get(proposal);
     waiters.delete(proposal);
     if (waiters.size === 0) {
@@ -53,11 +56,11 @@ export function createProposals(
     }
     return waiter;
   };
-  const rejectOverdue = (): void => {
+  const rejectUnanswered = (): void => {
     const nowMs = Date.now();
     for (const [proposal, { untilMs }] of waiters) {
       if (untilMs > nowMs) break;
-      settle(proposal)?.reject(overdue());
+      takeWaiter(proposal)?.reject(unanswered());
     }
   };
 
@@ -68,33 +71,31 @@ export function createProposals(
           throw new SkepError(
             'RESOURCE_EXHAUSTED',
             `${waiters.size} changes are already waiting for the managers`,
-            {
-              help: 'try again in a moment',
-            },
+            { help: 'try again in a moment' },
           );
         }
         if (queued.length === 0) setImmediate(flush);
         queued.push(entry);
         waiters.set(nextProposal++, { resolve, reject, untilMs: Date.now() + TIMEOUT_MS });
-        checking ??= setInterval(rejectOverdue, CHECK_MS);
+        checking ??= setInterval(rejectUnanswered, CHECK_MS);
       }),
     resolve: (proposal, index) => {
-      if (proposal !== 0) settle(proposal)?.resolve(index);
+      if (proposal !== 0) takeWaiter(proposal)?.resolve(index);
     },
     reject: (proposals, error) => {
-      for (const proposal of proposals) settle(proposal)?.reject(error);
+      for (const proposal of proposals) takeWaiter(proposal)?.reject(error);
     },
     rejectAll: (error) => {
-      for (const proposal of [...waiters.keys()]) settle(proposal)?.reject(error);
+      for (const proposal of [...waiters.keys()]) takeWaiter(proposal)?.reject(error);
     },
   };
 }
 
-function splitBatches(datas: readonly Uint8Array[]): Uint8Array[][] {
+function splitBatches(entries: readonly Uint8Array[]): Uint8Array[][] {
   const batches: Uint8Array[][] = [];
   let batch: Uint8Array[] = [];
   let bytes = 0;
-  for (const data of datas) {
+  for (const data of entries) {
     bytes += data.byteLength;
     if (batch.length > 0 && (batch.length >= MAX_BATCH_ENTRIES || bytes > MAX_BATCH_BYTES)) {
       batches.push(batch);
@@ -107,7 +108,7 @@ function splitBatches(datas: readonly Uint8Array[]): Uint8Array[][] {
   return batches;
 }
 
-function overdue(): SkepError {
+function unanswered(): SkepError {
   return new SkepError(
     'UNAVAILABLE',
     `no quorum of managers confirmed the change within ${TIMEOUT_MS / 1_000} s: it may or may not have been made`,

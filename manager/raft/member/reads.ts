@@ -1,9 +1,10 @@
+// Both ends of linearizable reads (Raft thesis, section 6.4): first in the main thread, then in the consensus thread.
 import { SkepError } from '../../../lib/errors.ts';
 import type { ReadState } from '../core/message.ts';
 import type { ToConsensus } from './thread-messages.ts';
 
 const MAX_WAITING = 4_096;
-/** Longer than an election and a confirmation take while there is a quorum. */
+/** While there is a quorum, an election and the confirmation take less time. */
 const TIMEOUT_MS = 10_000;
 
 interface Reader {
@@ -11,45 +12,49 @@ interface Reader {
   readonly reject: (error: Error) => void;
 }
 
-interface Round {
+/** The reads of one turn of the event loop, which share a request. */
+interface ReadGroup {
   readonly readers: Reader[];
   timer: NodeJS.Timeout | undefined;
-  /** Undefined until a leader has confirmed it. */
+  /** The index that must be applied before the reads; undefined until a leader has confirmed it. */
   index: number | undefined;
 }
 
-/** Reads that wait for the leader's confirmation, then for the index to be applied here. */
+/**
+ * Runs in the main thread: reads wait until the leader has confirmed an index, and until that index is applied here.
+ */
 export interface Reads {
+  /** Resolves with the confirmed index. */
   read(): Promise<number>;
   confirmed(readIds: readonly number[], index: number, appliedIndex: number): void;
+  /** Must be called when entries were applied. */
   applied(appliedIndex: number): void;
   rejectAll(error: SkepError): void;
 }
 
-/** Creates an empty queue; the reads of one event loop turn share a request. */
 export function createReads(post: (message: ToConsensus) => void): Reads {
-  const rounds = new Map<number, Round>();
+  const groups = new Map<number, ReadGroup>();
   let nextId = 1;
-  let gathering: Round | undefined;
+  let openGroup: ReadGroup | undefined;
   let waiting = 0;
 
   const finish = (readId: number, settle: (reader: Reader) => void): void => {
-    const round = rounds.get(readId);
-    if (round === undefined) return;
-    rounds.delete(readId);
-    clearTimeout(round.timer);
-    waiting -= round.readers.length;
-    for (const reader of round.readers) settle(reader);
+    const group = groups.get(readId);
+    if (group === undefined) return;
+    groups.delete(readId);
+    clearTimeout(group.timer);
+    waiting -= group.readers.length;
+    for (const reader of group.readers) settle(reader);
   };
-  const send = (round: Round): void => {
-    gathering = undefined;
+  const send = (group: ReadGroup): void => {
+    openGroup = undefined;
     const readId = nextId++;
-    rounds.set(readId, round);
-    round.timer = setTimeout(() => finish(readId, ({ reject }) => reject(unconfirmed())), TIMEOUT_MS);
+    groups.set(readId, group);
+    group.timer = setTimeout(() => finish(readId, ({ reject }) => reject(unconfirmed())), TIMEOUT_MS);
     post({ kind: 'read', readId });
   };
   const finishApplied = (appliedIndex: number): void => {
-    for (const [readId, { index }] of rounds) {
+    for (const [readId, { index }] of groups) {
       if (index !== undefined && index <= appliedIndex) finish(readId, ({ resolve }) => resolve(index));
     }
   };
@@ -63,23 +68,23 @@ export function createReads(post: (message: ToConsensus) => void): Reads {
           });
         }
         waiting++;
-        if (gathering === undefined) {
-          const round: Round = { readers: [], timer: undefined, index: undefined };
-          gathering = round;
-          setImmediate(() => send(round));
+        if (openGroup === undefined) {
+          const group: ReadGroup = { readers: [], timer: undefined, index: undefined };
+          openGroup = group;
+          setImmediate(() => send(group));
         }
-        gathering.readers.push({ resolve, reject });
+        openGroup.readers.push({ resolve, reject });
       }),
     confirmed: (readIds, index, appliedIndex) => {
       for (const readId of readIds) {
-        const round = rounds.get(readId);
-        if (round !== undefined) round.index = index;
+        const group = groups.get(readId);
+        if (group !== undefined) group.index = index;
       }
       finishApplied(appliedIndex);
     },
     applied: finishApplied,
     rejectAll: (error) => {
-      for (const readId of [...rounds.keys()]) finish(readId, ({ reject }) => reject(error));
+      for (const readId of [...groups.keys()]) finish(readId, ({ reject }) => reject(error));
     },
   };
 }
@@ -90,17 +95,17 @@ function unconfirmed(): SkepError {
   });
 }
 
-/** Ticks after which an unconfirmed read is requested again, because messages may be lost. */
+/** After this time, an unconfirmed request is repeated, because its messages may be lost. */
 const RETRY_TICKS = 5;
 
 interface ReadBatchOptions {
-  /** Unique across members and restarts. */
+  /** Begins the names of all requests, and differs for each start of each member. */
   readonly contextPrefix: string;
   readonly ask: (context: string) => void;
   readonly onConfirmed: (readIds: readonly number[], index: number) => void;
 }
 
-/** Reads that wait for their index, with one request at a time; the next one covers all later reads. */
+/** Runs in the consensus thread: asks the core for the index, once at a time. Later reads wait for the next request. */
 export interface ReadBatches {
   add(readId: number): void;
   confirm(states: readonly ReadState[]): void;
@@ -109,7 +114,7 @@ export interface ReadBatches {
 
 export function createReadBatches(options: ReadBatchOptions): ReadBatches {
   let waiting: number[] = [];
-  let asked: number[] = [];
+  let pending: number[] = [];
   let context = '';
   let requests = 0;
   let ticks = 0;
@@ -120,8 +125,8 @@ export function createReadBatches(options: ReadBatchOptions): ReadBatches {
     options.ask(context);
   };
   const askNext = (): void => {
-    if (asked.length > 0 || waiting.length === 0) return;
-    asked = waiting;
+    if (pending.length > 0 || waiting.length === 0) return;
+    pending = waiting;
     waiting = [];
     ask();
   };
@@ -133,14 +138,14 @@ export function createReadBatches(options: ReadBatchOptions): ReadBatches {
     },
     confirm: (states) => {
       const state = states.find((one) => one.context === context);
-      if (state === undefined || asked.length === 0) return;
-      const confirmed = asked;
-      asked = [];
+      if (state === undefined || pending.length === 0) return;
+      const confirmed = pending;
+      pending = [];
       options.onConfirmed(confirmed, state.index);
       askNext();
     },
     tick: () => {
-      if (asked.length > 0 && ++ticks >= RETRY_TICKS) ask();
+      if (pending.length > 0 && ++ticks >= RETRY_TICKS) ask();
     },
   };
 }

@@ -3,11 +3,11 @@ import type { LogFields, LogLevel } from '../../../lib/seams.ts';
 import type { Distribution } from '../../../lib/time/histogram.ts';
 import type { MemberId } from '../core/entry.ts';
 import type { RaftStatus } from '../core/status.ts';
-import type { FileKey } from '../keys/key-ring.ts';
+import type { KeyOrRing } from '../keys/key-ring.ts';
 import type { MemberAddress } from '../snapshot-envelope.ts';
 import type { MemberTls, TransportSettings } from './transport-settings.ts';
 
-/** An error sent between threads, which do not preserve classes. */
+/** An error as plain data, because objects lose their class on the way to another thread. */
 export interface PlainError {
   readonly code: ErrorCode;
   readonly message: string;
@@ -17,12 +17,12 @@ export interface PlainError {
 /** Keys of 32 bytes, newest first. */
 export type DataKeys = readonly [Uint8Array, ...(readonly Uint8Array[])];
 
-/** The start data of the consensus thread; plain data only. */
+/** The settings of a member as plain data, which the consensus thread gets at its start. */
 export type ThreadData = Omit<MemberSettings, 'key'> & { readonly keys: DataKeys };
 
 export interface MemberSettings {
   readonly folder: string;
-  readonly key: FileKey;
+  readonly key: KeyOrRing;
   readonly id: MemberId;
   readonly peers: Readonly<Record<string, MemberAddress>>;
   /** Voters of a new cluster; only used with an empty folder. Absent on a member that joins. */
@@ -40,13 +40,13 @@ export type MembershipRequest =
   | { readonly kind: 'promote' | 'demote' | 'remove'; readonly memberId: MemberId }
   | { readonly kind: 'announce'; readonly memberId: MemberId; readonly address: MemberAddress };
 
-/** A numbered request; the response has the same number. */
+/** A request of the main thread. Its answer has the same `requestId`. */
 export type MemberRequest =
   | { readonly kind: 'change'; readonly change: MembershipRequest }
   /** Without `to`, the voter with the most entries. */
   | { readonly kind: 'transfer'; readonly to?: MemberId }
   | { readonly kind: 'status' }
-  /** Completed once no file uses another key. */
+  /** Answered once no file uses another key. */
   | { readonly kind: 'rotate-key'; readonly key: Uint8Array }
   /** Uses this certificate for all new connections. */
   | { readonly kind: 'renew'; readonly tls: MemberTls }
@@ -61,16 +61,17 @@ export interface ProposedBatch {
   readonly ends: readonly number[];
 }
 
+/** The messages from the main thread, where the application is, to the consensus thread. */
 export type ToConsensus =
   | ProposedBatch
   | { readonly kind: 'read'; readonly readId: number }
   | { readonly kind: 'request'; readonly requestId: number; readonly request: MemberRequest }
-  /** The number of additional `committed` batches that are applied. */
+  /** The application has applied this many more `committed` batches. */
   | { readonly kind: 'applied'; readonly batches: number }
-  /** A part of the requested state. */
+  /** A part of the state, after `take-snapshot`. */
   | { readonly kind: 'snapshot-part'; readonly part: Uint8Array }
   | { readonly kind: 'snapshot-end' }
-  /** One `restore-part` is processed. */
+  /** The application has processed one `restore-part`. */
   | { readonly kind: 'restored-part' };
 
 /** Consecutive committed entries in a single buffer, which is transferred. */
@@ -82,7 +83,7 @@ export interface CommittedBatch {
   readonly ends: readonly number[];
   /** The number of each entry's proposal; 0 if it was not proposed here. */
   readonly proposals: readonly number[];
-  /** Index of the last entry, even if that one has no data. */
+  /** The index of the last committed entry, which is not in the batch if it has no data for the application. */
   readonly lastIndex: number;
 }
 
@@ -102,15 +103,17 @@ export interface MemberStatus extends RaftStatus {
   readonly diskWriteSeconds: Distribution;
 }
 
+/** The messages from the consensus thread to the main thread. */
 export type FromConsensus =
   | CommittedBatch
   | { readonly kind: 'started'; readonly port: number }
-  /** A state follows in parts; without `hasState` there are none, and only the index matters. */
+  /** The application must replace its state by the parts that follow. Without `hasState`, only the index is new. */
   | { readonly kind: 'restore-begin'; readonly index: number; readonly hasState: boolean }
   | { readonly kind: 'restore-part'; readonly part: Uint8Array }
   | { readonly kind: 'restore-end'; readonly index: number }
+  /** The application must send its state as `snapshot-part` messages. */
   | { readonly kind: 'take-snapshot' }
-  /** One `snapshot-part` is written. */
+  /** One `snapshot-part` is written, so that another one may follow. */
   | { readonly kind: 'snapshot-more' }
   | {
       readonly kind: 'leadership';

@@ -6,6 +6,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { NANOSECONDS_PER_MS } from '../../../lib/text/units.ts';
+import { releaseIdleMemory } from '../../../platform/idle-memory.ts';
 import { createKeyRing } from '../keys/key-ring.ts';
 import { createSnapshot } from '../snapshot-file.ts';
 import { createConsensus } from './consensus.ts';
@@ -21,10 +22,10 @@ import {
 } from './thread-messages.ts';
 import { createTransport, type MemberTls, type Transport } from './transport-settings.ts';
 
-/** The interval of the measured timer, and the maximum error of a delay. */
-const RESOLUTION_MS = 5;
+/** The interval of the timer whose delay is measured, and the largest error of the result. */
+const RESOLUTION_MS = 25;
 
-/** Measures the delay of this thread's timers. Runs no JavaScript between the calls of the result. */
+/** Returns a function for the delays of timers in this thread until now. The measurement itself runs no JavaScript. */
 function measureEventLoopDelay(): () => EventLoopDelay {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   histogram.enable();
@@ -39,20 +40,20 @@ function measureEventLoopDelay(): () => EventLoopDelay {
   });
 }
 
-/** Above the manager itself and its containers, below urgent kernel work. */
-const NICE = -10;
+/**
+ * A higher priority than that of the main thread and of containers, but lower than that of urgent work of the kernel.
+ */
+const NICENESS = -10;
 
 /**
  * Raises the priority of the calling thread: heartbeats must not wait for a scheduling pass or a busy container. On
  * Linux a priority belongs to a thread, and 0 means the caller (setpriority(2), under "C library/kernel differences").
- * Returns false when not permitted, which only affects latency.
  */
-function preferThisThread(): boolean {
+function raisePriority(): void {
   try {
-    os.setPriority(0, NICE);
-    return true;
+    os.setPriority(0, NICENESS);
   } catch {
-    return false;
+    // Without the permission for this, heartbeats may be late when the machine is busy, but everything works.
   }
 }
 
@@ -65,7 +66,8 @@ const post = (message: FromConsensus, transfer: readonly ArrayBuffer[] = []): vo
 const log: Log = (level, message, fields = {}) => post({ kind: 'log', level, message, fields });
 
 async function start({ keys, ...plain }: ThreadData): Promise<void> {
-  preferThisThread();
+  raisePriority();
+  releaseIdleMemory();
   const { id, folder } = plain;
   const keyRing = createKeyRing(keys);
   const settings = { ...plain, key: keyRing };
@@ -75,7 +77,8 @@ async function start({ keys, ...plain }: ThreadData): Promise<void> {
     id,
     transport,
     log,
-    onUnreachable: (member) => consensus.unreachable(member),
+    onUnreachable: (member) => consensus.reportUnreachable(member),
+    onEnded: (member) => consensus.reportEnded(member),
   });
   const consensus = createConsensus({
     settings,

@@ -6,8 +6,7 @@ import {
   type SecureContextOptions,
 } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
-import type { SkepError } from '../../../lib/errors.ts';
-import { SkepError as Failure } from '../../../lib/errors.ts';
+import { SkepError } from '../../../lib/errors.ts';
 
 /** This member's certificate and key, and the required contents of the other members' certificates. */
 export interface MemberTls {
@@ -28,7 +27,7 @@ export interface TransportSettings {
   readonly tls?: MemberTls;
 }
 
-/** The fixed server name in every handshake, because addresses are not verified. */
+/** The server name in every handshake. Members are identified by the subject of their certificate, not by address. */
 const SERVER_NAME = 'swarm-manager';
 const MIN_VERSION = 'TLSv1.3';
 
@@ -64,25 +63,24 @@ export function createTransport({ listen, tls }: TransportSettings): Transport {
 }
 
 function unusable(message: string, cause?: unknown): SkepError {
-  return new Failure('INVALID_ARGUMENT', message, { cause });
+  return new SkepError('INVALID_ARGUMENT', message, { cause });
 }
 
-/** Returns the TLS options for both ends of a connection. */
 export function contextOptions(tls: MemberTls): SecureContextOptions {
   return {
     ca: tls.rootCertificatePem,
     cert: tls.certificatePem,
     key: tls.keyPem,
-    // A listener uses the lowest version of all its contexts.
+    // Also needed in renewed contexts: a listener accepts the lowest version of all its contexts.
     minVersion: MIN_VERSION,
   };
 }
 
-/** Splits `host:port`, with brackets around an IPv6 address. Throws INVALID_ARGUMENT for anything else. */
+/** Splits `host:port`, where an IPv6 address has brackets. Throws INVALID_ARGUMENT for other texts. */
 export function splitAddress(address: string): { readonly host: string; readonly port: number } {
-  const [, bracketed, plain = bracketed, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(address) ?? [];
-  if (plain !== undefined) return { host: plain, port: Number(port) };
-  throw new Failure('INVALID_ARGUMENT', `invalid manager address ${address}: must be HOST:PORT`);
+  const [, ipv6, host = ipv6, port] = /^(?:\[(.+)\]|([^:]+)):(\d+)$/.exec(address) ?? [];
+  if (host !== undefined) return { host, port: Number(port) };
+  throw new SkepError('INVALID_ARGUMENT', `invalid manager address ${address}: must be HOST:PORT`);
 }
 
 interface PeerTlsOptions {
@@ -91,7 +89,7 @@ interface PeerTlsOptions {
   readonly checkServerIdentity: NonNullable<ConnectionOptions['checkServerIdentity']>;
 }
 
-/** Returns the TLS options for a member with that common name, if known. Always uses the current certificate. */
+/** Returns the TLS options for a new connection to the member with that common name, or to any manager if unknown. */
 export function peerTlsOptions(
   transport: Transport,
   commonName: string | undefined,
@@ -125,7 +123,10 @@ export function peerChannelOptions(transport: Transport): Record<string, string 
   };
 }
 
-/** Returns the problem with a certificate of a valid chain; undefined for a manager of this cluster. */
+/**
+ * Checks whose certificate another member uses, after its signature was verified. Returns undefined for the manager
+ * with the given common name or, if the name is unknown, for any manager of this cluster.
+ */
 export function checkSubject(
   tls: MemberTls,
   subject: Pick<PeerCertificate['subject'], 'O' | 'OU' | 'CN'>,
@@ -135,7 +136,7 @@ export function checkSubject(
   const isOfCluster = organization === tls.organization && unit === tls.organizationalUnit;
   if (isOfCluster && (commonName === undefined || name === commonName)) return undefined;
   const expected = isOfCluster ? `that of ${commonName}` : 'that of a manager of this cluster';
-  return new Failure('PERMISSION_DENIED', `the certificate of ${name} is not ${expected}`, {
+  return new SkepError('PERMISSION_DENIED', `the certificate of ${name} is not ${expected}`, {
     help: 'check that the address belongs to the intended member',
   });
 }

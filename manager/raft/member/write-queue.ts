@@ -1,14 +1,20 @@
 import { type Entry, entryBytes } from '../core/entry.ts';
 import type { MemoryStorage } from '../core/log/memory-storage.ts';
-import { type HardState, isEmptyHardState, type Message, type Snapshot } from '../core/message.ts';
+import {
+  EMPTY_HARD_STATE,
+  type HardState,
+  isEmptyHardState,
+  type Message,
+  type Snapshot,
+} from '../core/message.ts';
 import type { DiskLog, LogEntry } from '../disk-log.ts';
 
-/** The size limit of a write, except for its first piece of work. */
+/** The size limit of a write that combines several messages; a single larger message is written alone. */
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 /**
- * The maximum lag of the commit index on disk while the rest of the hard state is unchanged. It only determines where a
- * restarted member begins to apply, because it learns the commit index from the leader (Raft paper, figure 2).
- * Membership changes are written at once: a member should not return to an earlier configuration.
+ * How far the commit index on disk may be behind the current one, while term and vote are unchanged. After a restart,
+ * the leader sends the current commit index anyway (Raft paper, figure 2). For a membership change it is written at
+ * once, so that a restarted member does not return to the earlier configuration.
  */
 const MAX_COMMIT_LAG = 64;
 
@@ -17,15 +23,19 @@ export interface WriteQueueOptions {
   readonly storage: MemoryStorage;
   /** Makes a received snapshot durable before the log continues after it. */
   readonly saveSnapshot: (snapshot: Snapshot) => Promise<void>;
-  /** Called when the work is durable and in `storage`, so that its responses can be sent. */
+  /** Called when everything in these messages is durable and in `storage`, so that their responses can be delivered. */
   readonly onDone: (work: readonly Message[]) => void;
   readonly onFailure: (thrown: unknown) => void;
-  /** Reports whether these entries are about to be sent: other members write in parallel (Raft thesis, 10.2.1). */
+  /**
+   * Reports whether entries are about to be sent to other members. They are sent before they are written here, so that
+   * all members write at the same time (Raft thesis, section 10.2.1).
+   */
   readonly isSending: () => boolean;
 }
 
-/** Writes the core's output in order, with all waiting work in one write. */
+/** Writes what the core wants to have on disk, in order. Everything that waits is written at once. */
 export interface WriteQueue {
+  /** Adds a MsgStorageAppend of the core. */
   push(work: Message): void;
   /** Begins a new segment between two writes. */
   startSegment(): void;
@@ -40,8 +50,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
   let jobs: Job[] = [];
   let running: Promise<void> | undefined;
   let hasFailed = false;
-  /** The hard state on disk; a new commit index alone waits for the next write. */
-  let written = diskLog.hardState();
+  let hardStateOnDisk = diskLog.hardState();
   /** Index of the last entry that may be a membership change. */
   let lastChangeIndex = diskLog.lastIndex();
 
@@ -49,14 +58,15 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
     const entries = joinEntries(work);
     const hardState = lastHardState(work);
     const latest = hardState ?? storage.initialState().hardState;
-    const isNewTerm = latest.term !== (written?.term ?? 0) || latest.vote !== (written?.vote ?? 0);
-    const writtenCommit = written?.commit ?? 0;
-    const maxLag = writtenCommit < lastChangeIndex ? 1 : MAX_COMMIT_LAG;
+    const { term, vote, commit } = hardStateOnDisk ?? EMPTY_HARD_STATE;
+    const isNewTermOrVote = latest.term !== term || latest.vote !== vote;
+    const maxLag = commit < lastChangeIndex ? 1 : MAX_COMMIT_LAG;
     lastChangeIndex = entries.findLast(({ type }) => type !== 'EntryNormal')?.index ?? lastChangeIndex;
-    if (entries.length > 0 || isNewTerm) {
-      const withHardState = isNewTerm || latest.commit - writtenCommit >= maxLag;
-      await diskLog.append(entries.map(toLogEntry), withHardState ? latest : undefined);
-      if (withHardState) written = latest;
+    // A new commit index alone waits for the next write.
+    if (entries.length > 0 || isNewTermOrVote) {
+      const mustWriteHardState = isNewTermOrVote || latest.commit - commit >= maxLag;
+      await diskLog.append(entries.map(toLogEntry), mustWriteHardState ? latest : undefined);
+      if (mustWriteHardState) hardStateOnDisk = latest;
     }
     storage.append(entries);
     if (hardState !== undefined) storage.setHardState(hardState);
@@ -67,7 +77,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
     const hardState = lastHardState([work]) ?? storage.initialState().hardState;
     await options.saveSnapshot(snapshot);
     await diskLog.restartAfter({ index: snapshot.index, term: snapshot.term }, hardState);
-    written = hardState;
+    hardStateOnDisk = hardState;
     await diskLog.removeThrough(snapshot.index);
     storage.applySnapshot({ ...snapshot, data: new Uint8Array(0) });
     storage.setHardState(hardState);
@@ -78,7 +88,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
 
   const run = async (): Promise<void> => {
     try {
-      // Encrypting and starting a write takes time, so send the messages first.
+      // Encrypting the entries takes time, so let the waiting messages to other members be sent first.
       if (options.isSending()) await new Promise((resolve) => setImmediate(resolve));
       while (jobs.length > 0) {
         const [first] = jobs;
@@ -89,7 +99,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
           jobs.shift();
           await writeSnapshot(first, first.snapshot);
         } else {
-          const work = takeWork(jobs);
+          const work = firstBatch(jobs);
           jobs = jobs.slice(work.length);
           await writeBatch(work);
         }
@@ -117,7 +127,8 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
   };
 }
 
-function takeWork(jobs: readonly Job[]): Message[] {
+/** Returns the first jobs that can be combined in one write. */
+function firstBatch(jobs: readonly Job[]): Message[] {
   const work: Message[] = [];
   let bytes = 0;
   for (const job of jobs) {
@@ -129,7 +140,7 @@ function takeWork(jobs: readonly Job[]): Message[] {
   return work;
 }
 
-/** Returns the entries of all work, without those that were replaced before they were written. */
+/** Returns the entries of all messages, without those that a later message replaces. */
 function joinEntries(work: readonly Message[]): readonly Entry[] {
   const joined: Entry[] = [];
   for (const { entries } of work) {
@@ -154,17 +165,21 @@ function toLogEntry({ index, term, type, data }: Entry): LogEntry {
   return { index, term, payload: data, ...(type === 'EntryNormal' ? {} : { type }) };
 }
 
-/** Runs one turn for all events in the same turn of the event loop. */
-export interface TurnLoop {
-  /** Runs `step` and schedules a turn. An error in either means corrupt data, and stops the loop. */
-  readonly guarded: (step: () => void) => void;
+/**
+ * Passes inputs to the core, and then processes its output (`Ready`), once for all inputs of one turn of the event
+ * loop.
+ */
+export interface ReadyLoop {
+  /** Runs `input`, which calls the core, and schedules the processing. An error in either stops the loop. */
+  readonly run: (input: () => void) => void;
+  /** Stops the loop because of an error elsewhere. */
   readonly fail: (thrown: unknown) => void;
   isStopped(): boolean;
   stop(): void;
 }
 
 /** `onFailure` is called at most once, and not after `stop`. */
-export function createTurnLoop(turn: () => void, onFailure: (thrown: unknown) => void): TurnLoop {
+export function createReadyLoop(processReady: () => void, onFailure: (thrown: unknown) => void): ReadyLoop {
   let isScheduled = false;
   let isStopped = false;
 
@@ -186,13 +201,13 @@ export function createTurnLoop(turn: () => void, onFailure: (thrown: unknown) =>
     isScheduled = true;
     setImmediate(() => {
       isScheduled = false;
-      attempt(turn);
+      attempt(processReady);
     });
   };
 
   return {
-    guarded: (step) => {
-      attempt(step);
+    run: (input) => {
+      attempt(input);
       schedule();
     },
     fail,

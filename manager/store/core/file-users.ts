@@ -13,20 +13,28 @@ import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/serv
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 
-/** Reports whether a container uses any version of this secret or config as a file. */
+/*
+ * Which services use which secrets and configs, here called files. A file can have several versions, which are separate
+ * objects: `fileIdOf` returns the ID that they have in common.
+ */
+
+/** Reports whether a container uses any version of the file. */
 export function isNamedBy(container: ContainerSpec, { kind, id }: Secret | Config): boolean {
   const fileId = fileIdOf(id);
   return filesOfSpec(container, kind).some((reference) => fileIdOf(reference.id ?? '') === fileId);
 }
 
-/** During an update, some tasks still start with the previous specification, and a rollback may return to it. */
+/**
+ * Reports whether the service uses any version of the file. During an update, the previous specification also counts:
+ * some tasks still start with it, and a rollback may return to it.
+ */
 export function isUsedBy({ spec, previousSpec, updateStatus }: Service, file: Secret | Config): boolean {
   if (isNamedBy(spec.task.container, file)) return true;
-  const isOpen = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
-  return isOpen && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
+  const isUpdating = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
+  return isUpdating && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
 }
 
-/** Reports whether the service's tasks use the file now or would after a rollback. */
+/** Reports whether the service uses any version of the file, or would after a rollback at any time. */
 export function mayNeedFile({ spec, previousSpec }: Service, file: Secret | Config): boolean {
   return (
     isNamedBy(spec.task.container, file) ||
@@ -38,18 +46,19 @@ export function mayNeedFile({ spec, previousSpec }: Service, file: Secret | Conf
 export interface VersionUse {
   /** True when its current specification uses it. */
   readonly isCurrent: boolean;
-  /** The number of tasks that have it or will get it. */
   readonly tasks: number;
-  /** The numbers of the stored revisions that use it. */
   readonly revisions: readonly number[];
 }
 
-/** A cache of the versions used by each revision: decoding is slow, and revisions never change. */
+/**
+ * The IDs of the versions that each revision uses. They are cached, because decoding is slow and revisions never
+ * change.
+ */
 const idsOfRevisions = new WeakMap<Revision, ReadonlySet<string>>();
 
-function idsIn(revision: Revision): ReadonlySet<string> {
-  const known = idsOfRevisions.get(revision);
-  if (known !== undefined) return known;
+function versionIdsOf(revision: Revision): ReadonlySet<string> {
+  const cached = idsOfRevisions.get(revision);
+  if (cached !== undefined) return cached;
   const { container } = unpackSpec(revision.packedSpec).task;
   const files = [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')];
   const ids = new Set(files.flatMap(({ id }) => id ?? []));
@@ -57,26 +66,26 @@ function idsIn(revision: Revision): ReadonlySet<string> {
   return ids;
 }
 
-function names(files: readonly FileReference[], { id }: Secret | Config): boolean {
+function hasReference(files: readonly FileReference[], { id }: Secret | Config): boolean {
   return files.some((reference) => reference.id === id);
 }
 
-function isIn(spec: ServiceSpec | undefined, file: Secret | Config): boolean {
-  return spec !== undefined && names(filesOfSpec(spec.task.container, file.kind), file);
+function specUses(spec: ServiceSpec | undefined, file: Secret | Config): boolean {
+  return spec !== undefined && hasReference(filesOfSpec(spec.task.container, file.kind), file);
 }
 
-function hasVersion(task: Task, file: Secret | Config): boolean {
-  return !isTerminal(task.status.state) && names(filesOfTask(task, file.kind), file);
+function taskUses(task: Task, file: Secret | Config): boolean {
+  return !isTerminal(task.status.state) && hasReference(filesOfTask(task, file.kind), file);
 }
 
 /** Returns how a service, which may have been removed, uses a version. */
 export function useOfVersion(view: StoreView, serviceId: string, file: Secret | Config): VersionUse {
   return {
-    isCurrent: isIn(view.services.get(serviceId)?.spec, file),
-    tasks: view.tasksOfService(serviceId).filter((task) => hasVersion(task, file)).length,
+    isCurrent: specUses(view.services.get(serviceId)?.spec, file),
+    tasks: view.tasksOfService(serviceId).filter((task) => taskUses(task, file)).length,
     revisions: view
       .revisionsOfService(serviceId)
-      .filter((revision) => idsIn(revision).has(file.id))
+      .filter((revision) => versionIdsOf(revision).has(file.id))
       .map(({ number }) => number),
   };
 }
@@ -86,25 +95,25 @@ export function allServiceIds(view: StoreView): ReadonlySet<string> {
   return new Set([...view.services.keys(), ...view.servicesWithTasks(), ...view.servicesWithRevisions()]);
 }
 
-/** The service last found to use each version, which is checked first because it usually still does. */
+/** For each version, a service that used it at the last check, and probably still does: this service is checked first. */
 const lastUsers = new WeakMap<Secret | Config, string>();
 
-function needs(view: StoreView, serviceId: string, file: Secret | Config): boolean {
+function serviceUses(view: StoreView, serviceId: string, file: Secret | Config): boolean {
   const { spec, previousSpec } = view.services.get(serviceId) ?? {};
   return (
-    isIn(spec, file) ||
-    isIn(previousSpec, file) ||
-    view.revisionsOfService(serviceId).some((revision) => idsIn(revision).has(file.id)) ||
-    view.tasksOfService(serviceId).some((task) => hasVersion(task, file))
+    specUses(spec, file) ||
+    specUses(previousSpec, file) ||
+    view.revisionsOfService(serviceId).some((revision) => versionIdsOf(revision).has(file.id)) ||
+    view.tasksOfService(serviceId).some((task) => taskUses(task, file))
   );
 }
 
 /** Reports whether a service, an active task or a stored revision uses exactly this version. */
 export function isVersionNeeded(view: StoreView, file: Secret | Config): boolean {
-  const last = lastUsers.get(file);
-  if (last !== undefined && needs(view, last, file)) return true;
+  const lastUser = lastUsers.get(file);
+  if (lastUser !== undefined && serviceUses(view, lastUser, file)) return true;
   for (const serviceId of allServiceIds(view)) {
-    if (!needs(view, serviceId, file)) continue;
+    if (!serviceUses(view, serviceId, file)) continue;
     lastUsers.set(file, serviceId);
     return true;
   }
@@ -113,18 +122,17 @@ export function isVersionNeeded(view: StoreView, file: Secret | Config): boolean
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
-/** Returns the newest version of each secret or config, by its public ID. */
+/** Returns the newest version of each secret or config, by the ID that its versions share. */
 export function newestFiles(files: Files): Files {
   const newest = new Map<string, Secret | Config>();
   for (const file of files.values()) {
     const fileId = fileIdOf(file.id);
-    const known = newest.get(fileId);
-    if (known === undefined || versionOf(known) < versionOf(file)) newest.set(fileId, file);
+    const newestSoFar = newest.get(fileId);
+    if (newestSoFar === undefined || versionOf(newestSoFar) < versionOf(file)) newest.set(fileId, file);
   }
   return newest;
 }
 
-/** Returns the newest version of the secret or config with exactly this name. */
 export function newestNamed(files: Files, name: string): Secret | Config | undefined {
   let newest: Secret | Config | undefined;
   for (const file of files.values()) {
@@ -134,7 +142,7 @@ export function newestNamed(files: Files, name: string): Secret | Config | undef
   return newest;
 }
 
-/** Reports whether the content of any of them was ever changed. */
+/** Reports whether any of the secrets or configs has more than its first version. */
 export function hasVersions(files: Files): boolean {
   for (const { number } of files.values()) if (number !== undefined) return true;
   return false;

@@ -25,6 +25,7 @@ const TABLE_OF = {
   volume: 'volumes',
   backup: 'backups',
   certificate: 'certificates',
+  repository: 'repositories',
 } as const satisfies Record<Exclude<StoreObjectKind, 'cluster'>, string>;
 
 type Kind = keyof typeof TABLE_OF;
@@ -52,7 +53,6 @@ function tableOf(tables: Tables, kind: Kind): ReadonlyMap<string, StoreObject> {
   return tables[TABLE_OF[kind]];
 }
 
-/** Returns the writable table of a kind. */
 export function tableToChange(tables: Tables, kind: Kind): Map<string, StoreObject> {
   return tableOf(tables, kind) as Map<string, StoreObject>;
 }
@@ -68,7 +68,7 @@ export function* objectsOf(tables: ObjectTables): Generator<StoreObject, void> {
   for (const table of TABLES) yield* tables[table].values();
 }
 
-/** Returns the format version required to read these objects. */
+/** Returns the first log format (proto/log-format.ts) that can contain these objects. */
 export function formatOfObjects(tables: ObjectTables): number {
   const { dashboardAccess, dockerAccess } = tables.cluster ?? {};
   const kinds = Object.keys(TABLE_OF) as readonly Kind[];
@@ -76,7 +76,7 @@ export function formatOfObjects(tables: ObjectTables): number {
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 
-/** A task with its position in the table, which stays the same on updates. Indexes contain entries, not tasks. */
+/** The entry stays the same when the task is updated, so indexes contain entries. */
 export interface TaskEntry {
   task: Task;
   /** Increases in the order of creation; -1 once the task is removed. */
@@ -86,7 +86,6 @@ export interface TaskEntry {
 /** All tasks by ID, in order of creation. */
 export interface TaskTable extends ReadonlyMap<string, Task> {
   put(task: Task): TaskEntry;
-  /** Removes a task and returns its previous entry. */
   remove(taskId: string): TaskEntry | undefined;
 }
 
@@ -114,10 +113,10 @@ export function createTaskTable(): TaskTable {
       for (const [id, { task }] of entries) callback(task, id, table);
     },
     put(task) {
-      const known = entries.get(task.id);
-      if (known !== undefined) {
-        known.task = task;
-        return known;
+      const existing = entries.get(task.id);
+      if (existing !== undefined) {
+        existing.task = task;
+        return existing;
       }
       const entry = { task, position: nextPosition };
       nextPosition += 1;
@@ -135,7 +134,7 @@ export function createTaskTable(): TaskTable {
   return table;
 }
 
-/** Finds services quickly by values that must be unique. */
+/** Finds services by the names, ports and domains that they use. */
 export interface ServiceLookup {
   /** Returns the services with this name, ignoring case. */
   named(name: string): readonly Service[];
@@ -151,7 +150,7 @@ export interface ServiceLookup {
 
 export interface ServiceIndex extends ServiceLookup {
   /** Updates the index after a service replaced `previous` or was removed. */
-  move(previous: Service | undefined, next: Service | undefined): void;
+  update(previous: Service | undefined, next: Service | undefined): void;
 }
 
 const nameKey = (name: string): string => `name ${name.toLowerCase()}`;
@@ -171,7 +170,6 @@ function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   return keys;
 }
 
-/** Creates an index of the table's services, which is filled on first use. */
 export function createServiceIndex(services: ReadonlyMap<string, Service>): ServiceIndex {
   const idsByKey = new Map<string, Set<string>>();
   const add = (service: Service): void => {
@@ -197,7 +195,7 @@ export function createServiceIndex(services: ReadonlyMap<string, Service>): Serv
     withAlias: (alias) => find(aliasKey(alias)),
     onDomain: (address) => find(domainKey(address)),
     withDomains: () => find(ANY_DOMAIN),
-    move(previous, next) {
+    update(previous, next) {
       if (previous !== undefined) drop(previous);
       if (next !== undefined) add(next);
     },
@@ -208,7 +206,7 @@ export function createServiceIndex(services: ReadonlyMap<string, Service>): Serv
 export type RevisionIndex = Map<string, readonly Revision[]>;
 
 /** Updates the index after a revision replaced `previous` or was removed. */
-export function moveRevision(
+export function updateRevisionIndex(
   index: RevisionIndex,
   previous: Revision | undefined,
   next: Revision | undefined,
@@ -226,37 +224,38 @@ export function moveRevision(
   );
 }
 
-/** The tasks with the same key, such as their service or node, with a cached list. */
+/** Finds tasks by a key, such as the ID of their service or node. The tasks with the same key are in one bucket. */
 export interface TaskIndex {
   readonly keysOf: (task: Task) => readonly string[] | string;
   readonly buckets: Map<string, Bucket>;
 }
 
 interface Bucket {
-  /** Until the next read, may contain removed tasks, and returned ones twice. */
+  /**
+   * The entries of the tasks. Until the next read, it may also contain tasks that were removed from the bucket, and
+   * contain a task twice that was removed and added again.
+   */
   entries: TaskEntry[];
-  /** The number of tasks with the key. */
   size: number;
   /** The tasks in table order; undefined after a change, until the next read. */
   list: readonly Task[] | undefined;
-  /** The highest table position of all entries so far. */
+  /** The highest table position of any entry that was ever added. */
   lastPosition: number;
-  /** False after a task was added out of order. */
+  /** False when `entries` may not be in table order. */
   isOrdered: boolean;
 }
 
 const NO_TASKS: readonly Task[] = [];
 
-/** The number of outdated entries above which a bucket is cleaned up without a read. */
+/** A bucket with more outdated entries than this is cleaned up without a read. */
 const MAX_STALE_ENTRIES = 32;
 
-/** Creates an empty index by the keys of `keysOf`. A task with an empty key is not indexed. */
+/** A task with an empty key is not indexed. */
 export function createTaskIndex(keysOf: TaskIndex['keysOf']): TaskIndex {
   return { keysOf, buckets: new Map() };
 }
 
-/** Updates the index after a task changed from `before` to `after`. */
-export function moveInIndex(
+export function updateTaskIndex(
   index: TaskIndex,
   entry: TaskEntry,
   before: Task | undefined,
@@ -265,7 +264,7 @@ export function moveInIndex(
   const old = before === undefined ? '' : index.keysOf(before);
   const next = after === undefined ? '' : index.keysOf(after);
   if (typeof old === 'string' && typeof next === 'string') {
-    if (old === next) renewBucket(index, next);
+    if (old === next) clearList(index, next);
     else {
       removeFromBucket(index, old);
       addToBucket(index, next, entry);
@@ -276,30 +275,31 @@ export function moveInIndex(
   const nextKeys = typeof next === 'string' ? [next] : next;
   for (const key of oldKeys) if (!nextKeys.includes(key)) removeFromBucket(index, key);
   for (const key of nextKeys) {
-    if (oldKeys.includes(key)) renewBucket(index, key);
+    if (oldKeys.includes(key)) clearList(index, key);
     else addToBucket(index, key, entry);
   }
 }
 
-/** Returns every task with the key, in table order; the same array until the bucket changes. */
+/** Returns all tasks with the key in table order. Returns the same array until one of them changes. */
 export function readIndex(index: TaskIndex, key: string): readonly Task[] {
   const bucket = index.buckets.get(key);
   if (bucket === undefined) return NO_TASKS;
   if (bucket.list === undefined) {
-    putInOrder(index, key, bucket);
+    cleanUp(index, key, bucket);
     bucket.list = bucket.entries.map(({ task }) => task);
   }
   return bucket.list;
 }
 
-function putInOrder(index: TaskIndex, key: string, bucket: Bucket): void {
+/** Removes outdated entries, and restores the table order. */
+function cleanUp(index: TaskIndex, key: string, bucket: Bucket): void {
   if (bucket.entries.length > bucket.size) {
     bucket.entries = bucket.entries.filter(({ task, position }) => position >= 0 && hasKey(index, task, key));
   }
   if (bucket.isOrdered) return;
   bucket.entries.sort((left, right) => left.position - right.position);
   if (bucket.entries.length > bucket.size) {
-    bucket.entries = bucket.entries.filter((entry, place, entries) => entry !== entries[place - 1]);
+    bucket.entries = bucket.entries.filter((entry, index, entries) => entry !== entries[index - 1]);
   }
   bucket.isOrdered = true;
 }
@@ -309,7 +309,7 @@ function hasKey(index: TaskIndex, task: Task, key: string): boolean {
   return typeof keys === 'string' ? keys === key : keys.includes(key);
 }
 
-function renewBucket(index: TaskIndex, key: string): void {
+function clearList(index: TaskIndex, key: string): void {
   if (key === '') return;
   const bucket = index.buckets.get(key);
   if (bucket !== undefined) bucket.list = undefined;
@@ -322,7 +322,7 @@ function removeFromBucket(index: TaskIndex, key: string): void {
   bucket.list = undefined;
   bucket.size -= 1;
   if (bucket.size === 0) index.buckets.delete(key);
-  else if (bucket.entries.length > 2 * bucket.size + MAX_STALE_ENTRIES) putInOrder(index, key, bucket);
+  else if (bucket.entries.length > 2 * bucket.size + MAX_STALE_ENTRIES) cleanUp(index, key, bucket);
 }
 
 function addToBucket(index: TaskIndex, key: string, entry: TaskEntry): void {
@@ -340,7 +340,7 @@ function addToBucket(index: TaskIndex, key: string, entry: TaskEntry): void {
   bucket.list = undefined;
 }
 
-/** Reports whether the task should run but is still in this state. */
+/** Reports whether the task should run, but is still in the given state. */
 export function isWaitingIn(state: TaskState, task: Task): boolean {
   return task.status.state === state && isWanted(task);
 }

@@ -9,16 +9,21 @@ import {
 import { editedTask, editOf } from '../../../proto/task-edit.ts';
 import type { StoreView } from '../store.ts';
 
-/** The state before a log entry, which is needed to read it. */
-export interface Before {
+/*
+ * How changes are written to the log. A changed task is written as an edit (proto/task-edit.ts), which only contains
+ * the differences from another task. Reading an entry therefore requires the state before the entry.
+ */
+
+/** The state before a log entry. */
+export interface PreviousState {
   readonly tasks: Pick<StoreView['tasks'], 'get'>;
   readonly services: StoreView['services'];
 }
 
-type Line = LoggedTransaction['changes'][number];
+type LoggedChange = LoggedTransaction['changes'][number];
 
-/** Tracks the tasks while the changes of an entry are processed. */
-function createTasksWithin(tasks: Before['tasks']) {
+/** Returns the tasks before the entry, with the changes that `note` adds while the entry is processed. */
+function createCurrentTasks(tasks: PreviousState['tasks']) {
   const written = new Map<string, Task | undefined>();
   return {
     get: (id: string) => (written.has(id) ? written.get(id) : tasks.get(id)),
@@ -31,45 +36,52 @@ function createTasksWithin(tasks: Before['tasks']) {
 }
 
 /**
- * Encodes changed tasks as edits: relative to their previous version or, for new tasks, to the last new one of the
- * service. Most changes of a cluster are many similar tasks.
+ * A changed task is compared with its previous version, and a new task with the last new task of its service,
+ * because most changes of a cluster concern many similar tasks.
  */
-export function withEdits(changes: readonly Change[], before: Before['tasks']): readonly Line[] {
-  const tasks = createTasksWithin(before);
-  const newest = new Map<string, string>();
+export function withEdits(
+  changes: readonly Change[],
+  previousTasks: PreviousState['tasks'],
+): readonly LoggedChange[] {
+  const tasks = createCurrentTasks(previousTasks);
+  const lastNewTasks = new Map<string, string>();
   return changes.map((change) => {
     if (change.kind === 'remove' || change.object.kind !== 'task') {
       tasks.note(change);
       return change;
     }
     const { object } = change;
-    const itself = tasks.get(object.id);
-    const base = itself ?? tasks.get(newest.get(object.serviceId) ?? '');
-    if (itself === undefined) newest.set(object.serviceId, object.id);
+    const previousVersion = tasks.get(object.id);
+    const base = previousVersion ?? tasks.get(lastNewTasks.get(object.serviceId) ?? '');
+    if (previousVersion === undefined) lastNewTasks.set(object.serviceId, object.id);
     tasks.note(change);
     return base === undefined ? change : editOf(object, base);
   });
 }
 
-/** Decodes the lines as changes of whole objects. Ignores an edit of a task that was removed after the decision. */
-function withoutEdits(lines: readonly Line[], before: Before): readonly Change[] {
-  const tasks = createTasksWithin(before.tasks);
+/** Ignores an edit if its task was removed before the entry was applied. */
+function withoutEdits(logged: readonly LoggedChange[], previous: PreviousState): readonly Change[] {
+  const tasks = createCurrentTasks(previous.tasks);
   const changes: Change[] = [];
-  for (const line of lines) {
+  for (const loggedChange of logged) {
     let change: Change;
-    if (line.kind === 'edit') {
-      const base = tasks.get(line.like === '' ? line.task.id : line.like);
+    if (loggedChange.kind === 'edit') {
+      const { like, task } = loggedChange;
+      const base = tasks.get(like === '' ? task.id : like);
       if (base === undefined) continue;
-      change = { kind: 'put', object: editedTask(base, line) };
-    } else change = withSharedSpec(line, before);
+      change = { kind: 'put', object: editedTask(base, loggedChange) };
+    } else change = withSharedSpec(loggedChange, previous);
     tasks.note(change);
     changes.push(change);
   }
   return changes;
 }
 
-/** Replaces a task's copy of its service's specification by the original, which saves most of the store's memory. */
-function withSharedSpec(change: Change, { services }: Before): Change {
+/**
+ * Lets the task use the same object in memory as its service if both specifications are equal. Otherwise, the copies in
+ * tasks would need most of the memory of the store.
+ */
+function withSharedSpec(change: Change, { services }: PreviousState): Change {
   if (change.kind === 'remove' || change.object.kind !== 'task') return change;
   const { object } = change;
   const spec = services.get(object.serviceId)?.spec.task;
@@ -77,47 +89,54 @@ function withSharedSpec(change: Change, { services }: Before): Change {
   return { kind: 'put', object: { ...object, spec } };
 }
 
-/** Decodes the changes of an entry. Throws for invalid bytes. */
-export function readEntry(bytes: Uint8Array, before: Before): Transaction {
+/** Throws for invalid bytes. */
+export function readEntry(bytes: Uint8Array, previous: PreviousState): Transaction {
   const { changes, proposedAtMs } = loggedTransactionCodec.decode(bytes);
-  return { changes: withoutEdits(changes, before), proposedAtMs };
+  return { changes: withoutEdits(changes, previous), proposedAtMs };
 }
 
-/** The approximate size of an edit in the log, without the status text and the addresses. */
+/** The approximate size of an edit in the log, without the texts in the status and without addresses. */
 const EDIT_BYTES = 250;
 const ADDRESS_BYTES = 100;
 
-/** An update as it will be read from the log, with its approximate size. */
-export interface ReadUpdate {
+export interface LoggedUpdate {
   readonly changes: readonly Change[];
-  readonly weight: number;
+  /** The approximate size in the log. */
+  readonly bytes: number;
 }
 
-/** Returns the update as others will read it from the log. Edited tasks are reused where possible. */
-export function readBack(changes: readonly Change[], before: Before, mayEdit: boolean): ReadUpdate {
-  const services = new Set<string>();
-  let weight = 0;
-  const whole: Change[] = [];
-  const isTold = changes.map((change) => {
+/**
+ * Encodes and decodes the changes, so that this manager stores the same as the others, who read them from the log. This
+ * is not necessary for tasks that are written as edits.
+ */
+export function asReadFromLog(
+  changes: readonly Change[],
+  previous: PreviousState,
+  mayEdit: boolean,
+): LoggedUpdate {
+  const servicesWithNewTasks = new Set<string>();
+  let editBytes = 0;
+  const wholeChanges: Change[] = [];
+  const isEdit = changes.map((change) => {
     if (mayEdit && change.kind === 'put' && change.object.kind === 'task') {
       const { id, serviceId, status, attachments } = change.object;
-      if (before.tasks.get(id) !== undefined || services.has(serviceId)) {
-        weight += EDIT_BYTES + status.message.length + (status.error?.length ?? 0);
-        weight += attachments.length * ADDRESS_BYTES;
+      if (previous.tasks.get(id) !== undefined || servicesWithNewTasks.has(serviceId)) {
+        editBytes += EDIT_BYTES + status.message.length + (status.error?.length ?? 0);
+        editBytes += attachments.length * ADDRESS_BYTES;
         return true;
       }
-      services.add(serviceId);
+      servicesWithNewTasks.add(serviceId);
     }
-    whole.push(change);
+    wholeChanges.push(change);
     return false;
   });
-  if (whole.length === 0) return { changes, weight };
-  const bytes = transactionCodec.encode({ changes: whole, proposedAtMs: 0 });
-  const read = transactionCodec.decode(bytes).changes.values();
+  if (wholeChanges.length === 0) return { changes, bytes: editBytes };
+  const encoded = transactionCodec.encode({ changes: wholeChanges, proposedAtMs: 0 });
+  const decoded = transactionCodec.decode(encoded).changes.values();
   return {
-    changes: changes.map((change, place) =>
-      isTold[place] === true ? change : withSharedSpec(read.next().value ?? change, before),
+    changes: changes.map((change, position) =>
+      isEdit[position] === true ? change : withSharedSpec(decoded.next().value ?? change, previous),
     ),
-    weight: weight + bytes.byteLength,
+    bytes: editBytes + encoded.byteLength,
   };
 }

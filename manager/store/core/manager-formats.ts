@@ -1,13 +1,18 @@
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import type { StoreView } from '../store.ts';
 import { findObject } from './indexes.ts';
 
+/*
+ * During an upgrade, managers run different versions of Skep. The state must only contain what all of them can read,
+ * which a number describes: the log format (proto/log-format.ts).
+ */
+
 type Nodes = Pick<StoreView, 'nodes'>;
 
-/** Returns the newest state format that the node supports as a manager, as reported by the node. */
+/** Returns the newest log format that the node can read, as it reported; 0 if it did not. */
 export function formatOfNode({ description }: Node): number {
   return description?.logFormat ?? 0;
 }
@@ -16,13 +21,13 @@ function managersOf({ nodes }: Nodes): readonly Node[] {
   return [...nodes.values()].filter(({ spec, manager }) => spec.role === 'manager' || manager !== undefined);
 }
 
-/** Returns the newest format that every manager supports. Without a report, only the first is certain. */
+/** Returns the newest log format that every manager can read. */
 export function commonFormat(view: Nodes): number {
   const formats = managersOf(view).map(formatOfNode);
   return formats.length === 0 ? 0 : Math.min(...formats);
 }
 
-/** Throws FAILED_PRECONDITION when a manager does not support the format, and would lose and ignore `what`. */
+/** Throws FAILED_PRECONDITION when a manager cannot read the format, which `what` requires. */
 export function requireFormat(view: Nodes, what: string, format = SECOND_FORMAT): void {
   const earlier = managersOf(view).find(
     (node) => node.description !== undefined && formatOfNode(node) < format,
@@ -35,7 +40,7 @@ export function requireFormat(view: Nodes, what: string, format = SECOND_FORMAT)
   );
 }
 
-/** Fields that the second release does not know, by kind of object. */
+/** The paths of fields that the second release does not know, by kind of object. */
 const LATER_FIELDS: Partial<Readonly<Record<StoreObjectKind, readonly (readonly string[])[]>>> = {
   cluster: [['spec', 'keptSettings'], ['spec', 'acme'], ['backupKey'], ['acmeAccounts']],
   node: [
@@ -45,38 +50,41 @@ const LATER_FIELDS: Partial<Readonly<Record<StoreObjectKind, readonly (readonly 
     ['status', 'downSinceMs'],
   ],
   service: [['writtenForm'], ['updateStatus', 'reason']],
-  task: [['status', 'waitsFor']],
+  task: [
+    ['status', 'waitsFor'],
+    ['status', 'lostWithNode'],
+  ],
 };
 
 type Fields = Readonly<Record<string, unknown>>;
 
-function has(value: unknown, [name, ...path]: readonly string[]): boolean {
+function hasField(value: unknown, [name, ...path]: readonly string[]): boolean {
   if (name === undefined || typeof value !== 'object' || value === null) return value !== undefined;
-  return has((value as Fields)[name], path);
+  return hasField((value as Fields)[name], path);
 }
 
-function without(value: object, [name = '', ...path]: readonly string[]): object {
+function withoutField(value: object, [name = '', ...path]: readonly string[]): object {
   const { [name]: inner, ...others } = value as Fields;
   if (path.length === 0 || typeof inner !== 'object' || inner === null) {
     return inner === undefined ? value : others;
   }
-  return { ...others, [name]: without(inner, path) };
+  return { ...others, [name]: withoutField(inner, path) };
 }
 
 /**
- * Returns the change as managers of the second release would store it. While one of them is in the cluster, no manager
- * stores more, so that all copies of the state are equal. What the object already has stays: all managers could read it
- * then, and one that just joined has not reported its version yet.
+ * Returns the change without the fields that the second release does not know. While a manager may run that release, no
+ * manager stores these fields, so that all copies of the state are equal. Fields that the stored object already has
+ * stay: all managers could read them before, and only a manager that just joined has not reported its version yet.
  */
 export function withoutLaterFields(view: StoreView, change: Change): Change {
   if (change.kind === 'remove') return change;
   const { kind, id } = change.object;
   const stored = findObject(view, kind, id);
-  const fields = (LATER_FIELDS[kind] ?? []).filter((path) => !has(stored, path));
-  return { kind: 'put', object: fields.reduce<object>(without, change.object) as StoreObject };
+  const fields = (LATER_FIELDS[kind] ?? []).filter((path) => !hasField(stored, path));
+  return { kind: 'put', object: fields.reduce<object>(withoutField, change.object) as StoreObject };
 }
 
-/** Reports whether any node serves the web requests of services. */
+/** Reports whether any node runs the web server that gets web requests to services. */
 export function hasWebServer({ nodes }: Nodes): boolean {
   for (const { description } of nodes.values()) if (description?.webServer !== undefined) return true;
   return false;

@@ -9,8 +9,6 @@ import {
   emptyTables,
   findObject,
   isWaitingIn,
-  moveInIndex,
-  moveRevision,
   type ObjectTables,
   objectsOf,
   type RevisionIndex,
@@ -21,11 +19,13 @@ import {
   type TaskTable,
   tablesOf,
   tableToChange,
+  updateRevisionIndex,
+  updateTaskIndex,
 } from './indexes.ts';
-import { createJournal, type Journal, noteChange } from './journal.ts';
-import { countUse, type NodeUse, takesSame } from './node-use.ts';
+import { createJournal, type Journal, recordChange } from './journal.ts';
+import { countUse, type NodeUse, usesSameResources } from './node-use.ts';
 
-/** The replicated objects at one log index. Changed only by the functions of this file. */
+/** The replicated objects after one log entry, with indexes. Only the functions of this file change them. */
 export interface MemoryState extends ObjectTables {
   index: number;
   cluster: ObjectTables['cluster'];
@@ -34,7 +34,7 @@ export interface MemoryState extends ObjectTables {
   readonly tasksByService: TaskIndex;
   readonly tasksByNode: TaskIndex;
   readonly tasksByNetwork: TaskIndex;
-  /** Wanted tasks by service: without addresses (new), and with addresses but without a node (pending). */
+  /** The tasks that should run and are still in the state NEW or PENDING, by service. */
   readonly newTasks: TaskIndex;
   readonly pendingTasks: TaskIndex;
   /** By node ID; absent for a node that never had a task. */
@@ -69,7 +69,7 @@ export function copyState(state: MemoryState): MemoryState {
   return stateFromObjects(objectsOf(state), state.index);
 }
 
-/** Returns the state as seen by readers. It is live: it changes with the next transaction. */
+/** The view always shows the current content of `state`. */
 export function viewOfState(state: MemoryState): StoreView {
   return {
     get index() {
@@ -116,39 +116,39 @@ export function applyTransaction(
 
 /** Like {@link applyTransaction}, but several transactions may have the same index. */
 export function applyChanges(state: MemoryState, transaction: Transaction, index: number): readonly Change[] {
-  const happened: Change[] = [];
+  const storedChanges: Change[] = [];
   for (const change of transaction.changes) {
     if (change.kind === 'put') {
       const previous = findObject(state, change.object.kind, change.object.id);
-      const object = stampObject(change.object, previous, index, transaction.proposedAtMs);
+      const object = withVersionAndTimes(change.object, previous, index, transaction.proposedAtMs);
       putObject(state, object, previous);
-      noteChange(state.journal, object, previous);
-      happened.push({ kind: 'put', object });
+      recordChange(state.journal, object, previous);
+      storedChanges.push({ kind: 'put', object });
     } else {
       const previous = findObject(state, change.objectKind, change.id);
       if (previous === undefined) continue;
       removeObject(state, previous);
-      noteChange(state.journal, previous, undefined);
-      happened.push(change);
+      recordChange(state.journal, previous, undefined);
+      storedChanges.push(change);
     }
   }
   state.index = index;
-  return happened;
+  return storedChanges;
 }
 
-/** Repeats the stored changes of entry `index` in another copy of the state. */
-export function copyChanges(state: MemoryState, happened: readonly Change[], index: number): void {
+/** Applies the changes of entry `index` that `applyChanges` has returned for another copy of the state. */
+export function copyChanges(state: MemoryState, storedChanges: readonly Change[], index: number): void {
   assert(index > state.index, `entry ${index} was applied after entry ${state.index}`);
-  for (const change of happened) {
+  for (const change of storedChanges) {
     const [kind, id] =
       change.kind === 'put' ? [change.object.kind, change.object.id] : [change.objectKind, change.id];
     const previous = findObject(state, kind, id);
     if (change.kind === 'put') {
       putObject(state, change.object, previous);
-      noteChange(state.journal, change.object, previous);
+      recordChange(state.journal, change.object, previous);
     } else if (previous !== undefined) {
       removeObject(state, previous);
-      noteChange(state.journal, previous, undefined);
+      recordChange(state.journal, previous, undefined);
     }
   }
   state.index = index;
@@ -167,8 +167,8 @@ export function restoreObjects(state: MemoryState, objects: Iterable<StoreObject
   for (const object of objects) putObject(state, object, findObject(state, object.kind, object.id));
 }
 
-/** Returns the object with the version and times of entry `index`, proposed at `proposedAtMs`. */
-export function stampObject<T extends StoreObject>(
+/** Returns the object with the version and times that it gets from log entry `index`. */
+export function withVersionAndTimes<T extends StoreObject>(
   object: T,
   previous: StoreObject | undefined,
   index: number,
@@ -178,35 +178,39 @@ export function stampObject<T extends StoreObject>(
   return { ...object, version: index, createdAtMs, updatedAtMs: proposedAtMs };
 }
 
-/** Replaces `previous` by an object, keeping version and times, without a journal record. */
+/** Replaces `previous` by an object with its version and times. Does not record the change in the journal. */
 export function putObject(state: MemoryState, object: StoreObject, previous: StoreObject | undefined): void {
   if (object.kind === 'cluster') state.cluster = object;
   else if (object.kind === 'task') putTask(state, object, previous?.kind === 'task' ? previous : undefined);
   else tableToChange(state, object.kind).set(object.id, object);
   if (object.kind === 'service') {
-    state.servicesBy.move(previous?.kind === 'service' ? previous : undefined, object);
+    state.servicesBy.update(previous?.kind === 'service' ? previous : undefined, object);
   }
   if (object.kind === 'revision') {
-    moveRevision(state.revisionsByService, previous?.kind === 'revision' ? previous : undefined, object);
+    updateRevisionIndex(
+      state.revisionsByService,
+      previous?.kind === 'revision' ? previous : undefined,
+      object,
+    );
   }
 }
 
 function putTask(state: MemoryState, task: Task, previous: Task | undefined): void {
-  moveInIndexes(state, state.tasks.put(task), previous, task);
+  updateIndexes(state, state.tasks.put(task), previous, task);
 }
 
-function moveInIndexes(
+function updateIndexes(
   state: MemoryState,
   entry: TaskEntry,
   before: Task | undefined,
   after: Task | undefined,
 ): void {
-  moveInIndex(state.tasksByService, entry, before, after);
-  moveInIndex(state.tasksByNode, entry, before, after);
-  moveInIndex(state.tasksByNetwork, entry, before, after);
-  moveInIndex(state.newTasks, entry, before, after);
-  moveInIndex(state.pendingTasks, entry, before, after);
-  if (before !== undefined && after !== undefined && takesSame(before, after)) return;
+  updateTaskIndex(state.tasksByService, entry, before, after);
+  updateTaskIndex(state.tasksByNode, entry, before, after);
+  updateTaskIndex(state.tasksByNetwork, entry, before, after);
+  updateTaskIndex(state.newTasks, entry, before, after);
+  updateTaskIndex(state.pendingTasks, entry, before, after);
+  if (before !== undefined && after !== undefined && usesSameResources(before, after)) return;
   if (before !== undefined) countUse(state.uses, before, -1);
   if (after !== undefined) countUse(state.uses, after, 1);
 }
@@ -216,11 +220,11 @@ function removeObject(state: MemoryState, object: StoreObject): void {
   if (kind === 'cluster') state.cluster = undefined;
   else if (kind === 'task') removeTask(state, id);
   else tableToChange(state, kind).delete(id);
-  if (kind === 'service') state.servicesBy.move(object, undefined);
-  if (kind === 'revision') moveRevision(state.revisionsByService, object, undefined);
+  if (kind === 'service') state.servicesBy.update(object, undefined);
+  if (kind === 'revision') updateRevisionIndex(state.revisionsByService, object, undefined);
 }
 
 function removeTask(state: MemoryState, taskId: string): void {
   const entry = state.tasks.remove(taskId);
-  if (entry !== undefined) moveInIndexes(state, entry, entry.task, undefined);
+  if (entry !== undefined) updateIndexes(state, entry, entry.task, undefined);
 }

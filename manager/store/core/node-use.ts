@@ -6,17 +6,19 @@ import {
   type Service,
   type Task,
 } from '../../../lib/domain/objects.ts';
-import { isWaitingForPlace } from '../../../lib/services/slot-mates.ts';
+import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 
-/** The resources used by the tasks of one node. */
+/** The resources of a node that its tasks reserve. */
 export interface NodeUse {
   nanoCpus: number;
   memoryBytes: number;
-  /** Placed tasks that should run. */
+  /** The number of assigned tasks that should run. */
   taskCount: number;
   /** The number of tasks per host port, such as `8080/tcp`. */
   readonly hostPorts: Map<string, number>;
-  /** The number of tasks not fully included in these sums; with any, each task of the node must be checked. */
+  /**
+   * The number of tasks that these sums do not fully include. If there are any, each task of the node must be checked.
+   */
   special: number;
 }
 
@@ -30,19 +32,18 @@ export function hostPortKeys(ports: readonly PortConfig[]): readonly string[] {
     .map((port) => `${port.publishedPort}/${port.protocol}`);
 }
 
-/** Reports whether a task uses resources of its node. Before ASSIGNED it may still be refused. */
+/** Reports whether a task uses resources of its node. Before the state ASSIGNED, its node may still change. */
 export function usesResources({ status, nodeId }: Task): boolean {
   return nodeId !== '' && hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state);
 }
 
-/** Reports whether a task has a reserved node on which others are being preempted. */
+/** Reports whether resources of a node are reserved for the task, while tasks with a lower priority stop there. */
 export function isNominated(task: Task): boolean {
   const { awaitsRoom, nodeId, status } = task;
   return awaitsRoom === true && nodeId !== '' && status.state === 'PENDING' && isWanted(task);
 }
 
-/** Reports whether both use the same resources of the same node. */
-export function takesSame(left: Task, right: Task): boolean {
+export function usesSameResources(left: Task, right: Task): boolean {
   return (
     usesResources(left) === usesResources(right) &&
     isNominated(left) === isNominated(right) &&
@@ -56,17 +57,17 @@ export function takesSame(left: Task, right: Task): boolean {
   );
 }
 
-/** Adds or subtracts a task's resources. */
+/** Adds the resources of a task to those of its node, or subtracts them. */
 export function countUse(uses: Map<string, NodeUse>, task: Task, sign: 1 | -1): void {
-  const isKept = isNominated(task);
-  if (!isKept && !usesResources(task)) return;
+  const isReserved = isNominated(task);
+  if (!isReserved && !usesResources(task)) return;
   let use = uses.get(task.nodeId);
   if (use === undefined) {
     use = { nanoCpus: 0, memoryBytes: 0, taskCount: 0, hostPorts: new Map(), special: 0 };
     uses.set(task.nodeId, use);
   }
-  if (isKept || task.assignedGeneric !== undefined || isWaitingForPlace(task)) use.special += sign;
-  if (isKept || isWaitingForPlace(task)) return;
+  if (isReserved || task.assignedGeneric !== undefined || waitsForPredecessor(task)) use.special += sign;
+  if (isReserved || waitsForPredecessor(task)) return;
   const { nanoCpus = 0, memoryBytes = 0 } = task.spec.reservations;
   use.nanoCpus += sign * nanoCpus;
   use.memoryBytes += sign * memoryBytes;
@@ -78,25 +79,25 @@ export function countUse(uses: Map<string, NodeUse>, task: Task, sign: 1 | -1): 
   }
 }
 
-/** Reports whether a port of the service is still requested. */
-function isAsked(held: PortConfig, wanted: readonly PortConfig[]): boolean {
-  return wanted.some(
+function isRequested(port: PortConfig, requests: readonly PortConfig[]): boolean {
+  return requests.some(
     ({ protocol, targetPort, publishedPort }) =>
-      protocol === held.protocol &&
-      (publishedPort === held.publishedPort || (publishedPort === 0 && targetPort === held.targetPort)),
+      protocol === port.protocol &&
+      (publishedPort === port.publishedPort || (publishedPort === 0 && targetPort === port.targetPort)),
   );
 }
 
-/** Returns the service without the assigned ports that `wanted` no longer requests. */
-export function withoutUnwantedPorts(service: Service, wanted = service.spec.endpoint.ports): Service {
+export function withoutUnwantedPorts(service: Service, requests = service.spec.endpoint.ports): Service {
   const { endpoint, spec } = service;
-  const isOwn = (port: PortConfig): boolean => isAsked(port, wanted);
-  if (spec.endpoint.ports.every(isOwn) && (endpoint?.ports ?? []).every(isOwn)) return service;
-  const asked = spec.endpoint.ports.filter(isOwn);
-  const given = endpoint?.ports.filter(isOwn);
+  const isKept = (port: PortConfig): boolean => isRequested(port, requests);
+  if (spec.endpoint.ports.every(isKept) && (endpoint?.ports ?? []).every(isKept)) return service;
+  const requested = spec.endpoint.ports.filter(isKept);
+  const assigned = endpoint?.ports.filter(isKept);
   return {
     ...service,
-    spec: { ...spec, endpoint: { ...spec.endpoint, ports: asked } },
-    ...(endpoint === undefined || given === undefined ? {} : { endpoint: { ...endpoint, ports: given } }),
+    spec: { ...spec, endpoint: { ...spec.endpoint, ports: requested } },
+    ...(endpoint === undefined || assigned === undefined
+      ? {}
+      : { endpoint: { ...endpoint, ports: assigned } }),
   };
 }

@@ -10,17 +10,20 @@ import type { PlacementCheck } from './placement-check.ts';
 /** Reports whether a task is outdated and must be replaced by an update. */
 export type DirtyCheck = (task: Task) => boolean;
 
-/** Results by the two specifications compared, which never change. Avoids comparing again in every pass. */
-const verdicts = new WeakMap<TaskSpec, { readonly against: TaskSpec; readonly differs: boolean }>();
+/** The last comparison of each specification with that of its service. Specifications are never modified. */
+const comparisons = new WeakMap<TaskSpec, { readonly current: TaskSpec; readonly differs: boolean }>();
 
-/** Reports whether the specifications differ in more than constraints and hot-reloaded file contents. */
+/**
+ * Reports whether the specifications of service and task differ in more than placement constraints and the contents of
+ * secrets and configs that the running task reloads.
+ */
 export function differsBeyondConstraints(service: Service, task: Task): boolean {
-  const against = service.spec.task;
-  if (task.specVersion === service.specVersion || task.spec === against) return false;
-  const known = verdicts.get(task.spec);
-  if (known !== undefined && known.against === against) return known.differs;
-  const differs = !isSameTaskSpec(withoutConstraints(task.spec), withoutConstraints(against));
-  verdicts.set(task.spec, { against, differs });
+  const current = service.spec.task;
+  if (task.specVersion === service.specVersion || task.spec === current) return false;
+  const last = comparisons.get(task.spec);
+  if (last !== undefined && last.current === current) return last.differs;
+  const differs = !isSameTaskSpec(withoutConstraints(task.spec), withoutConstraints(current));
+  comparisons.set(task.spec, { current, differs });
   return differs;
 }
 
@@ -30,15 +33,18 @@ function lacksPorts({ endpoint }: Service, task: Task): boolean {
   return !canServePorts(task.ports, endpoint.ports);
 }
 
-/** Reports whether the service gets web requests that cannot reach the task. */
+/**
+ * Reports whether web requests to the service cannot reach the task, because it has no address in the ingress network.
+ */
 function lacksWebAddress(view: StoreView, { spec }: Service, { status, attachments }: Task): boolean {
   if (ingressOf(spec) === undefined || !hasReached(status.state, 'PENDING')) return false;
   return !attachments.some(({ networkId }) => view.networks.get(networkId)?.spec.ingress === true);
 }
 
 /**
- * Creates the check for one service's tasks. A task is outdated when its specification differs, except for placement
- * constraints that its node satisfies (swarmkit `orchestrator/task.go`).
+ * A task is outdated when its specification differs from that of the service. If only the placement
+ * constraints differ, it is not outdated if its node satisfies the new ones (swarmkit
+ * `orchestrator/task.go`).
  */
 export function createDirtyCheck(view: StoreView, service: Service, placement: PlacementCheck): DirtyCheck {
   const { constraints } = service.spec.task.placement;

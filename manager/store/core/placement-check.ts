@@ -4,33 +4,33 @@ import { type Constraint, nodeMatches, parseConstraint } from '../../../lib/plac
 /** Returns the first constraint that the node does not satisfy; undefined when it satisfies all. */
 export type PlacementCheck = (constraints: readonly string[], node: Node) => string | undefined;
 
-interface Rule {
+interface CachedConstraint {
   /** Undefined when the text is invalid. */
   readonly constraint: Constraint | undefined;
-  readonly verdicts: Map<Node, boolean>;
+  readonly results: Map<Node, boolean>;
 }
 
 /**
- * Creates a check with a cache of parsed constraints and results. An invalid constraint, which the API does not accept,
- * matches no node: one bad service must not block decisions for all others.
+ * Creates a check that caches parsed constraints and results. An invalid constraint matches no node. The API refuses
+ * such constraints, but if one is stored anyway, it must not prevent decisions about other services.
  */
 export function createPlacementCheck(): PlacementCheck {
-  const rules = new Map<string, Rule>();
-  return (constraints, node) => constraints.find((text) => !holds(rules, text, node));
+  const cache = new Map<string, CachedConstraint>();
+  return (constraints, node) => constraints.find((text) => !isSatisfied(cache, text, node));
 }
 
-function holds(rules: Map<string, Rule>, text: string, node: Node): boolean {
-  let rule = rules.get(text);
-  if (rule === undefined) {
-    rule = { constraint: tryParse(text), verdicts: new Map() };
-    rules.set(text, rule);
+function isSatisfied(cache: Map<string, CachedConstraint>, text: string, node: Node): boolean {
+  let cached = cache.get(text);
+  if (cached === undefined) {
+    cached = { constraint: tryParse(text), results: new Map() };
+    cache.set(text, cached);
   }
-  let verdict = rule.verdicts.get(node);
-  if (verdict === undefined) {
-    verdict = rule.constraint !== undefined && nodeMatches([rule.constraint], node);
-    rule.verdicts.set(node, verdict);
+  let result = cached.results.get(node);
+  if (result === undefined) {
+    result = cached.constraint !== undefined && nodeMatches([cached.constraint], node);
+    cached.results.set(node, result);
   }
-  return verdict;
+  return result;
 }
 
 function tryParse(text: string): Constraint | undefined {

@@ -15,30 +15,31 @@ type Groups = ReadonlyMap<string, readonly Task[]>;
 
 const NO_TASKS: readonly Task[] = [];
 
-interface Known {
+interface CachedView {
+  /** The position in the journal when the view was created. */
   readonly mark: Bookmark;
-  /** Weakly referenced: it is only needed for a moment every few minutes. */
+  /** A weak reference, because the view is only needed for a moment every few minutes. */
   readonly view: WeakRef<StoreView>;
 }
 
-/** The last plain view of each state, shared by several controllers. */
-const known = new WeakMap<Journal, Known>();
+/** The last plain view of each state, which several controllers use. */
+const cachedViews = new WeakMap<Journal, CachedView>();
 
 /**
- * Returns the view with all indexes recomputed from the tasks, once for each kind of query, to find what a wrong index
- * hides. Valid until the next change, together with its cached results.
+ * Returns a view that does not use the indexes of tasks: it finds them among all tasks, once for each kind of query.
+ * With it, controllers also find tasks that are missing in an index because of a mistake. Valid until the next change.
  */
 export function plainView(view: StoreView): StoreView {
   const { journal } = view;
-  const last = known.get(journal);
-  const lastView = isSame(changedSince(journal, last?.mark)) ? last?.view.deref() : undefined;
-  if (lastView !== undefined) return lastView;
+  const cached = cachedViews.get(journal);
+  const cachedView = hasNoChanges(changedSince(journal, cached?.mark)) ? cached?.view.deref() : undefined;
+  if (cachedView !== undefined) return cachedView;
   const plain = makePlainView(view);
-  known.set(journal, { mark: bookmark(journal), view: new WeakRef(plain) });
+  cachedViews.set(journal, { mark: bookmark(journal), view: new WeakRef(plain) });
   return plain;
 }
 
-function isSame(changed: Changed | undefined): boolean {
+function hasNoChanges(changed: Changed | undefined): boolean {
   if (changed === undefined || changed.isClusterChanged || changed.isOtherChanged) return false;
   return changed.tasks.size + changed.services.size + changed.nodes.size === 0;
 }
@@ -81,8 +82,10 @@ function makePlainView(view: StoreView): StoreView {
       return uses.get(nodeId);
     },
     // Controllers use the index of revisions only for removals; the index of services is updated with each write.
-    ...{ servicesBy, revisionsOfService, servicesWithRevisions },
-    // A separate journal, so that nobody continues from results based on the indexes.
+    servicesBy,
+    revisionsOfService,
+    servicesWithRevisions,
+    // With a new journal, no controller reuses earlier results, which are based on the indexes.
     journal: createJournal(),
   };
 }

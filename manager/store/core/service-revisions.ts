@@ -1,40 +1,50 @@
 import type { Change, Revision, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { ingressOf, withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
+import { withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { isSameTaskSpec } from '../../../lib/services/file-versions.ts';
+import { hasAllTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 import { commonFormat } from './manager-formats.ts';
 
-/** The number of revisions kept for each service. */
+/*
+ * A revision is a stored specification of a service, to which a user can return. Each change of a specification adds a
+ * revision, which also contains how the previous specification ended: whether it ran.
+ */
+
+/** The number of revisions that are kept for each service. */
 export const MAX_REVISIONS = 10;
 
 export type RevisionOutcome = NonNullable<Revision['formerOutcome']>;
 
+/** When and by whom a specification was changed. */
 export interface Authorship {
   readonly nowMs: number;
-  /** As in a revision. */
+  /** Has the same format as `author` of a revision. */
   readonly author: string;
 }
 
-/** Returns the outcome of the service's current specification, based on its tasks. */
+/** Returns whether the current specification of the service ran, failed, or was not tried, based on its tasks. */
 export function outcomeOf(
   { tasksOfService }: Pick<StoreView, 'tasksOfService'>,
-  { id, specVersion, unproven, updateStatus }: Service,
+  service: Service,
 ): RevisionOutcome {
+  const { id, specVersion, unproven, updateStatus } = service;
   const state = updateStatus?.state;
   if (state === 'paused' || state === 'rollback_paused') return 'failed';
-  const isOpen = unproven === 'spec' || state === 'updating';
-  // Nothing records whether the first specification of a service ran.
-  if (!isOpen && specVersion > 1) return 'ran';
+  const isUpdating = !hasAllTraffic(service) && (unproven === 'spec' || state === 'updating');
+  // The end of an update proves that the specification ran. For the first one there was no update: look at the tasks.
+  if (!isUpdating && specVersion > 1) return 'ran';
   let outcome: RevisionOutcome = 'untried';
   for (const task of tasksOfService(id)) {
     if (task.specVersion !== specVersion) continue;
     const { state } = task.status;
-    if (state === 'COMPLETE' || (!isOpen && task.runningSinceMs !== undefined)) return 'ran';
+    if (state === 'COMPLETE' || (!isUpdating && task.runningSinceMs !== undefined)) return 'ran';
     if (state === 'FAILED' || state === 'REJECTED') outcome = 'failed';
   }
   return outcome;
@@ -55,20 +65,24 @@ function revisionOf({ id, spec }: Service, number: number, { nowMs, author }: Au
   };
 }
 
-/** Returns a service's revisions up to the current specification, which earlier versions of Skep did not store. */
+/**
+ * Returns the revisions of a service, oldest first. If an earlier version of Skep stored none for the current
+ * specification, creates it.
+ */
 export function revisionsOf(
   { revisionsOfService }: Pick<StoreView, 'revisionsOfService'>,
   service: Service,
 ): readonly Revision[] {
   const stored = revisionsOfService(service.id);
   const newest = stored.at(-1);
-  if (newest !== undefined && isSameData(unpackSpec(newest.packedSpec), service.spec)) return stored;
+  if (newest !== undefined && isSameButForReplicas(unpackSpec(newest.packedSpec), service.spec))
+    return stored;
   const isFirst = service.specVersion === 1 && service.previousSpec === undefined;
-  const made = { nowMs: isFirst ? service.createdAtMs : 0, author: '' };
-  return [...stored, revisionOf(service, (newest?.number ?? 0) + 1, made)];
+  const unknownAuthor = { nowMs: isFirst ? service.createdAtMs : 0, author: '' };
+  return [...stored, revisionOf(service, (newest?.number ?? 0) + 1, unknownAuthor)];
 }
 
-/** Returns the specification at an earlier version of the service; undefined when no longer stored. */
+/** Returns the specification that the service had at an earlier version; undefined when it is no longer stored. */
 export function specInVersion(
   { revisionsOfService }: Pick<StoreView, 'revisionsOfService'>,
   service: Service,
@@ -76,14 +90,15 @@ export function specInVersion(
 ): ServiceSpec | undefined {
   if (version >= service.version) return version === service.version ? service.spec : undefined;
   // A revision is written in the same transaction as the specification.
-  const last = revisionsOfService(service.id).findLast((revision) => revision.version <= version);
-  return last === undefined ? undefined : unpackSpec(last.packedSpec);
+  const revisions = revisionsOfService(service.id);
+  const current = revisions.findLast((revision) => revision.version <= version);
+  return current === undefined ? undefined : unpackSpec(current.packedSpec);
 }
 
 /**
- * Returns the revisions to write in the same transaction as a service's new specification; nothing while a manager does
- * not support them. A transaction has room for the service and two of the largest revisions. `outcome` is the result of
- * the previous specification; by default its tasks determine it.
+ * Returns the changes of revisions that belong in the same transaction as the new specification of a service: one or
+ * two new revisions, and the removal of the oldest. Returns none while a manager does not support revisions. `outcome`
+ * tells how the previous specification ended; by default its tasks determine it.
  */
 export function revisionChanges(
   view: StoreView,
@@ -92,53 +107,54 @@ export function revisionChanges(
   authorship: Authorship,
   outcome?: RevisionOutcome,
 ): readonly Change[] {
-  if (before !== undefined && isSameData(before.spec, after.spec)) return [];
+  if (before !== undefined && isSameButForReplicas(before.spec, after.spec)) return [];
   if (commonFormat(view) < SECOND_FORMAT) return [];
   const former = before === undefined ? [] : revisionsOf(view, before);
   const next = revisionOf(after, (former.at(-1)?.number ?? 0) + 1, authorship);
   const formerOutcome = before === undefined ? undefined : (outcome ?? outcomeOf(view, before));
   const all = [...former, formerOutcome === undefined ? next : { ...next, formerOutcome }];
-  const isStored = ({ id }: Revision): boolean => view.revisions.has(id);
+  const added = all.slice(-MAX_REVISIONS).filter(({ id }) => !view.revisions.has(id));
+  const removed = all.slice(0, -MAX_REVISIONS).filter(({ id }) => view.revisions.has(id));
   return [
-    ...all
-      .slice(-MAX_REVISIONS)
-      .filter((revision) => !isStored(revision))
-      .map((object): Change => ({ kind: 'put', object })),
-    ...all
-      .slice(0, -MAX_REVISIONS)
-      .filter(isStored)
-      .map(({ id }): Change => ({ kind: 'remove', objectKind: 'revision', id })),
+    ...added.map((object): Change => ({ kind: 'put', object })),
+    ...removed.map(({ id }): Change => ({ kind: 'remove', objectKind: 'revision', id })),
   ];
 }
 
-/** Reports whether the current specification has yet to prove that it runs. */
-export function isUnproven({ unproven, updateStatus }: Service): boolean {
+/** Reports whether the current specification has never run successfully, because its update has not completed. */
+export function isUnproven(service: Service): boolean {
+  const { unproven, updateStatus } = service;
+  // A release only gives all traffic to a new version that runs successfully.
+  if (hasAllTraffic(service)) return false;
   return unproven === 'spec' || updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
 }
 
-/** Reports whether tasks need an address in the ingress network only for web requests. */
+/**
+ * Reports whether tasks need an address in the ingress network for web requests, and not already for published ports.
+ */
 function needsWebAddress(spec: ServiceSpec): boolean {
   return spec.endpoint.ports.length === 0 && ingressOf(spec) !== undefined;
 }
 
 /**
- * Returns the service with a new specification and a new update. The old one becomes `previousSpec`, unless it never
- * ran properly: a rollback then still returns to the one before.
+ * Returns the service with a new specification, whose update has not started. The old specification becomes
+ * `previousSpec`, to which a rollback returns. If the old one never ran successfully, `previousSpec` stays the same.
  */
 export function replaceSpec(service: Service, spec: ServiceSpec): Service {
-  // The maintenance page is no version of the service: a rollback leaves it on.
-  if (isSameData(withMaintenanceOf(service.spec, spec), service.spec)) return { ...service, spec };
+  if (isSameData(withStateOf(service.spec, spec), service.spec)) return { ...service, spec };
   const { updateStatus: _ended, unproven: _before, ...rest } = service;
   const isTaskChanged =
     !isSameTaskSpec(service.spec.task, spec.task, isJob(spec.mode)) ||
     !canServePorts(service.spec.endpoint.ports, spec.endpoint.ports) ||
     (needsWebAddress(spec) && !needsWebAddress(service.spec));
-  const keepsPrevious = isUnproven(service) && service.previousSpec !== undefined;
-  return {
+  // When a service is only scaled during a release, a rollback still returns to the specification before the release.
+  const keepsPreviousSpec = isUnproven(service) || (!isTaskChanged && isReleasing(service));
+  const next: Service = {
     ...rest,
     spec,
     specVersion: isTaskChanged ? service.specVersion + 1 : service.specVersion,
-    previousSpec: keepsPrevious ? service.previousSpec : service.spec,
-    ...(isTaskChanged || isUnproven(service) ? { unproven: 'spec' } : {}),
+    previousSpec: (keepsPreviousSpec ? service.previousSpec : undefined) ?? service.spec,
+    ...(isTaskChanged || keepsPreviousSpec ? { unproven: 'spec' } : {}),
   };
+  return withDeployment(next, service, isTaskChanged);
 }

@@ -1,4 +1,4 @@
-import { nodeName } from '../../../lib/cluster/node-loss.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
   isTerminal,
@@ -10,29 +10,34 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { StoreView } from '../store.ts';
 import { servicesMounting, volumeMounts } from './volume-places.ts';
 
-/**
- * Returns the node that has a volume. Throws NOT_FOUND when none has it, and FAILED_PRECONDITION when several nodes have
- * a volume of this name or the node cannot be reached.
+/*
+ * A hold keeps the services of a volume stopped while the volume is saved or restored. The volume contains its hold,
+ * and the services start again when the hold ends.
  */
-export function requireHome(view: Pick<StoreView, 'nodes' | 'volumes'>, name: string): Node {
-  const known = view.volumes.get(name);
-  const holders = [...view.nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
-  const [holder] = known === undefined || known.nodeId === '' ? holders : [view.nodes.get(known.nodeId)];
-  if (holder === undefined) {
+
+/**
+ * Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when several nodes have a volume of
+ * this name or the node cannot be reached.
+ */
+export function requireNodeOfVolume(view: Pick<StoreView, 'nodes' | 'volumes'>, name: string): Node {
+  const volume = view.volumes.get(name);
+  const owners = [...view.nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
+  const [owner] = volume === undefined || volume.nodeId === '' ? owners : [view.nodes.get(volume.nodeId)];
+  if (owner === undefined) {
     throw new SkepError('NOT_FOUND', `no such volume: ${name}`, {
       help: 'skep volume ls lists the volumes of all nodes',
     });
   }
-  const isShared = known?.spec.scope === 'each-node' || (known === undefined && holders.length > 1);
-  if (isShared) {
+  const isOnSeveralNodes = volume?.spec.scope === 'each-node' || (volume === undefined && owners.length > 1);
+  if (isOnSeveralNodes) {
     throw new SkepError('FAILED_PRECONDITION', `each node has its own volume ${name}`, {
-      help: 'copies are made of volumes with one node: skep volume create NAME --node NODE',
+      help: 'only a volume on a single node can be backed up: create one with skep volume create NAME --node NODE',
     });
   }
-  if (holder.status.state === 'ready') return holder;
+  if (owner.status.state === 'ready') return owner;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `volume ${name} is on ${nodeName(holder)}, which is ${holder.status.state}`,
+    `volume ${name} is on ${nodeName(owner)}, which is ${owner.status.state}`,
   );
 }
 
@@ -40,14 +45,14 @@ function heldVolumes({ volumes }: Pick<StoreView, 'volumes'>): readonly Volume[]
   return volumes.size === 0 ? [] : [...volumes.values()].filter(({ hold }) => hold !== undefined);
 }
 
-/** Returns a check for services that currently have no tasks, because one of their volumes is held. */
+/** Returns a function that reports whether a service must have no tasks, because one of its volumes is held. */
 export function heldServices(view: Pick<StoreView, 'volumes'>): (service: Service) => boolean {
-  const held = new Set(heldVolumes(view).map(({ spec }) => spec.name));
-  if (held.size === 0) return () => false;
-  return ({ spec }) => volumeMounts(spec.task).some(({ source }) => held.has(source));
+  const heldNames = new Set(heldVolumes(view).map(({ spec }) => spec.name));
+  if (heldNames.size === 0) return () => false;
+  return ({ spec }) => volumeMounts(spec.task).some(({ source }) => heldNames.has(source));
 }
 
-/** Returns the changes that stop the services of a volume. They start again when the hold ends. */
+/** `reason` is shown to users. Throws FAILED_PRECONDITION while there is another hold. */
 export function beginHold(
   view: StoreView,
   name: string,
@@ -63,7 +68,7 @@ export function beginHold(
   }
   if (volume.move !== undefined) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is being moved to another node`, {
-      help: 'try again after that',
+      help: 'try again when the move is complete',
     });
   }
   if (volume.hold?.id === id) return [];
@@ -75,7 +80,6 @@ export function beginHold(
   return [{ kind: 'put', object: { ...volume, hold: { id, reason, sinceMs: nowMs } } }];
 }
 
-/** Returns the changes that let the services of held volumes start again. */
 export function endHolds(
   { volumes }: Pick<StoreView, 'volumes'>,
   isOver: (id: string) => boolean,
@@ -85,8 +89,7 @@ export function endHolds(
   );
 }
 
-/** Returns the name of a service whose tasks still use the volume; undefined when none does. */
-export function userOfHeld(view: StoreView, name: string): string | undefined {
+export function serviceUsingVolume(view: StoreView, name: string): string | undefined {
   const { nodeId = '' } = view.volumes.get(name) ?? {};
   return servicesMounting(view, name).find(({ id }) =>
     view.tasksOfService(id).some((task) => task.nodeId === nodeId && !isTerminal(task.status.state)),

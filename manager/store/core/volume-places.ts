@@ -1,5 +1,6 @@
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { Service, ServiceMode, Task, TaskSpec, Volume } from '../../../lib/domain/objects.ts';
+import { mostReplicas } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import type { StoreView } from '../store.ts';
 
@@ -9,14 +10,17 @@ const NONE: readonly Volume[] = [];
 
 export type VolumeMount = Extract<Mount, { kind: 'volume' }>;
 
-/** Returns the mounts of volumes with a fixed name. A name with a template stands for several volumes. */
-export function volumeMounts({ container }: TaskSpec): readonly VolumeMount[] {
-  return container.mounts.flatMap((mount) =>
+/** Returns the mounts of named volumes. Leaves out names with a template (`{{`), which are different for each task. */
+export function volumeMounts({ container, sidecars }: TaskSpec): readonly VolumeMount[] {
+  const ofSidecars = (sidecars?.items ?? []).flatMap((sidecar) => sidecar.container.mounts);
+  return [...container.mounts, ...ofSidecars].flatMap((mount) =>
     mount.kind === 'volume' && mount.source !== '' && !mount.source.includes('{{') ? [mount] : [],
   );
 }
 
-/** Returns the volumes with a single node that a container mounts. Other volumes exist on every node. */
+/**
+ * Returns the mounted volumes that exist on a single node. All other volumes are created on each node that needs them.
+ */
 export function oneNodeVolumes({ volumes }: Volumes, spec: TaskSpec): readonly Volume[] {
   if (volumes.size === 0) return NONE;
   return volumeMounts(spec).flatMap(({ source }) => {
@@ -25,12 +29,18 @@ export function oneNodeVolumes({ volumes }: Volumes, spec: TaskSpec): readonly V
   });
 }
 
-/** Returns the node where tasks that mount the volume belong; empty when the first task decides. */
+/**
+ * Returns the ID of the node where tasks that mount the volume must run; empty when the volume will be created on the
+ * node of its first task.
+ */
 export function placeOfVolume({ nodeId, move }: Volume): string {
   return move?.phase === 'switching' ? move.toNodeId : nodeId;
 }
 
-/** Returns a volume of the task that belongs to another node. Tasks of global services use the volumes of their node. */
+/**
+ * Returns a volume of the task that is on another node, so that the task must move. Tasks of global services never have
+ * to, because they use the volumes of their node.
+ */
 export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): Volume | undefined {
   if (task.nodeId === '' || isPerNode(mode)) return undefined;
   return oneNodeVolumes(view, task.spec).find((volume) => {
@@ -39,19 +49,22 @@ export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): V
   });
 }
 
-/** Returns a volume of the task that is not yet complete on its new node. No task may start with it. */
+/** Returns a volume of the task that is being copied to another node while no task may use it; undefined if none is. */
 export function arrivingVolume(view: Volumes, spec: TaskSpec): Volume | undefined {
   return oneNodeVolumes(view, spec).find(({ move }) => move?.phase === 'switching');
 }
 
-/** Returns a volume that the only task of a service writes to, so that two tasks must never run at the same time. */
-export function exclusiveVolume(view: Volumes, { mode, task }: Service['spec']): Volume | undefined {
-  if (mode.kind !== 'replicated' || mode.replicas > 1) return undefined;
+/**
+ * Returns a volume to which the service writes with a single replica. During an update, the old and the new task must
+ * not run at the same time.
+ */
+export function exclusiveVolume(view: Volumes, spec: Service['spec']): Volume | undefined {
+  const { mode, task } = spec;
+  if (mode.kind !== 'replicated' || mostReplicas(spec) > 1) return undefined;
   const written = volumeMounts(task).filter(({ readOnly }) => !readOnly);
   return oneNodeVolumes(view, task).find(({ spec }) => written.some(({ source }) => source === spec.name));
 }
 
-/** Returns the services that mount a volume. */
 export function servicesMounting(
   { services }: Pick<StoreView, 'services'>,
   name: string,
@@ -61,17 +74,20 @@ export function servicesMounting(
   );
 }
 
-/** The time for a node to report a new volume, and for a service to be created that mounts it. */
-const MAX_UNSEEN_MS = 60_000;
+/** In this time after a volume is stored, its node must report it, or a service must mount it. */
+const MAX_UNREPORTED_MS = 60_000;
 
-/** Returns when a volume counts as removed, because its node does not report it; undefined while anything needs it. */
+/**
+ * Returns when a volume counts as removed, because its node does not report it. Returns undefined while the node has it
+ * or cannot be asked, and while a service mounts it.
+ */
 export function goneAtMs(
   view: Pick<StoreView, 'nodes' | 'services'>,
   { spec, nodeId, move, updatedAtMs }: Volume,
 ): number | undefined {
   if (spec.scope !== 'one-node' || move !== undefined) return undefined;
   const node = view.nodes.get(nodeId);
-  const isUnknown = node !== undefined && (node.status.state !== 'ready' || node.description === undefined);
-  if (isUnknown || node?.description?.volumes?.includes(spec.name) === true) return undefined;
-  return servicesMounting(view, spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNSEEN_MS;
+  const isSilent = node !== undefined && (node.status.state !== 'ready' || node.description === undefined);
+  if (isSilent || node?.description?.volumes?.includes(spec.name) === true) return undefined;
+  return servicesMounting(view, spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
 }

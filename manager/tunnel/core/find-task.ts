@@ -1,6 +1,7 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -9,8 +10,9 @@ const MAX_NAMED = 8;
 
 /**
  * Finds a task by its container: by ID, unique ID prefix, `web.1.<id>`, `web.1` or `web.<node id>` (the newest running
- * task there), or `web` when the service has one running task. Undefined without a match. Throws INVALID_ARGUMENT with
- * the names of several matches, and FAILED_PRECONDITION for a task without a container.
+ * task there), or `web` when the service has one running task. `web.1.NAME` is a sidecar, in the form of a task.
+ * Undefined without a match. Throws INVALID_ARGUMENT with the names of several matches, and FAILED_PRECONDITION for a
+ * task without a container.
  */
 export function findTaskOfContainer(view: StoreView, text: string): Task | undefined {
   const reference = text.replace(/^\//, '');
@@ -19,11 +21,13 @@ export function findTaskOfContainer(view: StoreView, text: string): Task | undef
   if (exact !== undefined) return requireContainer(exact);
   const service = serviceOf(view, reference);
   if (service !== undefined) return onlyRunning(reference, view.tasksOfService(service.id));
-  const [name = '', place, start] = reference.split('.');
+  const [name = '', place, start, ...rest] = reference.split('.');
   const owner = place === undefined ? undefined : serviceOf(view, name);
   if (owner !== undefined && place !== undefined) {
     const tasks = view.tasksOfService(owner.id).filter((task) => isAt(view, task, place));
     if (start === undefined) return newestRunning(reference, tasks);
+    const sidecar = sidecarNamed(tasks, [start, ...rest].join('.'));
+    if (sidecar !== undefined) return sidecar;
     return onlyOne(
       reference,
       tasks.filter(({ id }) => start !== '' && id.startsWith(start)),
@@ -33,6 +37,17 @@ export function findTaskOfContainer(view: StoreView, text: string): Task | undef
     reference,
     [...view.tasks.values()].filter(({ id }) => id.startsWith(reference)),
   );
+}
+
+/** Finds a sidecar by its name, which the ID of its container may follow. */
+function sidecarNamed(tasks: readonly Task[], text: string): Task | undefined {
+  const found = byAge(tasks).flatMap((task) =>
+    sidecarsOf(task).flatMap((spec) => {
+      const sidecar = sidecarTask(task, spec);
+      return text === spec.name || text === `${spec.name}.${sidecar.id}` ? [sidecar] : [];
+    }),
+  );
+  return found.findLast(isRunning) ?? found.at(-1);
 }
 
 function serviceOf(view: StoreView, reference: string): Service | undefined {
@@ -67,7 +82,7 @@ function onlyRunning(reference: string, tasks: readonly Task[]): Task {
   const running = tasks.filter(isRunning);
   if (running.length > 1) throw ambiguous(reference, running, 'of this service are running');
   const [found] = running;
-  if (found === undefined) throw noneRuns(reference, tasks);
+  if (found === undefined) throw noRunningTask(reference, tasks);
   return found;
 }
 
@@ -77,7 +92,7 @@ function newestRunning(reference: string, tasks: readonly Task[]): Task | undefi
   const nodes = new Set(running.filter(({ slot }) => slot === 0).map(({ nodeId }) => nodeId));
   if (nodes.size > 1) throw ambiguous(reference, running, 'match');
   const found = running.at(-1);
-  if (found === undefined) throw noneRuns(reference, tasks);
+  if (found === undefined) throw noRunningTask(reference, tasks);
   return found;
 }
 
@@ -89,7 +104,7 @@ function ambiguous(reference: string, tasks: readonly Task[], what: string): Ske
   });
 }
 
-function noneRuns(reference: string, tasks: readonly Task[]): SkepError {
+function noRunningTask(reference: string, tasks: readonly Task[]): SkepError {
   const newest = byAge(tasks).at(-1);
   if (newest === undefined) {
     return new SkepError('FAILED_PRECONDITION', `"${reference}" has no tasks`, {
@@ -98,10 +113,8 @@ function noneRuns(reference: string, tasks: readonly Task[]): SkepError {
   }
   return new SkepError(
     'FAILED_PRECONDITION',
-    `no task of "${reference}" is running; the newest is ${saysState(newest)}`,
-    {
-      help: `its container can still be accessed by the full name: ${taskName(newest)}`,
-    },
+    `no task of "${reference}" is running; the newest is ${describeState(newest)}`,
+    { help: `its container can still be accessed by the full name: ${taskName(newest)}` },
   );
 }
 
@@ -111,11 +124,11 @@ function requireContainer(task: Task): Task {
   if (task.nodeId !== '' && (isTerminal(state) || hasReached(state, 'STARTING'))) return task;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `task ${taskName(task)} has no container: it is ${saysState(task)}`,
+    `task ${taskName(task)} has no container: it is ${describeState(task)}`,
   );
 }
 
-function saysState({ status }: Task): string {
+function describeState({ status }: Task): string {
   const why = status.error ?? status.message;
   return why === '' ? status.state : `${status.state} (${why})`;
 }

@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument, type SkepError } from '../../../lib/errors.ts';
 import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 
 export const TAR_BLOCK_BYTES = 512;
@@ -24,7 +24,7 @@ const MAX_OCTAL_SIZE = 0o77777777777;
 const PERMISSIONS = 0o7777;
 
 function damaged(reason: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `not a tar archive, or damaged: ${reason}`);
+  return invalidArgument(`not a tar archive, or damaged: ${reason}`);
 }
 
 /** Encodes text in UTF-8 as a byte string. */
@@ -37,12 +37,14 @@ export function fromByteString(bytes: string): string {
   return Buffer.from(bytes, 'latin1').toString('utf8');
 }
 
-function textAt(block: Buffer, start: number, length: number): string {
+/** Returns the text up to the first zero byte. */
+export function textAt(block: Buffer, start = 0, length = block.length): string {
   const text = block.toString('latin1', start, start + length);
   const end = text.indexOf('\0');
   return end < 0 ? text : text.slice(0, end);
 }
 
+/** Numbers are octal digits, or binary when the first bit is set. */
 function numberAt(block: Buffer, start: number, length: number): number {
   if (((block[start] ?? 0) & 0x80) !== 0) {
     let value = BigInt((block[start] ?? 0) & 0x7f);
@@ -55,6 +57,7 @@ function numberAt(block: Buffer, start: number, length: number): number {
   return text === '' ? 0 : Number.parseInt(text, 8);
 }
 
+/** The eight bytes of the checksum itself count as spaces. */
 function checksumOf(block: Buffer): number {
   let sum = 8 * 0x20;
   for (let index = 0; index < TAR_BLOCK_BYTES; index++) {
@@ -115,7 +118,9 @@ function paxNumber(text: string | undefined): number | undefined {
 /** Applies an extended header to a member. Throws INVALID_ARGUMENT for a sparse file. */
 export function withPaxRecords(member: TarMember, records: ReadonlyMap<string, string>): TarMember {
   if ([...records.keys()].some((key) => key.startsWith('GNU.sparse.')))
-    throw damaged('sparse files are not supported');
+    throw invalidArgument('the archive contains sparse files, which are not supported', {
+      help: 'create it without --sparse',
+    });
   const modifiedAt = paxNumber(records.get('mtime'));
   const sizeBytes = paxNumber(records.get('size')) ?? member.sizeBytes;
   if (!Number.isSafeInteger(sizeBytes) || sizeBytes < 0) throw damaged('a size is out of range');
@@ -150,14 +155,14 @@ function octal(value: number, length: number): string {
 
 function headerBlock(member: TarMember): Buffer {
   const block = Buffer.alloc(TAR_BLOCK_BYTES);
-  const isSmall = (value: number, most: number) => (value >= 0 && value <= most ? value : 0);
+  const valueOrZero = (value: number, most: number) => (value >= 0 && value <= most ? value : 0);
   block.write(member.name, 0, NAME_BYTES, 'latin1');
   block.write(octal(member.mode & PERMISSIONS, 8), 100);
-  block.write(octal(isSmall(member.uid, MAX_OCTAL_ID), 8), 108);
-  block.write(octal(isSmall(member.gid, MAX_OCTAL_ID), 8), 116);
-  block.write(octal(isSmall(member.sizeBytes, MAX_OCTAL_SIZE), 12), 124);
+  block.write(octal(valueOrZero(member.uid, MAX_OCTAL_ID), 8), 108);
+  block.write(octal(valueOrZero(member.gid, MAX_OCTAL_ID), 8), 116);
+  block.write(octal(valueOrZero(member.sizeBytes, MAX_OCTAL_SIZE), 12), 124);
   const seconds = Math.floor(member.modifiedAtMs / MS_PER_SECOND);
-  block.write(octal(isSmall(seconds, MAX_OCTAL_SIZE), 12), 136);
+  block.write(octal(valueOrZero(seconds, MAX_OCTAL_SIZE), 12), 136);
   block.write(member.type, 156, 1, 'latin1');
   block.write(member.linkName, 157, NAME_BYTES, 'latin1');
   block.write('ustar\x0000', 257);
@@ -172,7 +177,7 @@ function paxHeader(records: string): readonly Buffer[] {
   return [headerBlock(member), data, paddingFor(data.length)];
 }
 
-/** Returns a header with the extended header's values and new names. */
+/** Returns a copy of a header and its extended header, with new names. */
 export function renamedHeader(
   header: Buffer,
   records: ReadonlyMap<string, string>,

@@ -12,17 +12,17 @@ const FILES = `http://${OUTSIDE_ADDRESS}:8000`;
 const REPOSITORY = `git://${OUTSIDE_ADDRESS}/tool.git`;
 const CHANGED_MS = 1_500_000_000_000;
 
-/** Names in a folder as bytes, in hexadecimal digits. */
+/** Returns the file names in a folder as hexadecimal bytes. */
 function rawNames(folder: string): readonly string[] {
   return readdirSync(Buffer.from(folder), { encoding: 'buffer' }).map((name) => name.toString('hex'));
 }
 
-describe('what ADD fetches', { skip: skipReason }, () => {
+describe('ADD of a remote file or repository', { skip: skipReason }, () => {
   let node: BuildNode;
   let served: string;
   const servers: string[] = [];
 
-  /** Starts a server on the machine beside the node. */
+  /** Starts a server outside of the network namespace of the node. */
   const serve = (command: string) => {
     servers.push(node.node.outside(`cd ${served} && { ${command} >/dev/null 2>&1 & echo $!; }`).trim());
   };
@@ -63,7 +63,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     await node.close();
   });
 
-  it('is a file with its time, for its owner alone, and unpacked only when asked', async () => {
+  it('keeps the time of a file, makes it readable only by its owner, and unpacks it only with --unpack', async () => {
     const built = await node.build(
       `FROM box\nADD ${FILES}/tool.txt /a/\nADD --chmod=755 --chown=7:8 ${FILES}/tool.txt /b\nADD --unpack=true ${FILES}/sub.txz /c/\n`,
     );
@@ -78,7 +78,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     assert.deepEqual(readdirSync(join(third, 'c/sub')), ['run.sh']);
   });
 
-  it('leaves no password in the history of the image', async () => {
+  it('removes the password of an address from the history of the image', async () => {
     const address = FILES.replace('://', '://me:hidden@');
     const built = await node.build(`FROM box\nADD ${address}/tool.txt /x\n`);
     const { entries } = await node.images().history({ reference: built.imageId });
@@ -86,7 +86,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     assert.equal(newest?.createdBy, `ADD ${FILES}/tool.txt /x`);
   });
 
-  it('must have the checksum that is given, and comes from the cache by it', async () => {
+  it('checks --checksum, and uses the cache for the same checksum', async () => {
     const digest = createHash('sha256').update('a tool').digest('hex');
     const add = (sum: string) => node.build(`FROM box\nADD --checksum=sha256:${sum} ${FILES}/tool.txt /x\n`);
     await assert.rejects(add('0'.repeat(64)), new RegExp(`has sha256:${digest}, expected sha256:000`));
@@ -95,7 +95,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     await assert.rejects(node.build(`FROM box\nADD ${FILES}/none /x\n`), /http.*does not exist/);
   });
 
-  it('is a repository, or a folder of it, at a branch, tag or commit', async () => {
+  it('copies a repository or a folder of it at a branch or tag', async () => {
     const built = await node.build(
       `FROM scratch\nADD ${REPOSITORY} /head/\nADD ${REPOSITORY}#v1:sub /sub\nADD --keep-git-dir ${REPOSITORY}#v1 /all\n`,
     );
@@ -109,7 +109,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     await assert.rejects(node.build(`FROM box\nADD ${REPOSITORY}#v9 /x\n`), /has no branch or tag v9/);
   });
 
-  it('leaves names that are no UTF-8 as they are, from a context and from a stage', async () => {
+  it('preserves file names that are not UTF-8, from the context and from a stage', async () => {
     const folder = join(node.node.folder, 'names');
     const odd = Buffer.concat([Buffer.from(`${folder}/deep/k`), Buffer.of(0xe4), Buffer.from('se')]);
     mkdirSync(join(folder, 'deep'), { recursive: true });
@@ -123,7 +123,7 @@ describe('what ADD fetches', { skip: skipReason }, () => {
     for (const place of [join(whole, 'd'), join(one, 'e'), join(parents, 'f/n/deep')]) {
       assert.deepEqual(rawNames(place), ['6be47365']);
     }
-    const inContext = await node.build('FROM box\nCOPY deep /d/\n', tar);
-    assert.deepEqual(rawNames(join((await node.layers(inContext.imageId))[1] ?? '', 'd')), ['6be47365']);
+    const fromContext = await node.build('FROM box\nCOPY deep /d/\n', tar);
+    assert.deepEqual(rawNames(join((await node.layers(fromContext.imageId))[1] ?? '', 'd')), ['6be47365']);
   });
 });

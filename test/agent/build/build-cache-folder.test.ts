@@ -11,7 +11,7 @@ import { tarOf } from './build-node.ts';
 
 type Store = Awaited<ReturnType<typeof openStore>>;
 
-/** An image as a step leaves it, of one layer with that text in a file. */
+/** Imports an image with one layer, whose only file contains the text. */
 async function stepImage(store: Store, folder: string, text: string) {
   async function* bytes() {
     yield tarOf({ file: text }, folder);
@@ -45,10 +45,10 @@ function record(
   return { key, diffId, imageId: image.id, createdAtMs: 1, lastUsedAtMs: number, sizeBytes: 10 };
 }
 
-describe('the folder of the cache of builds', { skip: reasonToSkip() }, () => {
+describe('the folder of the build cache', { skip: reasonToSkip() }, () => {
   const log = () => undefined;
 
-  it('is read back as it was written, what is torn left out, with the images that nothing names', async (test) => {
+  it('is loaded again without damaged records, and removes images that no record names', async (test) => {
     const folder = makeFolder(test);
     const images = await openStore(folder);
     const path = join(folder, 'steps');
@@ -56,7 +56,7 @@ describe('the folder of the cache of builds', { skip: reasonToSkip() }, () => {
     const cache = await openBuildCache(options);
     const image = await stepImage(images, folder, 'a');
     const stray = await stepImage(images, folder, 'b');
-    // Builds that take the same step at the same time write down the same record.
+    // Builds that run the same step at the same time write the same record.
     await Promise.all(Array.from({ length: 8 }, () => cache.add(record(1, image))));
     cache.use(record(1, image).key);
     await cache.flush();
@@ -70,7 +70,7 @@ describe('the folder of the cache of builds', { skip: reasonToSkip() }, () => {
     assert.equal(again.find(record(1, image).key, ['sha256:other']), null);
   });
 
-  it('keeps within its bounds, but never drops what a build holds', async (test) => {
+  it('removes records beyond its limits, but not the images that a build uses', async (test) => {
     const folder = makeFolder(test);
     const images = await openStore(folder);
     const limits = { maxBytes: 15, maxAgeMs: 1_000, maxRecords: 10 };
@@ -98,7 +98,7 @@ describe('the folder of the cache of builds', { skip: reasonToSkip() }, () => {
     assert.deepEqual(images.intermediates(), []);
   });
 
-  it('forgets notes when there are too many, and gives back those it has', async (test) => {
+  it('keeps the newest 200 notes', async (test) => {
     const folder = makeFolder(test);
     const images = await openStore(folder);
     const cache = await openBuildCache({ folder: join(folder, 'steps'), images, nowMs: () => 1, log });

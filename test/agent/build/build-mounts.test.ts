@@ -14,7 +14,7 @@ const SECRET = 'zebra-crossing-4711';
 describe('RUN of a build', { skip: skipReason }, () => {
   const node = duringSuite(startBuildNode);
 
-  it('mounts what the context, a stage or an image has, and loses what is written there', async () => {
+  it('mounts files of the context, a stage or an image, and discards changes to them', async () => {
     const built = await node.build(
       `FROM box AS other
 RUN echo staged > /staged
@@ -30,7 +30,7 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
     assert.deepEqual(await node.changes(built.imageId), []);
   });
 
-  it('has all rights on the node where it asks for them and the user allows it', async () => {
+  it('has all privileges with --security=insecure, if the user allows it', async () => {
     const command = 'mkdir -p /m && mount -t tmpfs none /m 2>/dev/null && echo mounted || echo refused';
     const text = `FROM box\nRUN ${command}\nRUN --security=insecure ${command}\n`;
     const built = await node.build(text, {}, { allow: ['security.insecure'] });
@@ -38,7 +38,7 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
     await assert.rejects(node.build(text), /Dockerfile:3:16: RUN --security=insecure is not allowed/);
   });
 
-  it('keeps a cache from build to build, made as it was asked for, and out of the image', async () => {
+  it('keeps a cache mount between builds, with the requested mode and owner, and out of the image', async () => {
     const add = (line: string) =>
       node.build(
         `FROM box\nRUN --mount=type=cache,target=/cache,id=things,mode=0750,uid=1000 echo ${line} >> /cache/log && cat /cache/log && stat -c '%a %u' /cache\n`,
@@ -49,7 +49,7 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
     assert.deepEqual(await node.changes(second.imageId), []);
   });
 
-  it('lets steps have a locked cache one after another, and a private one each for itself', async () => {
+  it('uses a locked cache mount in one step at a time, and gives parallel steps separate private ones', async () => {
     const command = (sharing: string) =>
       `RUN --mount=type=cache,target=/c,id=${sharing},sharing=${sharing} test ! -e /c/busy && touch /c/busy && sleep 0.3 && rm /c/busy && echo ok`;
     for (const sharing of ['locked', 'private']) {
@@ -61,9 +61,9 @@ RUN --mount=type=bind,from=other,source=/staged,target=/s --mount=type=bind,from
     }
   });
 
-  it('shows a secret to the step that mounts it, and keeps it nowhere', async () => {
+  it('gives a secret only to the step that mounts it, and stores it nowhere', async () => {
     const secrets = [{ id: 'key', value: Buffer.from(SECRET) }];
-    // By thirteen letters, so that what is printed is not what is looked for.
+    // The step prints the secret in ROT13, so that the search below does not find the output.
     const rotated = execFileSync('tr', ['a-z', 'n-za-m'], { input: SECRET, encoding: 'utf8' });
     const built = await node.build(
       `FROM box
@@ -82,11 +82,11 @@ RUN --mount=type=secret,id=absent ls /run/secrets/absent 2>&1 || echo none
     assert.equal(found.stdout.toString(), '');
     await assert.rejects(
       node.build('FROM box\nRUN --mount=type=secret,id=key,required=true cat /run/secrets/key\n'),
-      /Dockerfile:2:1: .*missing required secret key/,
+      /Dockerfile:2:1: .*the required secret key is missing/,
     );
   });
 
-  it('has a network of the node, none, or the node’s own', async () => {
+  it('uses the default network or none', async () => {
     const links = 'ls /sys/class/net | tr "\\n" " "';
     const built = await node.build(
       `FROM box\nRUN --network=default ip route | grep -c default && grep -c nameserver /etc/resolv.conf\nRUN --network=none ${links}\n`,
@@ -94,7 +94,7 @@ RUN --mount=type=secret,id=absent ls /run/secrets/absent 2>&1 || echo none
     assert.match(built.output, /^1\n1\nlo $/);
   });
 
-  it('runs stages side by side that need nothing of each other, and breaks off all when one fails', async () => {
+  it('runs independent stages in parallel, and cancels all of them when one fails', async () => {
     const wait = (own: string, other: string) =>
       `RUN --mount=type=cache,target=/c,id=meet touch /c/${own} && for i in $(seq 100); do test -e /c/${other} && exit 0; sleep 0.05; done; exit 1`;
     await node.build(
@@ -113,19 +113,19 @@ RUN --mount=type=secret,id=absent ls /run/secrets/absent 2>&1 || echo none
     assert.ok(ends.includes('canceled [slow 2/2] RUN sleep 60'));
   });
 
-  it('ends when the client breaks the build off, and leaves nothing', async () => {
-    const breaking = new AbortController();
+  it('stops when the client cancels the build, and leaves nothing behind', async () => {
+    const cancellation = new AbortController();
     const building = node.build(
       'FROM box\nRUN echo begun && sleep 60\n',
       {},
       {},
-      breaking.signal,
+      cancellation.signal,
       ({ output }) => {
-        if (output !== undefined) breaking.abort();
+        if (output !== undefined) cancellation.abort();
       },
     );
     await assert.rejects(building, /./);
-    await until('nothing left', () => leftovers().length === 0);
+    await until('the end of the build', () => leftovers().length === 0);
   });
 
   function leftovers(): readonly string[] {
@@ -146,25 +146,25 @@ RUN --mount=type=secret,id=absent ls /run/secrets/absent 2>&1 || echo none
     ];
   }
 
-  it('leaves nothing when the daemon is killed in the middle', async () => {
+  it('leaves nothing behind when the daemon is killed during a step', async () => {
     const secrets = [{ id: 'key', value: Buffer.from(SECRET) }];
-    let begun = false;
+    let hasStarted = false;
     const building = node.build(
       'FROM box\nRUN --mount=type=secret,id=key --mount=type=cache,target=/c echo begun && sleep 4242\n',
       {},
       { secrets },
       undefined,
       ({ output }) => {
-        begun ||= output !== undefined;
+        hasStarted ||= output !== undefined;
       },
     );
     building.catch(() => undefined);
-    await until('a command that runs', () => begun);
+    await until('the start of the command', () => hasStarted);
     assert.notDeepEqual(leftovers(), []);
     await node.node.crash();
     await assert.rejects(building, /./);
     await node.node.restart();
-    await until('nothing left', () => leftovers().length === 0);
+    await until('the end of the build', () => leftovers().length === 0);
     assert.equal((await node.build('FROM box\nRUN echo again\n')).output, 'again\n');
   });
 });

@@ -7,22 +7,22 @@ import { connect } from '../../../proto/rpc.ts';
 import { imageMethods } from '../../../proto/services.ts';
 import { type LocalNode, startLocalNode } from '../../daemon/local-node.ts';
 
-/** What a build came to. */
+/** The result of a build. */
 export interface Built {
   readonly imageId: string;
   readonly messages: readonly BuildMessage[];
-  /** All that its steps printed. */
+  /** The output of all steps. */
   readonly output: string;
-  /** `<state> <name>` of each step that ended, in order. */
+  /** `<state> <name>` of each finished step, in order. */
   readonly steps: readonly string[];
 }
 
-/** What is in it, or text with a mode. */
+/** The content of a file, or its text and mode. */
 export type ContextFile = string | Buffer | { readonly text: string; readonly mode: number };
 
 export interface BuildNode {
   readonly node: LocalNode;
-  /** `files` may be a whole archive. */
+  /** `files` may be a complete archive. */
   build(
     dockerfile: string,
     files?: Readonly<Record<string, ContextFile>> | Buffer,
@@ -31,11 +31,11 @@ export interface BuildNode {
     onMessage?: (message: BuildMessage) => void,
   ): Promise<Built>;
   images(): ReturnType<typeof connect<typeof imageMethods>>['call'];
-  /** Runs a command in an image, without a network; what it prints. */
+  /** Runs a command in an image without a network, and returns its output. */
   run(image: string, command: string): Promise<string>;
-  /** Folders of an image's layers, lowest first. */
+  /** Returns the folders of the layers of an image, lowest first. */
   layers(image: string): Promise<readonly string[]>;
-  /** Paths in each layer on top of `box`, sorted, its root left out. */
+  /** Returns the sorted paths in each layer above `box`, without its root. */
   changes(image: string): Promise<readonly (readonly string[])[]>;
   close(): Promise<void>;
 }
@@ -57,13 +57,13 @@ const HEADER: BuildHeader = {
   allow: [],
 };
 
-/** Names, owners and times of a tar that depend on nothing but what is in it. */
+/** Returns a tar with fixed order, owners and times, so that the same files always give the same bytes. */
 export function tarOf(files: Readonly<Record<string, ContextFile>>, folder: string): Buffer {
   const root = mkdtempSync(join(folder, 'context-'));
   for (const [path, file] of Object.entries(files)) {
-    const isBare = typeof file === 'string' || Buffer.isBuffer(file);
-    const text = isBare ? file : file.text;
-    const mode = isBare ? 0o644 : file.mode;
+    const isContent = typeof file === 'string' || Buffer.isBuffer(file);
+    const text = isContent ? file : file.text;
+    const mode = isContent ? 0o644 : file.mode;
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
     chmodSync(join(root, path), mode);
@@ -87,7 +87,7 @@ function summary(messages: readonly BuildMessage[]): Built {
   return { imageId: result[0] ?? '', messages, output: output.toString(), steps };
 }
 
-/** A real node that builds, with the image `box`. */
+/** Starts a real node that can build, with the image `box`. */
 export async function startBuildNode(): Promise<BuildNode> {
   const node = await startLocalNode();
   const address = `unix:${join(node.folder, 'run/skep.sock')}`;
@@ -144,7 +144,7 @@ export async function startBuildNode(): Promise<BuildNode> {
     async changes(image) {
       const [, ...own] = await layers(image);
       return own.map((folder) =>
-        everything(folder)
+        pathsBelow(folder)
           .map((path) => path.slice(folder.length + 1))
           .sort(),
       );
@@ -156,8 +156,8 @@ export async function startBuildNode(): Promise<BuildNode> {
   };
 }
 
-/** Every file and folder below one. */
-export function everything(folder: string): readonly string[] {
+/** Returns the paths of all files and folders below a folder. */
+export function pathsBelow(folder: string): readonly string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true }).map((entry) =>
     join(entry.parentPath, entry.name),
   );

@@ -5,8 +5,7 @@ import { builtDocument } from '../../../agent/build/built-document.ts';
 import { type CacheRecord, parseCacheRecord, recordsToDrop } from '../../../agent/build/core/cache-plan.ts';
 import { createMessageQueue } from '../../../agent/build/message-queue.ts';
 import { createOutputTail } from '../../../agent/build/run-step.ts';
-import { stepName } from '../../../agent/build/stage.ts';
-import { MAX_STAGES_AT_ONCE, type StagePhase, stagesToStart } from '../../../agent/build/stages.ts';
+import { MAX_STAGES_AT_ONCE, type StagePhase, stagesToStart, stepName } from '../../../agent/build/stages.ts';
 import type { StagePlan } from '../../../agent/dockerfile/build-plan.ts';
 import { EMPTY_IMAGE_CONFIG } from '../../../agent/image/image-config.ts';
 
@@ -16,20 +15,19 @@ function stage(index: number, dependsOn: readonly number[]): StagePlan {
     name: '',
     base: { kind: 'scratch' },
     dependsOn,
-    images: [],
     position: { line: 1, column: 1 },
   };
 }
 
-/** Each stage needs some of those before it. */
+/** Lists of stages, each of which depends on earlier stages. */
 const stageLists = fc
   .array(fc.array(fc.nat(20), { maxLength: 3 }), { maxLength: 12 })
   .map((needs) =>
     needs.map((own, index) => stage(index, index === 0 ? [] : [...new Set(own.map((need) => need % index))])),
   );
 
-describe('stages of a build', () => {
-  it('start only after what they need, few at a time, and all come to their turn', () => {
+describe('the stages of a build', () => {
+  it('start after their dependencies, within the limit of parallel stages, until all are done', () => {
     fc.assert(
       fc.property(stageLists, fc.infiniteStream(fc.nat()), (stages, choices) => {
         const states = new Map<number, StagePhase>(stages.map(({ index }) => [index, 'waiting']));
@@ -50,7 +48,7 @@ describe('stages of a build', () => {
     );
   });
 
-  it('start no more once one has failed', () => {
+  it('do not start after a stage has failed', () => {
     const stages = [stage(0, []), stage(1, [])];
     assert.deepEqual(
       stagesToStart(
@@ -64,7 +62,7 @@ describe('stages of a build', () => {
     );
   });
 
-  it('name their steps as BuildKit does', () => {
+  it('have steps with the same names as in BuildKit', () => {
     const place = { number: 2, total: 5, isOnlyStage: false };
     assert.equal(stepName({ index: 0, name: 'maker' }, place, 'RUN make\nmore'), '[maker 2/5] RUN make');
     assert.equal(stepName({ index: 3, name: '' }, place, 'RUN make'), '[stage-3 2/5] RUN make');
@@ -77,9 +75,9 @@ function record(name: string, lastUsedAtMs: number, sizeBytes: number): CacheRec
   return { key, diffId: null, imageId: '', createdAtMs: 0, lastUsedAtMs, sizeBytes };
 }
 
-describe('the cache of builds', () => {
+describe('the records of the build cache', () => {
   const limits = { maxBytes: 100, maxAgeMs: 1_000, maxRecords: 3 };
-  it('drops what is too old, then what was used longest ago, until the rest has room', () => {
+  it('are dropped when they are too old, then the least recently used first until the rest fits the limits', () => {
     const rows = [record('a', 5_000, 60), record('b', 4_900, 30), record('c', 4_800, 20), record('d', 1, 1)];
     const names = (list: readonly CacheRecord[]) => list.map(({ key }) => key.at(-1)).join('');
     assert.equal(names(recordsToDrop(rows, limits, 5_000)), 'cd');
@@ -88,7 +86,7 @@ describe('the cache of builds', () => {
     assert.equal(names(recordsToDrop(rows, { ...limits, maxRecords: 1, maxBytes: 1_000 }, 5_000)), 'bcd');
   });
 
-  it('reads back what it wrote, and takes nothing else for a record', () => {
+  it('are the same after writing and parsing, and invalid ones are ignored', () => {
     const whole = { ...record('a', 1, 2), diffId: 'sha256:x', imageId: 'sha256:y' };
     assert.deepEqual(parseCacheRecord(JSON.stringify(whole)), whole);
     for (const bad of [
@@ -105,7 +103,7 @@ describe('the cache of builds', () => {
   });
 });
 
-describe('the document of a built image', () => {
+describe('the configuration of a built image', () => {
   const image = {
     base: null,
     os: 'linux',
@@ -113,11 +111,11 @@ describe('the document of a built image', () => {
     variant: 'v7',
     config: EMPTY_IMAGE_CONFIG,
     layers: ['sha256:a'],
-    history: [{ createdAtMs: 0, createdBy: 'RUN x', author: '', isEmpty: true }],
+    history: [{ createdAtMs: 0, createdBy: 'RUN x', isEmpty: true }],
     author: 'me',
     createdAtMs: 1_000,
   };
-  it('continues the history of its base, and says who, when and for what machine', () => {
+  it('continues the history of the base image, and contains the author, time and platform', () => {
     const base = new TextEncoder().encode('{"history":[{"created_by":"before"}],"author":"them"}');
     const text = new TextDecoder().decode(builtDocument({ ...image, base }));
     assert.deepEqual(JSON.parse(text), {
@@ -134,13 +132,13 @@ describe('the document of a built image', () => {
       ],
     });
   });
-  it('is refused without files', () => {
+  it('is refused without layers', () => {
     assert.throws(() => builtDocument({ ...image, layers: [] }), /would have no files/);
   });
 });
 
-describe('the messages of a build', () => {
-  it('arrive in order to the last one, and who says much waits for the reader', async () => {
+describe('the message queue of a build', () => {
+  it('delivers messages in order, and makes the writer wait for a slow reader', async () => {
     const queue = createMessageQueue<number>();
     let written = 0;
     const writing = (async () => {
@@ -161,14 +159,14 @@ describe('the messages of a build', () => {
     );
   });
 
-  it('hold nobody up once the reader is gone', async () => {
+  it('does not block the writer after the reader has stopped', async () => {
     const queue = createMessageQueue<number>();
     void queue.push(1);
     for await (const _ of queue.read()) break;
     for (let number = 0; number < 200; number++) await queue.push(number);
   });
 
-  it('keep the last lines that a program printed', () => {
+  it('keeps the last ten lines of the output', () => {
     const tail = createOutputTail();
     for (let line = 0; line < 2_000; line++) tail.add(Buffer.from(`line ${line}\n`));
     tail.add(Buffer.from('unfinished'));

@@ -11,7 +11,7 @@ import { startBuildNode, tarOf } from './build-node.ts';
 describe('a build', { skip: skipReason }, () => {
   const node = duringSuite(startBuildNode);
 
-  it('runs commands on the files of its base and of the context, and names the image', async () => {
+  it('runs commands on files of the base image and the context, and names the image', async () => {
     const built = await node.build(
       'FROM box\nWORKDIR /app\nCOPY hello.txt ./\nRUN cat hello.txt && echo made > made.txt\nCMD ["cat", "made.txt"]\n',
       { 'hello.txt': 'good day\n' },
@@ -37,7 +37,7 @@ describe('a build', { skip: skipReason }, () => {
     );
   });
 
-  it('makes an image of instructions that make no files, and none of nothing', async () => {
+  it('creates an image from instructions without files, but refuses a build without any instruction', async () => {
     const built = await node.build(
       'FROM scratch\nARG A=b\nUSER bee\nLABEL a=$A\n',
       {},
@@ -50,7 +50,7 @@ describe('a build', { skip: skipReason }, () => {
     await assert.rejects(node.build('FROM scratch\n'), /would have no files/);
   });
 
-  it('gives its steps the limits that were asked for', async () => {
+  it('applies the requested limits to its steps', async () => {
     const limits = {
       memoryBytes: 64_000_000,
       shmSizeBytes: 1_048_576,
@@ -60,7 +60,7 @@ describe('a build', { skip: skipReason }, () => {
     assert.match(built.output, /^99\n\S+\s+1024\s/);
   });
 
-  it('reads a Dockerfile out of the context, where links lead to nothing of the node', async () => {
+  it('reads the Dockerfile from the context, and does not follow links to files of the node', async () => {
     const inside = { references: [], dockerfileName: '' };
     const files = {
       'how/Dockerfile': 'FROM box\nCOPY . /all/\nRUN --mount=target=/ctx find /all /ctx -type f | sort\n',
@@ -71,18 +71,18 @@ describe('a build', { skip: skipReason }, () => {
     assert.equal(built.output, '/all/kept\n/ctx/kept\n');
     await assert.rejects(
       node.build('', files, { ...inside, dockerfilePath: 'Dockerfile' }),
-      /no Dockerfile in/,
+      /has no file Dockerfile/,
     );
     const folder = makeFolder();
     symlinkSync('/etc/hostname', join(folder, 'Dockerfile'));
     const linked = execFileSync('tar', ['-C', folder, '-c', '.']);
     await assert.rejects(
       node.build('', linked, { ...inside, dockerfilePath: 'Dockerfile' }),
-      /no Dockerfile in/,
+      /has no file Dockerfile/,
     );
   });
 
-  it('takes a context whose last file ends the archive, and none that was cut in a file', async () => {
+  it('accepts an archive without an end marker, but not one that ends within a file', async () => {
     const tar = tarOf({ kept: 'wax\n' }, makeFolder());
     const end = tar.indexOf('wax\n') + 'wax\n'.length;
     const dockerfile = 'FROM box\nCOPY kept /\nRUN cat /kept\n';
@@ -90,7 +90,7 @@ describe('a build', { skip: skipReason }, () => {
     await assert.rejects(node.build(dockerfile, tar.subarray(0, end - 1)), /truncated/);
   });
 
-  it('keeps of a command what it changed, and nothing that was made to run it', async () => {
+  it('stores only the files that a command changed, and no mount points', async () => {
     const built = await node.build(
       'FROM box\nRUN true\nRUN --mount=type=tmpfs,target=/var/scratch/deep touch /var/scratch/deep/x && echo > /srv && rm /etc/group\nRUN --mount=type=tmpfs,target=/mnt true\n',
     );
@@ -103,7 +103,7 @@ describe('a build', { skip: skipReason }, () => {
     );
   });
 
-  it('takes of another stage only what is copied, and leaves out stages that nothing needs', async () => {
+  it('copies only the named files of another stage, and skips unused stages', async () => {
     const built = await node.build(
       `FROM box AS made
 RUN mkdir /out /out/sub && echo 1 > /out/a && echo 2 > /out/sub/b && ln -s sub /out/link && chown 7:8 /out/a
@@ -124,7 +124,7 @@ COPY --from=made /out/l*k /linked/
     assert.ok(built.steps.includes('done [made 1/2] FROM box'));
   });
 
-  it('places files by the rules of COPY: owners by name, modes, patterns, links of the image', async () => {
+  it('copies files with owners, modes, patterns and links as COPY specifies', async () => {
     const files = {
       'a.txt': 'a',
       'b.txt': 'b',
@@ -180,7 +180,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     assert.deepEqual(modes, ['600', '711', '711', '711', '600']);
   });
 
-  it('says once what it warns of', async () => {
+  it('shows each warning once', async () => {
     const { messages } = await node.build('FROM box\nMAINTAINER me\nEXPOSE 8080:80\n');
     const warnings = messages.flatMap((message) => message.warnings);
     assert.deepEqual(
@@ -189,7 +189,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     );
   });
 
-  it('runs here-documents as scripts and puts them into files', async () => {
+  it('runs here-documents as scripts, and copies them to files', async () => {
     const built = await node.build(
       'FROM box\nENV X=env\nARG X=one\nRUN << EOF\necho $X\necho two\nEOF\nCOPY <<note.txt /notes/\nsome text\nnote.txt\nRUN <<EOF\n#!/bin/cat\nbody\nEOF\n',
     );
@@ -200,7 +200,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     assert.equal(readFileSync(join(layer, 'notes/note.txt'), 'utf8'), 'some text\n');
   });
 
-  it('unpacks local archives that are added, and copies those that are copied', async () => {
+  it('unpacks local archives with ADD, and copies them with COPY', async () => {
     const folder = node.node.folder;
     execFileSync('sh', ['-c', 'mkdir -p in/deep && echo x > in/deep/file && chown -R 5:6 in'], {
       cwd: folder,
@@ -214,7 +214,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
       'c.zst': pack('zstd -q'),
       'd.xz': pack('xz'),
       'e.tbz': pack('bzip2'),
-      // A block of bzip2 comes out whole, however much of the file that takes.
+      // A bzip2 block is unpacked as a whole, and can need a large part of the file.
       'f.tbz': pack(
         'cat >/dev/null; head -c 3000000 /dev/urandom > noise; tar -cf - noise | bzip2; rm noise',
       ),
@@ -230,13 +230,13 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     assert.equal(statSync(join(added, 'gzip/deep/file')).uid, 5);
     assert.equal(readFileSync(join(tar, 'tar/deep/file'), 'utf8'), 'x\n');
     assert.equal(statSync(join(zstd, 'zstd/deep/file')).uid, 7);
-    assert.equal(statSync(join(zstd, 'zstd')).uid, 7, 'the folder that was made for it');
+    assert.equal(statSync(join(zstd, 'zstd')).uid, 7, 'owner of the new parent folder');
     assert.equal(readFileSync(join(both, 'both/deep/file'), 'utf8'), 'x\n');
     assert.equal(statSync(join(noise, 'noise/noise')).size, 3_000_000);
     assert.ok(statSync(join(packed, 'packed/d.xz')).isFile());
   });
 
-  it('carries out what its base asks of builds on it', async () => {
+  it('runs the ONBUILD instructions of the base image', async () => {
     await node.build(
       'FROM box\nONBUILD COPY given /given\nONBUILD RUN cat /given\n',
       {},
@@ -248,7 +248,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     assert.deepEqual(image.config.onBuild ?? [], []);
   });
 
-  it('builds stages that only its base turns out to need', async () => {
+  it('builds stages that only an ONBUILD instruction of the base image uses', async () => {
     await node.build('FROM box\nONBUILD COPY --from=made /made /taken\n', {}, { references: ['taker'] });
     const built = await node.build(
       'FROM box AS under\nRUN echo handed on > /made\nFROM under AS made\nFROM taker\nRUN cat /taken\n',
@@ -258,7 +258,7 @@ COPY --from=files --parents --exclude=*.md sub/./**/e *.* /r/
     await assert.rejects(failing, /Dockerfile:2:1: RUN exit 7: exit code 7/);
   });
 
-  it('tells where and how a command failed, with the end of what it printed', async () => {
+  it('reports the position, exit code and last output of a failed command', async () => {
     const failing = node.build('FROM box\n\nRUN echo almost && exit 3\n');
     await assert.rejects(failing, (error: { message: string; help: string }) => {
       assert.match(error.message, /^Dockerfile:3:1: RUN echo almost && exit 3: exit code 3/);

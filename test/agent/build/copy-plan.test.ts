@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { isTarStart } from '../../../agent/build/copy-step.ts';
 import { gatherList, planCopy } from '../../../agent/build/core/copy-plan.ts';
 import {
   followPath,
@@ -9,7 +8,8 @@ import {
   type SourceMatch,
   subtree,
 } from '../../../agent/build/core/source-tree.ts';
-import { resolveOwner } from '../../../agent/container/core/owner.ts';
+import { resolveOwner } from '../../../agent/container/unpack-process.ts';
+import { isTarStart } from '../../../agent/image/core/tar-header.ts';
 import { ignorePatterns } from '../../../lib/text/path-pattern.ts';
 import { tarOf } from './build-node.ts';
 
@@ -35,7 +35,7 @@ function planned(matches: readonly SourceMatch[], destination: string, changes =
 }
 
 describe('the plan of a COPY', () => {
-  it('makes a file the destination, or puts it into a folder', () => {
+  it('copies a file to the destination, or into it if that is a folder', () => {
     assert.deepEqual(planned([file], '/to'), [['/', 'to']]);
     assert.deepEqual(planned([file], '/deep/to'), [['/deep', 'to']]);
     assert.deepEqual(planned([file], '/to/'), [['/to', 'f']]);
@@ -45,22 +45,22 @@ describe('the plan of a COPY', () => {
     ]);
   });
 
-  it('puts what is in a folder into the destination, and makes that even of an empty one', () => {
+  it('copies the content of a folder into the destination, and creates that also for an empty folder', () => {
     assert.deepEqual(planned([folder], '/to'), [['/to', 'x', 's', 's/y']]);
     assert.deepEqual(planned([folder], '/'), [['/', 'x', 's', 's/y']]);
     assert.deepEqual(planned([{ path: 'e', entries: [entry('e', 'folder')] }], '/to'), [['/to']]);
   });
 
-  it('keeps the folders of the source when it is asked to, those behind /./ alone', () => {
+  it('keeps the parent folders of the source with --parents, but only those after /./', () => {
     const keepsParents = true;
     assert.deepEqual(planned([file, folder], '/to', { keepsParents }), [
       ['/to', 'a/f', 'd', 'd/x', 'd/s', 'd/s/y'],
     ]);
-    const behind = [
+    const pivoted = [
       { ...file, pivot: 'a' },
       { ...folder, pivot: 'd' },
     ];
-    assert.deepEqual(planned(behind, '/to', { keepsParents }), [['/to', 'f', 'x', 's', 's/y']]);
+    assert.deepEqual(planned(pivoted, '/to', { keepsParents }), [['/to', 'f', 'x', 's', 's/y']]);
   });
 
   const other: SourceMatch = { path: 'b/f.md', entries: [entry('b/f.md')] };
@@ -76,7 +76,7 @@ describe('the plan of a COPY', () => {
     ['*', '', ''],
   ];
   for (const [pattern, names, withParents] of excluded) {
-    it(`leaves out --exclude=${pattern} as seen from the folder that is copied, or with --parents from the root`, () => {
+    it(`applies --exclude=${pattern} relative to the copied folder, or with --parents to the root`, () => {
       const exclude = ignorePatterns([pattern]);
       assert.deepEqual(planned([other, file, folder], '/to', { exclude }), [
         ['/to', ...names.split(' ').filter((name) => name !== '')],
@@ -84,18 +84,18 @@ describe('the plan of a COPY', () => {
       const kept = planCopy([other, file, folder], {
         ...{ destination: '/', isFolder: true, keepsParents: true, exclude },
       });
-      const told = kept.flatMap(({ entries }) => entries.map(({ name }) => name));
-      assert.equal(told.join(' '), withParents);
+      const paths = kept.flatMap(({ entries }) => entries.map(({ name }) => name));
+      assert.equal(paths.join(' '), withParents);
     });
   }
 
-  it('counts --exclude from behind /./', () => {
+  it('applies --exclude relative to the folder after /./', () => {
     const settings = { keepsParents: true, exclude: ignorePatterns(['s']) };
     assert.deepEqual(planned([{ ...folder, pivot: 'd' }], '/to', settings), [['/to', 'x']]);
   });
 
-  it('follows a link that is named, and keeps those in folders', () => {
-    const named: SourceMatch = { path: 'l', entries: [{ ...entry('l'), realPath: 'real' }] };
+  it('follows a link that is named as a source, and copies links in folders as links', () => {
+    const source: SourceMatch = { path: 'l', entries: [{ ...entry('l'), realPath: 'real' }] };
     const inside: SourceMatch = { path: 'd', entries: [entry('d', 'folder'), entry('d/l', 'link', 'x')] };
     const settings = {
       destination: '/to/',
@@ -103,17 +103,20 @@ describe('the plan of a COPY', () => {
       keepsParents: false,
       exclude: ignorePatterns([]),
     };
-    const [batch] = planCopy([named, inside], settings);
+    const [batch] = planCopy([source, inside], settings);
     assert.equal(gatherList(batch?.entries ?? []).toString(), 'f/real\0l\0k/d/l\0l\0');
   });
 
-  it('refuses a device by name, and leaves out those in folders', () => {
-    assert.throws(() => planned([{ path: 'n', entries: [entry('n', 'other')] }], '/to'), /n is not a file/);
+  it('refuses a device that is named as a source, and skips devices in folders', () => {
+    assert.throws(
+      () => planned([{ path: 'n', entries: [entry('n', 'other')] }], '/to'),
+      /cannot copy n: it is not a file/,
+    );
     assert.equal(gatherList([{ source: entry('d/n', 'other'), name: 'n', follows: false }]).length, 0);
   });
 });
 
-describe('a tree of sources', () => {
+describe('the listing of a source folder', () => {
   const list = [
     'd 755 0 0 0',
     '/',
@@ -136,16 +139,16 @@ describe('a tree of sources', () => {
     ]),
   );
 
-  it('is read as the helper lists it', () => {
+  it('is parsed from the output of the native helper', () => {
     assert.deepEqual(
       entries.map(({ path, kind }) => `${kind} ${path}`),
       ['folder ', 'folder d', 'file d/f', 'link in'],
     );
     assert.deepEqual(entries[2], { ...entry('d/f'), mode: 0o4755, uid: 5, gid: 6, sizeBytes: 7 });
-    assert.throws(() => parseListing(Buffer.from('f 1 1 1 1\0x\0\0')), /cannot read the list/);
+    assert.throws(() => parseListing(Buffer.from('f 1 1 1 1\0x\0\0')), /invalid path "x"/);
   });
 
-  it('has links lead where they would with its root as that of a machine', () => {
+  it('resolves links as if its root were the root of the file system', () => {
     assert.equal(followPath(tree, 'in/f')?.path, 'd/f');
     assert.equal(followPath(tree, 'out')?.path, 'd/f');
     assert.equal(followPath(tree, '/../d/./f')?.path, 'd/f');
@@ -155,7 +158,7 @@ describe('a tree of sources', () => {
     assert.equal(followPath(tree, 'nothing'), null);
   });
 
-  it('tells what is below a link under the name of the link', () => {
+  it('lists the files below a link under the path of the link', () => {
     const below = subtree(entries, 'd', 'in');
     assert.deepEqual(
       below.map(({ path, realPath }) => [path, realPath]),
@@ -171,7 +174,7 @@ describe('a tree of sources', () => {
 describe('the owner of copied files', () => {
   const passwd = 'root:x:0:0:root:/:/bin/sh\nbee:x:1000:1001::/:\n';
   const group = 'root:x:0:\nhive:x:1500:bee\n';
-  it('is looked up in the image, a group being that of the user unless it is named', () => {
+  it('is looked up in the files of the image; the default group is that of the user', () => {
     const owners = {
       '': '0:0',
       bee: '1000:1001',
@@ -190,8 +193,8 @@ describe('the owner of copied files', () => {
   });
 });
 
-describe('the start of a file', () => {
-  it('is that of a tar archive when its sum is right', () => {
+describe('the first block of a file', () => {
+  it('is recognized as a tar header by its checksum', () => {
     const tar = tarOf({ a: 'x' }, '/tmp');
     assert.equal(isTarStart(tar), true);
     assert.equal(isTarStart(tar.subarray(0, 511)), false);

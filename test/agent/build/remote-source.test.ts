@@ -11,15 +11,15 @@ function repository(changes: Partial<GitSource>): GitSource {
   return { ...source, commit: '', keepsGitFolder: false, ...changes };
 }
 
-describe('an address that ADD names', () => {
-  it('is told from a file of the context', () => {
+describe('a remote source of ADD', () => {
+  it('is distinguished from a file of the context', () => {
     for (const text of ['http://a/b', 'HTTPS://a/b', 'git://a/b', 'git@a.example:b/c.git', 'ftp://a/b']) {
       assert.ok(isRemote(text), text);
     }
     for (const text of ['a', 'a/b', './http', 'mail@box', 'c:/x', 'a:b']) assert.ok(!isRemote(text), text);
   });
 
-  it('is a file, or a repository when its path ends with .git', () => {
+  it('is a file, or a repository if its path ends with .git or it starts with git://', () => {
     const file = { kind: 'file', checksum: '', unpacks: false } as const;
     const address = 'https://a.example/d/a%20b.txt?x=1';
     assert.deepEqual(readRemoteSource(address, PLAIN), { ...file, address, name: 'a b.txt' });
@@ -40,29 +40,29 @@ describe('an address that ADD names', () => {
     ['https://a.example/x', { keepsGitFolder: true }, /needs a repository/],
   ] as const;
   for (const [address, flags, reason] of refused) {
-    it(`is refused as ${address} with ${JSON.stringify(flags)}`, () => {
+    it(`is refused for ${address} with ${JSON.stringify(flags)}`, () => {
       assert.match(String(readRemoteSource(address, { ...PLAIN, ...flags })), reason);
     });
   }
 
-  it('is shown without a password', () => {
+  it('is shown without its password', () => {
     assert.equal(shownAddress('https://me:secret@a.example/x@y'), 'https://a.example/x@y');
-    const said = "fatal: no access to 'https://me:p@ss@a.example/x.git' or git://b.example/y";
-    assert.equal(shownAddress(said), "fatal: no access to 'https://a.example/x.git' or git://b.example/y");
+    const error = "fatal: no access to 'https://me:p@ss@a.example/x.git' or git://b.example/y";
+    assert.equal(shownAddress(error), "fatal: no access to 'https://a.example/x.git' or git://b.example/y");
   });
 });
 
 describe('the commit of a repository', () => {
   const listing =
     'c1\tHEAD\nc2\trefs/heads/a/v1\nc3\trefs/tags/v1\nc4\trefs/tags/v1^{}\nc5\trefs/heads/main\n';
-  it('is that of the branch or tag itself', () => {
+  it('is found by the exact name of the branch or tag', () => {
     assert.deepEqual(pickCommit(repository({}), listing), { commit: 'c1', name: 'HEAD' });
     assert.equal(pickCommit(repository({ reference: 'v1' }), listing)?.commit, 'c4');
     assert.equal(pickCommit(repository({ reference: 'refs/heads/main' }), listing)?.commit, 'c5');
     assert.equal(pickCommit(repository({ reference: 'v2' }), listing), null);
   });
 
-  it('is asked for with the secret of the host, and never in the clear', () => {
+  it('is requested with the secret for the host, but never over plain HTTP', () => {
     const secrets = ['GIT_AUTH_TOKEN', 'GIT_AUTH_TOKEN.b.example'].map((id) => ({
       id,
       value: Buffer.from(id),

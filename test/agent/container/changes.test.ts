@@ -3,21 +3,21 @@ import { describe, it } from 'node:test';
 import { readChanges } from '../../../agent/container/core/changes.ts';
 import { containerPath } from '../../../agent/container/core/unpack-arguments.ts';
 
-const PLACES = ['etc/hosts', 'dev', 'proc', 'made/for/volume'];
-function changes(...told: readonly string[]) {
-  const bytes = Buffer.from(told.map((entry) => `${entry}\0`).join(''));
-  return readChanges(bytes, PLACES).map(({ kind, path }) => `${kind} ${path}`);
+const MOUNT_POINTS = ['etc/hosts', 'dev', 'proc', 'made/for/volume'];
+function changes(...entries: readonly string[]) {
+  const bytes = Buffer.from(entries.map((entry) => `${entry}\0`).join(''));
+  return readChanges(bytes, MOUNT_POINTS).map(({ kind, path }) => `${kind} ${path}`);
 }
 
-describe('the changes of a container', () => {
-  it('leave out what its start made to mount on', () => {
+describe('the changed files of a container', () => {
+  it('do not include the mount points that its start created', () => {
     assert.deepEqual(
       changes('T/etc', 'E/etc/hosts', 'F/dev', 'F/proc', 'F/made', 'F/made/for', 'F/made/for/volume'),
       [],
     );
   });
 
-  it('count a place to mount on that has content, with all above it', () => {
+  it('include a mount point with content, and its parent folders', () => {
     assert.deepEqual(changes('A/etc/hosts', 'T/etc'), ['changed /etc', 'added /etc/hosts']);
     assert.deepEqual(changes('F/made', 'F/made/for', 'A/made/for/x'), [
       'added /made',
@@ -27,7 +27,7 @@ describe('the changes of a container', () => {
     assert.deepEqual(changes('F/dev', 'A/dev/x'), ['added /dev', 'added /dev/x']);
   });
 
-  it('count the folders above what changed, as changed unless they were added', () => {
+  it('include the parent folders of changed files, as changed unless they are new', () => {
     assert.deepEqual(changes('C/usr/lib/x', 'D/bin/vi'), [
       'changed /bin',
       'deleted /bin/vi',
@@ -37,13 +37,13 @@ describe('the changes of a container', () => {
     ]);
   });
 
-  it('count a folder that only has another time, but for those with places to mount on', () => {
+  it('include a folder with only a new time, unless it contains mount points', () => {
     assert.deepEqual(changes('T/var', 'T/etc', 'M/dev'), ['changed /dev', 'changed /var']);
   });
 });
 
 describe('a path in a container', () => {
-  it('is made plain by its words, and says whether a link at its end is followed', () => {
+  it('is normalized, and shows whether a link at its end is followed', () => {
     const plain = (text: string) => Object.values(containerPath(text));
     assert.deepEqual(plain('/a//b/./c'), ['/a/b/c', 'c', false]);
     assert.deepEqual(plain('a/../../b/'), ['/b', 'b', true]);
@@ -52,7 +52,7 @@ describe('a path in a container', () => {
     assert.deepEqual(plain('/..'), ['/', '.', true]);
   });
 
-  it('is refused when it is empty, too long or has a zero byte', () => {
+  it('is refused if it is empty, too long or contains a zero byte', () => {
     for (const text of ['', 'a\0b', 'ü'.repeat(2_048)]) {
       assert.throws(() => containerPath(text), { code: 'INVALID_ARGUMENT' });
     }

@@ -32,51 +32,51 @@ const CONFIG = {
   labels: { base: 'yes' },
 };
 
-describe('a commit', () => {
-  /** What happens, in order; the image store takes the layer and fails when it is told to. */
+describe('a commit of a container', () => {
+  /** Returns the actions of a commit in order. With `failure`, the image store fails. */
   async function commit(
     container: ContainerOnNode,
     pause: boolean,
     failure?: Error,
   ): Promise<readonly string[]> {
-    const happened: string[] = [];
+    const actions: string[] = [];
     const image = { id: 'sha256:new', config: CONFIG } as unknown as Image;
     const images = {
       inspect: () => image,
       derive: async (tar: AsyncIterable<Uint8Array>) => {
         for await (const _ of tar) if (failure !== undefined) throw failure;
-        happened.push('store');
+        actions.push('store');
         return image;
       },
     } as unknown as ImageStore;
     async function* read() {
-      happened.push('read');
+      actions.push('read');
       yield Buffer.alloc(1);
     }
     const executor = {
-      pause: async () => void happened.push('pause'),
-      unpause: async () => void happened.push('unpause'),
+      pause: async () => void actions.push('pause'),
+      unpause: async () => void actions.push('unpause'),
     };
     const fileHelper = { read, write: () => Promise.reject(new Error('nothing is written')) };
     const request = { reference: 'box', image: '', message: '', author: '', changes: [], pause };
     const done = commitContainer({ fileHelper, images, executor }, container, request);
     if (failure === undefined) assert.equal(await done, 'sha256:new');
     else await assert.rejects(done, failure);
-    return happened;
+    return actions;
   }
 
-  it('lets the container stand still while its files are read, and not longer', async () => {
+  it('pauses the container only while its files are read', async () => {
     assert.deepEqual(await commit(CONTAINER, true), ['pause', 'read', 'unpause', 'store']);
     assert.deepEqual(await commit(CONTAINER, true, new Error('disk full')), ['pause', 'read', 'unpause']);
   });
 
-  it('leaves it alone when told so, and one that stands still or does not run anyway', async () => {
+  it('does not pause the container with --pause=false, or if it is already paused or not running', async () => {
     assert.deepEqual(await commit(CONTAINER, false), ['read', 'store']);
     assert.deepEqual(await commit({ ...CONTAINER, state: 'paused' }, true), ['read', 'store']);
     assert.deepEqual(await commit({ ...CONTAINER, state: 'exited', pid: 0 }, true), ['read', 'store']);
   });
 
-  it('keeps what the container was asked to be, and nothing that the node added', () => {
+  it('uses the settings of the user, and none that the node added', () => {
     const { entrypoint, cmd, env, labels } = configOfContainer(CONFIG, CONTAINER);
     assert.deepEqual([entrypoint, cmd], [['/run'], ['serve']]);
     assert.deepEqual([env, labels], [['A=2', 'B=1'], { base: 'yes', own: 'yes' }]);

@@ -8,13 +8,13 @@ import { madeContainer } from './model.ts';
 
 const STORED = madeContainer({ name: 'always', maxRetries: 0 });
 
-describe('the containers of one node on disk', () => {
+describe('the stored containers of a node', () => {
   let folder: string;
   beforeEach(() => {
     folder = makeFolder();
   });
 
-  it('are a folder each with a JSON record, as every released version reads and writes them', async () => {
+  it('have a folder each with a JSON record that all released versions can read', async () => {
     await mkdir(join(folder, 'c'));
     await writeFile(join(folder, 'c', 'container.json'), JSON.stringify(STORED));
     const files = await openContainerFiles(folder, () => undefined);
@@ -25,16 +25,16 @@ describe('the containers of one node on disk', () => {
     assert.deepEqual(JSON.parse(await readFile(join(folder, 'c', 'container.json'), 'utf8')), stopped);
   });
 
-  it('are gone at once when they are taken away, after what was being written', async () => {
+  it('are removed immediately, also while a record is being written', async () => {
     const files = await openContainerFiles(folder, () => undefined);
     const saved = files.save(STORED);
-    await files.takeAway('c');
+    await files.discard('c');
     await saved;
     assert.deepEqual(await readdir(folder), ['.gone']);
     assert.deepEqual(await files.load(), []);
   });
 
-  it('never were when a crash came before their record', async () => {
+  it('are removed if a crash happened before their record was written', async () => {
     await mkdir(join(folder, 'half', 'upper'), { recursive: true });
     const files = await openContainerFiles(folder, () => undefined);
     assert.deepEqual(await files.load(), []);

@@ -14,73 +14,73 @@ import { ContainerWorld, madeContainer } from './model.ts';
 const NEVER: RestartRule = { name: 'no', maxRetries: 0 };
 const ALWAYS: RestartRule = { name: 'always', maxRetries: 0 };
 
-type Happening = (world: ContainerWorld) => void;
+type Event = (world: ContainerWorld) => void;
 
-/** Something that a user, the program, the machine or time does. */
-const happening: fc.Arbitrary<Happening> = fc.oneof(
-  fc.constantFrom<Happening>(
+/** An action of a user, an exit, a crash, a reboot or the passing of time. */
+const eventArbitrary: fc.Arbitrary<Event> = fc.oneof(
+  fc.constantFrom<Event>(
     (world) => world.want('running'),
     (world) => world.want('stopped'),
     (world) => world.want('cycled'),
     (world) => world.crash(),
     (world) => world.reboot(),
   ),
-  fc.nat({ max: 4 }).map<Happening>((steps) => (world) => world.dieAfter(steps)),
-  fc.tuple(fc.constantFrom(0, 1, 137), fc.constantFrom(1, 20_000)).map<Happening>(
+  fc.nat({ max: 4 }).map<Event>((steps) => (world) => world.dieAfter(steps)),
+  fc.tuple(fc.constantFrom(0, 1, 137), fc.constantFrom(1, 20_000)).map<Event>(
     ([exitCode, ranMs]) =>
       (world) =>
         world.exit(exitCode, ranMs),
   ),
-  fc.constantFrom(10, 1_000, 100_000).map<Happening>((ms) => (world) => {
+  fc.constantFrom(10, 1_000, 100_000).map<Event>((ms) => (world) => {
     world.nowMs += ms;
   }),
 );
-const happenings = fc.array(happening, { maxLength: 40 });
+const eventLists = fc.array(eventArbitrary, { maxLength: 40 });
 const ruleArbitrary: fc.Arbitrary<RestartRule> = fc.oneof(
   fc.constantFrom<RestartRule>(NEVER, ALWAYS, { name: 'unless-stopped', maxRetries: 0 }),
   fc.nat({ max: 3 }).map((maxRetries) => ({ name: 'on-failure' as const, maxRetries })),
 );
 
-function live(world: ContainerWorld, events: readonly Happening[]): void {
+function apply(world: ContainerWorld, events: readonly Event[]): void {
   for (const event of events) {
     event(world);
     world.settle();
   }
 }
 
-describe('a container of one node', () => {
-  it('is never started while its last run is there, and comes to rest, whatever happens', () => {
+describe('a standalone container', () => {
+  it('never runs twice at the same time, and reaches a stable state after any events', () => {
     fc.assert(
-      fc.property(ruleArbitrary, fc.boolean(), happenings, (rule, autoRemove, events) => {
+      fc.property(ruleArbitrary, fc.boolean(), eventLists, (rule, autoRemove, events) => {
         const world = new ContainerWorld(madeContainer(rule, autoRemove && rule.name === 'no'));
-        live(world, events);
+        apply(world, events);
         assert.deepEqual(world.faults, []);
       }),
       { numRuns: 1_000 },
     );
   });
 
-  it('stays stopped once its user stopped it, until its user or, under `always`, a reboot starts it', () => {
-    const quiet = fc.array(
+  it('stays stopped after the user stopped it, until the user or, with `always`, a reboot starts it', () => {
+    const otherEvents = fc.array(
       fc.oneof(
-        fc.constant<Happening>((world) => world.crash()),
-        fc.constant<Happening>((world) => {
+        fc.constant<Event>((world) => world.crash()),
+        fc.constant<Event>((world) => {
           if (world.stored.spec.restart.name !== 'always') world.reboot();
         }),
-        fc.nat({ max: 4 }).map<Happening>((steps) => (world) => world.dieAfter(steps)),
-        fc.constant<Happening>((world) => {
+        fc.nat({ max: 4 }).map<Event>((steps) => (world) => world.dieAfter(steps)),
+        fc.constant<Event>((world) => {
           world.nowMs += 100_000;
         }),
       ),
     );
     fc.assert(
-      fc.property(ruleArbitrary, happenings, quiet, (rule, before, after) => {
+      fc.property(ruleArbitrary, eventLists, otherEvents, (rule, before, after) => {
         const world = new ContainerWorld(madeContainer(rule));
-        live(world, before);
+        apply(world, before);
         world.want('stopped');
         world.settle();
         const { starts } = world;
-        live(world, after);
+        apply(world, after);
         assert.equal(world.runs, false);
         assert.equal(world.starts, starts);
       }),
@@ -88,12 +88,12 @@ describe('a container of one node', () => {
     );
   });
 
-  it('runs again by `always` and `unless-stopped` after any end and any loss, once its pause is over', () => {
+  it('restarts with `always` and `unless-stopped` after every exit or reboot, once the restart delay is over', () => {
     const rules = fc.constantFrom<RestartRule>(ALWAYS, { name: 'unless-stopped', maxRetries: 0 });
     fc.assert(
-      fc.property(rules, happenings, fc.boolean(), (rule, before, isReboot) => {
+      fc.property(rules, eventLists, fc.boolean(), (rule, before, isReboot) => {
         const world = new ContainerWorld(madeContainer(rule));
-        live(world, before);
+        apply(world, before);
         world.want('running');
         world.settle();
         if (isReboot) world.reboot();
@@ -107,7 +107,7 @@ describe('a container of one node', () => {
     );
   });
 
-  it('is removed at its end when its user asked for that, whenever the daemon dies', () => {
+  it('is removed after its exit with --rm, also if the daemon crashes', () => {
     fc.assert(
       fc.property(fc.nat({ max: 8 }), fc.boolean(), (steps, isReboot) => {
         const world = new ContainerWorld(madeContainer(NEVER, true));
@@ -124,7 +124,7 @@ describe('a container of one node', () => {
     );
   });
 
-  it('is removed by force while it runs, whenever the daemon dies, and the machine with it', () => {
+  it('is removed by force while it runs, also if the daemon crashes or the machine reboots', () => {
     fc.assert(
       fc.property(ruleArbitrary, fc.nat({ max: 8 }), fc.boolean(), (rule, steps, isReboot) => {
         const world = new ContainerWorld(madeContainer(rule));
@@ -139,7 +139,7 @@ describe('a container of one node', () => {
     );
   });
 
-  it('has ended with exit code 255 after a reboot, and runs again only by a rule', () => {
+  it('has exit code 255 after a reboot, and restarts only with a restart policy', () => {
     const world = new ContainerWorld(madeContainer(NEVER));
     world.want('running');
     world.settle();
@@ -149,7 +149,7 @@ describe('a container of one node', () => {
     assert.deepEqual([world.starts, goal, exitCode, restartCount], [1, 'stopped', 255, 0]);
   });
 
-  it('counts no restart for an end that its user asked for', () => {
+  it('does not count a stop by the user as a restart', () => {
     const world = new ContainerWorld(madeContainer(ALWAYS));
     world.want('running');
     world.settle();
@@ -158,7 +158,7 @@ describe('a container of one node', () => {
     assert.deepEqual([world.stored.goal, world.stored.restartCount], ['stopped', 0]);
   });
 
-  it('is not started before its pause is over', () => {
+  it('does not restart before the restart delay is over', () => {
     const world = new ContainerWorld(madeContainer(ALWAYS));
     world.want('running');
     for (let round = 0; round < 6; round++) {
@@ -173,7 +173,7 @@ describe('a container of one node', () => {
     }
   });
 
-  it('is started again by on-failure as often as allowed, and not after success', () => {
+  it('restarts with on-failure only up to the maximum number of retries, and not after success', () => {
     const world = new ContainerWorld(madeContainer({ name: 'on-failure', maxRetries: 2 }));
     world.want('running');
     for (let round = 0; round < 5; round++) {
@@ -183,30 +183,30 @@ describe('a container of one node', () => {
       world.settle();
     }
     assert.deepEqual([world.starts, world.stored.goal, world.stored.restartCount], [3, 'stopped', 2]);
-    const fine = new ContainerWorld(madeContainer({ name: 'on-failure', maxRetries: 0 }));
-    fine.want('running');
-    fine.settle();
-    fine.exit(0, 1);
-    fine.settle();
-    assert.deepEqual([fine.starts, fine.stored.goal], [1, 'stopped']);
+    const successful = new ContainerWorld(madeContainer({ name: 'on-failure', maxRetries: 0 }));
+    successful.want('running');
+    successful.settle();
+    successful.exit(0, 1);
+    successful.settle();
+    assert.deepEqual([successful.starts, successful.stored.goal], [1, 'stopped']);
   });
 
-  it('pauses 100 ms before its first restart, twice as long each time up to a minute, and short again after 10 s', () => {
-    const pauses: number[] = [];
+  it('has a restart delay of 100 ms, doubled each time up to a minute, and reset after it ran for 10 s', () => {
+    const delays: number[] = [];
     let stored: StoredContainer = { ...madeContainer(ALWAYS), goal: 'running', startedAtMs: 0 };
     const end = (ranMs: number) => {
       const run = { startedAtMs: 0, finishedAtMs: ranMs, exitCode: 1, oomKilled: false };
       stored = afterExit(stored, run);
-      pauses.push(stored.restartDelayMs);
+      delays.push(stored.restartDelayMs);
     };
     for (let round = 0; round < 12; round++) end(5);
     end(10_000);
     end(9_999);
     const doubled = [100, 200, 400, 800, 1_600, 3_200, 6_400, 12_800, 25_600, 51_200, 60_000, 60_000];
-    assert.deepEqual(pauses, [...doubled, 100, 200]);
+    assert.deepEqual(delays, [...doubled, 100, 200]);
   });
 
-  it('gets its signal, then its grace, then the kill, again and again', () => {
+  it('gets its stop signal, then a kill after the grace period, repeated every 5 s', () => {
     const stored = { ...madeContainer(NEVER), goal: 'stopped' as const, runBy: 'keeper0' };
     const container = { id: 'c', pid: 1, startedAtMs: 0, exit: null };
     const stop = { signal: 2, graceMs: 3_000, signalledAtMs: null, killedAtMs: null };
@@ -220,26 +220,29 @@ describe('a container of one node', () => {
     assert.deepEqual(at(9e9, { signalledAtMs: 50, graceMs: null }), { kind: 'wait', untilMs: null });
   });
 
-  it('rests after a start that its user asked for failed, and tries on after one by its rule', () => {
+  it('stays stopped if a start by the user fails, but retries a failed automatic restart', () => {
     const wanted = { ...madeContainer(ALWAYS), goal: 'running' as const, runBy: 'keeper0' };
     const failure = { exitCode: 127, error: 'not found', nowMs: 50 };
-    const told = afterFailedStart(wanted, { ...failure, byUser: true });
-    assert.deepEqual([told.goal, told.runBy, told.exitCode, told.error], ['created', '', 127, 'not found']);
-    const again = afterFailedStart({ ...wanted, startedAtMs: 10 }, { ...failure, byUser: false });
+    const failed = afterFailedStart(wanted, { ...failure, byUser: true });
     assert.deepEqual(
-      [again.goal, again.restartDelayMs, again.restartCount, again.startedAtMs],
+      [failed.goal, failed.runBy, failed.exitCode, failed.error],
+      ['created', '', 127, 'not found'],
+    );
+    const retried = afterFailedStart({ ...wanted, startedAtMs: 10 }, { ...failure, byUser: false });
+    assert.deepEqual(
+      [retried.goal, retried.restartDelayMs, retried.restartCount, retried.startedAtMs],
       ['running', 100, 1, 10],
     );
   });
 
-  it('shows Docker’s words for its state', () => {
+  it('has the same names of states as in Docker', () => {
     const made = madeContainer(ALWAYS);
-    const still = { runs: false, isPaused: false };
-    assert.equal(shownState(made, still), 'created');
+    const notRunning = { runs: false, isPaused: false };
+    assert.equal(shownState(made, notRunning), 'created');
     assert.equal(shownState({ ...made, goal: 'running' }, { runs: true, isPaused: false }), 'running');
     assert.equal(shownState({ ...made, goal: 'running' }, { runs: true, isPaused: true }), 'paused');
-    assert.equal(shownState({ ...made, goal: 'running', restartCount: 1 }, still), 'restarting');
-    assert.equal(shownState({ ...made, goal: 'stopped', startedAtMs: 1 }, still), 'exited');
-    assert.equal(shownState({ ...made, goal: 'removed' }, still), 'removing');
+    assert.equal(shownState({ ...made, goal: 'running', restartCount: 1 }, notRunning), 'restarting');
+    assert.equal(shownState({ ...made, goal: 'stopped', startedAtMs: 1 }, notRunning), 'exited');
+    assert.equal(shownState({ ...made, goal: 'removed' }, notRunning), 'removing');
   });
 });

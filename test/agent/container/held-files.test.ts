@@ -5,7 +5,7 @@ import { describe, it } from 'node:test';
 import { createHeldFiles } from '../../../agent/container/held-files.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
-/** Files below the folder that this process has open. */
+/** Returns how many files below the folder this process has open. */
 function openBelow(folder: string): number {
   const targets = readdirSync('/proc/self/fd').map((fd) => {
     try {
@@ -17,42 +17,42 @@ function openBelow(folder: string): number {
   return targets.filter((target) => target.startsWith(folder)).length;
 }
 
-describe('files that are read again and again', () => {
-  it('stay open, and tell what is in them now', (test) => {
+describe('files that are read repeatedly', () => {
+  it('stay open, and return their current content', (test) => {
     const folder = makeFolder(test);
-    const held = createHeldFiles(() => 0);
+    const files = createHeldFiles(() => 0);
     writeFileSync(join(folder, 'usage'), '1\n');
-    assert.equal(held.read('a', folder, 'usage'), '1\n');
+    assert.equal(files.read('a', folder, 'usage'), '1\n');
     writeFileSync(join(folder, 'usage'), '22\n');
-    assert.equal(held.read('a', folder, 'usage'), '22\n');
+    assert.equal(files.read('a', folder, 'usage'), '22\n');
     assert.equal(openBelow(folder), 1);
-    held.closeUnused(Number.POSITIVE_INFINITY);
+    files.closeUnused(Number.POSITIVE_INFINITY);
   });
 
-  it('are other files under the same names for another owner', (test) => {
+  it('are opened again for another owner', (test) => {
     const folder = makeFolder(test);
-    const held = createHeldFiles(() => 0);
+    const files = createHeldFiles(() => 0);
     const file = join(folder, 'usage');
     writeFileSync(file, 'first');
-    assert.equal(held.read('a 1', folder, 'usage'), 'first');
+    assert.equal(files.read('a 1', folder, 'usage'), 'first');
     writeFileSync(`${file}.new`, 'second');
     renameSync(`${file}.new`, file);
-    assert.equal(held.read('a 2', folder, 'usage'), 'second');
-    held.closeUnused(Number.POSITIVE_INFINITY);
+    assert.equal(files.read('a 2', folder, 'usage'), 'second');
+    files.closeUnused(Number.POSITIVE_INFINITY);
   });
 
-  it('are nothing where there is none, and closed when nobody asked for long', (test) => {
+  it('are empty if they do not exist, and are closed when they have not been read for a while', (test) => {
     const folder = makeFolder(test);
     let nowMs = 0;
-    const held = createHeldFiles(() => nowMs);
+    const files = createHeldFiles(() => nowMs);
     writeFileSync(join(folder, 'usage'), '1');
-    held.read('gone', folder, 'usage');
-    assert.equal(held.read('gone', folder, 'missing'), '');
+    files.read('gone', folder, 'usage');
+    assert.equal(files.read('gone', folder, 'missing'), '');
     nowMs = 100_000;
-    held.read('asked for', folder, 'usage');
-    held.closeUnused(200_000);
+    files.read('asked for', folder, 'usage');
+    files.closeUnused(200_000);
     assert.equal(openBelow(folder), 1);
-    held.closeUnused(300_000);
+    files.closeUnused(300_000);
     assert.equal(openBelow(folder), 0);
   });
 });

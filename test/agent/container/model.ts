@@ -2,19 +2,19 @@ import {
   afterExit,
   afterLoad,
   afterLostRun,
-  afterNoStart,
   beginRun,
   newContainer,
   nextStep,
   type StoredContainer,
   startedByUser,
+  withoutRun,
 } from '../../../agent/container/core/container-record.ts';
 import type { ContainerState } from '../../../agent/executor/executor.ts';
 import type { ContainerStop } from '../../../agent/supervisor/core/stop-step.ts';
 import type { LocalContainerSpec, RestartRule } from '../../../lib/domain/local-container.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 
-/** A container of nothing but its restart rule. */
+/** Returns a container specification with the given restart policy. */
 export function specOf(restart: RestartRule, autoRemove = false): LocalContainerSpec {
   return {
     name: 'box',
@@ -29,21 +29,21 @@ export function specOf(restart: RestartRule, autoRemove = false): LocalContainer
   };
 }
 
-/** A container that was made and never started. */
+/** Returns a container that was created and never started. */
 export function madeContainer(restart: RestartRule, autoRemove = false): StoredContainer {
   const made = { id: 'c', imageId: 'sha256:1', createdAtMs: 0, seenBy: 'keeper0' };
   return newContainer({ ...made, spec: specOf(restart, autoRemove) });
 }
 
-/** Far more steps than any container makes before it waits. */
+/** More steps than any container takes before it waits. */
 const MAX_STEPS = 20;
 
 /**
- * One container with its disk, its keeper and its daemon, each of which can be lost. It carries out the steps as the
- * daemon does, in the same order: what is written first is written first here too.
+ * Simulates a container with its disk, keeper and daemon, each of which can fail. It runs the steps in the
+ * same order as the daemon, and writes records at the same moments.
  */
 export class ContainerWorld {
-  /** What the daemon knows, and what is on disk; null once removed. */
+  /** The record in the memory of the daemon, and the one on disk; null after the removal. */
   stored: StoredContainer;
   disk: StoredContainer | null;
   kept: ContainerState | undefined = undefined;
@@ -52,7 +52,7 @@ export class ContainerWorld {
   nowMs = 1_000;
   starts = 0;
   startedAt: number[] = [];
-  /** What must never be. */
+  /** Violations of the rules for containers. */
   faults: string[] = [];
   isGone = false;
   #dieAfter: number | null = null;
@@ -66,16 +66,16 @@ export class ContainerWorld {
     return this.kept !== undefined && this.kept.exit === null;
   }
 
-  /** The daemon dies after so many more steps, in the middle of what it does. */
+  /** Lets the daemon crash after the given number of further steps. */
   dieAfter(steps: number): void {
     this.#dieAfter = steps;
   }
 
-  /** Does what there is to do now, until it waits; a daemon that dies on the way is started again. */
+  /** Runs all steps until the container waits. If the daemon crashes meanwhile, it restarts. */
   settle(): void {
     for (let count = 0; !this.isGone; count++) {
       if (count > MAX_STEPS) {
-        this.faults.push('does not come to rest');
+        this.faults.push('does not reach a stable state');
         return;
       }
       const step = nextStep({
@@ -91,12 +91,12 @@ export class ContainerWorld {
     }
   }
 
-  /** A new daemon finds what is on disk and in the keeper. */
+  /** The new daemon loads the record on disk, and the state in the keeper. */
   crash(): void {
     this.#dieAfter = null;
     this.stop = null;
     if (this.disk === null) {
-      // Cleared away as a container without a record.
+      // The daemon removes a container without a record.
       this.kept = undefined;
       this.isGone = true;
     } else this.stored = afterLoad(this.disk, `keeper${this.keeper}`);
@@ -142,7 +142,7 @@ export class ContainerWorld {
   #perform(kind: string, signal: number): void {
     switch (kind) {
       case 'start': {
-        if (this.kept !== undefined) this.faults.push('started while there is one');
+        if (this.kept !== undefined) this.faults.push('started while it was running');
         this.stored = beginRun(this.stored, { keeper: `keeper${this.keeper}`, address: '', ports: [] });
         this.#save();
         if (this.#dieAfter === 0) {
@@ -176,7 +176,7 @@ export class ContainerWorld {
         this.#finish(afterLostRun(this.stored, this.nowMs));
         return;
       case 'noteNoStart':
-        this.stored = afterNoStart(this.stored);
+        this.stored = withoutRun(this.stored);
         return;
       case 'clear':
         this.kept = undefined;

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { parseNames, processColumns, processTable } from '../../../agent/container/core/processes.ts';
 
 const BOOTED_AT_MS = Date.UTC(2026, 0, 2);
-const AROUND = {
+const NODE = {
   nowMs: BOOTED_AT_MS + 3_600_000,
   bootedAtMs: BOOTED_AT_MS,
   memoryBytes: 1_000 * 4_096,
@@ -11,18 +11,18 @@ const AROUND = {
   userNames: new Map([[33, 'www-data']]),
   groupNames: new Map([[33, 'web']]),
 };
-/** Of a process that was started half an hour after the boot, and has run for 90 s of the 30 min since. */
+/** Returns a process that started 30 minutes after the boot, and used 90 s of processor time since. */
 function facts(pid: number, name: string, commandLine: string) {
   const stat = `${pid} (${name}) S 1 ${pid} ${pid} 34816 ${pid} 4194560 2000 0 0 0 6000 3000 0 0 20 0 4 0 180000 8192000 100 18446744073709551615 1 1 0 0 0 0 0 4096 0 0 0 0 17 1 0 0 0 0 0 0 0 0 0 0 0 0 0`;
   return { pid, uid: 33, gid: 33, stat, commandLine };
 }
 const show = (psArguments: readonly string[], ...all: ReturnType<typeof facts>[]) => {
-  const { titles, processes } = processTable(processColumns(psArguments), all, AROUND);
+  const { titles, processes } = processTable(processColumns(psArguments), all, NODE);
   return [titles, ...processes.map(({ fields }) => fields)];
 };
 
-describe('the table of a container’s processes', () => {
-  it('is the full one of ps when nothing is asked for, in the order of the numbers', () => {
+describe('the process table of a container', () => {
+  it('has the columns of ps -ef by default, sorted by PID', () => {
     const full = ['UID', 'PID', 'PPID', 'C', 'STIME', 'TTY', 'TIME', 'CMD'];
     const rows = [
       ['www-data', '7', '1', '5', '00:30', 'pts/0', '00:01:30', 'a'],
@@ -33,14 +33,14 @@ describe('the table of a container’s processes', () => {
       assert.deepEqual(show(words, ...all), [full, ...rows]);
   });
 
-  it('is the one for users with aux', () => {
+  it('has the columns of ps aux with aux', () => {
     assert.deepEqual(show(['aux'], facts(10, 'web', 'web\0')), [
       ['USER', 'PID', '%CPU', '%MEM', 'VSZ', 'RSS', 'TTY', 'STAT', 'START', 'TIME', 'COMMAND'],
       ['www-data', '10', '5.0', '10.0', '8000', '400', 'pts/0', 'Ssl+', '00:30', '1:30', 'web'],
     ]);
   });
 
-  it('has the columns that -o names, the last one with a title of its own', () => {
+  it('has the columns of -o, whose last one can have another title', () => {
     for (const words of [
       ['-o', 'pid,etime,nlwp,group=WHOSE'],
       ['-eopid,etime', '-o', 'nlwp,group=WHOSE'],
@@ -52,16 +52,16 @@ describe('the table of a container’s processes', () => {
     }
   });
 
-  it('shows the hour of a start of the last day, and the date of an older one', () => {
+  it('shows the time of a start within the last day, and the date of an older one', () => {
     const start = (nowMs: number) => {
       const columns = processColumns(['-o', 'stime']);
-      return processTable(columns, [facts(1, 'a', '')], { ...AROUND, nowMs }).processes[0]?.fields[0];
+      return processTable(columns, [facts(1, 'a', '')], { ...NODE, nowMs }).processes[0]?.fields[0];
     };
     assert.equal(start(BOOTED_AT_MS + 86_400_000 + 1_799_999), '00:30');
     assert.equal(start(BOOTED_AT_MS + 86_400_000 + 1_800_000), 'Jan02');
   });
 
-  it('takes names with blanks and parentheses apart, and shows them where there are no arguments', () => {
+  it('parses program names with spaces and parentheses, and shows them if there are no arguments', () => {
     assert.deepEqual(show(['-o', 'comm,args,ppid'], facts(10, 'a) S 9 (b', ''))[1], [
       'a) S 9 (b',
       '[a) S 9 (b]',
@@ -69,11 +69,11 @@ describe('the table of a container’s processes', () => {
     ]);
   });
 
-  it('leaves out what ended while it was looked at', () => {
+  it('skips processes that ended meanwhile', () => {
     assert.equal(show([], { pid: 1, uid: 0, gid: 0, stat: 'nonsense', commandLine: '' }).length, 1);
   });
 
-  it('refuses what it does not know, and says what it knows', () => {
+  it('refuses unknown arguments, and lists the known columns', () => {
     for (const words of [
       ['--forest'],
       ['-o', 'wchan'],
@@ -86,7 +86,7 @@ describe('the table of a container’s processes', () => {
     }
   });
 
-  it('takes users’ names from the node, the first of each number', () => {
+  it('uses the user names of the node, the first one for each number', () => {
     const names = parseNames('root:x:0:0::/root:/bin/sh\ntoor:x:0:0::/:/bin/sh\n+::\nbee:x:1000:');
     assert.deepEqual(
       [...names],

@@ -19,8 +19,8 @@ const NETWORK = `Inter-|   Receive                                              
 `;
 const NO_BYTES = { receivedBytes: 0, sentBytes: 0 };
 
-describe('what a container uses', () => {
-  it('is read from the files of control groups version 1', () => {
+describe('the resource usage of a container', () => {
+  it('is parsed from control groups version 1', () => {
     const usage = parseUsage(
       {
         version: 1,
@@ -48,7 +48,7 @@ describe('what a container uses', () => {
     });
   });
 
-  it('is read from the files of version 2, the node’s memory being the limit where there is none', () => {
+  it('is parsed from control groups version 2, with the memory of the node as limit if none is set', () => {
     const usage = parseUsage(
       {
         version: 2,
@@ -76,7 +76,7 @@ describe('what a container uses', () => {
     });
   });
 
-  it('is nothing where a file is missing, and a limit that nobody set is the node’s memory', () => {
+  it('is zero if files are missing, and the memory limit is that of the node if none is set', () => {
     const none = {
       version: 1,
       cpu: '',
@@ -92,7 +92,7 @@ describe('what a container uses', () => {
     assert.deepEqual(new Set(Object.values(others)), new Set([0]));
   });
 
-  it('has the kernel’s own figures of memory, whose peak older kernels do not tell', () => {
+  it('contains the memory statistics of the kernel, and the peak only if the kernel reports it', () => {
     const texts = { version: 2, memory: '5000\n', memoryStat: 'anon 1000\ninactive_file 3000\n' } as const;
     const all = { ...texts, cpu: '', memoryLimit: '', pids: '', blocks: '', network: NO_BYTES };
     const parts = [
@@ -103,16 +103,16 @@ describe('what a container uses', () => {
     assert.deepEqual(parseMemory(all, ''), { usageBytes: 5_000, parts });
   });
 
-  it('counts the bytes of all links but the loopback', () => {
+  it('contains the traffic of all network interfaces except the loopback', () => {
     assert.deepEqual(parseNetworkBytes(NETWORK), { receivedBytes: 1_215_700, sentBytes: 262_150 });
   });
 
-  it('counts what the kernel ended at the memory limit', () => {
+  it('counts the processes that the kernel killed at the memory limit', () => {
     assert.equal(parseOomKills('oom_kill_disable 0\nunder_oom 0\noom_kill 2\n'), 2);
     assert.equal(parseOomKills('low 0\nhigh 0\nmax 7\noom 3\noom_kill 1\noom_group_kill 0\n'), 1);
   });
 
-  it('is a share of one processor between two samples, and none at first, without time, or after a new start', () => {
+  it('gives a processor ratio between two samples, but not for the first one, the same time, or after a restart', () => {
     const before = { sampledAtMs: 1_000, cpuTimeMs: 500 };
     assert.equal(cpuRatio(before, { sampledAtMs: 2_000, cpuTimeMs: 2_000 }), 1.5);
     assert.equal(cpuRatio(undefined, before), undefined);
@@ -120,11 +120,11 @@ describe('what a container uses', () => {
     assert.equal(cpuRatio(before, { sampledAtMs: 2_000, cpuTimeMs: 400 }), undefined);
   });
 
-  it('knows the node’s memory', () => {
+  it('uses the total memory of the node', () => {
     assert.equal(parseMemoryTotal('MemTotal:        4014260 kB\nMemFree:  1 kB\n'), 4_014_260 * 1_024);
   });
 
-  it('is found in the hierarchies of version 1, hybrid nodes included, and in the one of version 2', () => {
+  it('is found in the control groups of version 1, of hybrid nodes, and of version 2', () => {
     const first = `35 31 0:32 / /sys/fs/cgroup/memory rw,relatime shared:9 - cgroup cgroup rw,memory
 36 31 0:33 / /sys/fs/cgroup/cpu\\040both rw - cgroup cgroup rw,cpu,cpuacct
 37 31 0:34 / /sys/fs/cgroup/pids rw - cgroup cgroup rw,pids

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type Answer, decode, encode, type Packet, type PacketOpt } from 'dns-packet';
-import { cacheKey, createAnswerCache, keepingTimeMs } from '../../../agent/dns/core/answer-cache.ts';
+import { cacheKey, cacheTimeMs, createAnswerCache } from '../../../agent/dns/core/answer-cache.ts';
 import { type Query, readQuery } from '../../../agent/dns/core/message.ts';
 
 const NO_SUCH_NAME = 3;
@@ -51,51 +51,51 @@ function response(answers: Answer[], more: Partial<Packet> = {}): Buffer {
 
 const keyOf = (name: string, more: Partial<Packet> = {}) => cacheKey(query(name, more));
 
-describe('the cache of forwarded answers', () => {
-  it('gives an answer out with the new id and spelling, and its TTLs less by its age', () => {
+describe('the cache of forwarded DNS responses', () => {
+  it('returns a response with the ID and spelling of the query, and with TTLs reduced by its age', () => {
     const cache = createAnswerCache();
     cache.keep('k', response([address(20), address(300)]), 1_000);
-    const again = query('A.exAMPLE', {}, 99);
-    const kept = decode(Buffer.from(cache.find('k', again, 6_900) ?? []));
+    const laterQuery = query('A.exAMPLE', {}, 99);
+    const kept = decode(Buffer.from(cache.find('k', laterQuery, 6_900) ?? []));
     assert.equal(kept.id, 99);
     assert.equal(kept.questions?.[0]?.name, 'A.exAMPLE');
     assert.deepEqual(
       kept.answers?.map((record) => 'ttl' in record && record.ttl),
       [15, 295],
     );
-    const fresh = decode(Buffer.from(cache.find('k', again, 1_000) ?? []));
+    const fresh = decode(Buffer.from(cache.find('k', laterQuery, 1_000) ?? []));
     assert.deepEqual(
       fresh.answers?.map((record) => 'ttl' in record && record.ttl),
       [20, 300],
     );
   });
 
-  it('forgets it when its lowest TTL has passed, and after half a minute in any case', () => {
+  it('removes a response after its lowest TTL, and at most after 30 seconds', () => {
     const cache = createAnswerCache();
     cache.keep('k', response([address(20), address(300)]), 0);
     assert.notEqual(cache.find('k', query('a.example'), 19_999), null);
     assert.equal(cache.find('k', query('a.example'), 20_000), null);
-    assert.equal(keepingTimeMs(response([address(3_600)])), 30_000);
+    assert.equal(cacheTimeMs(response([address(3_600)])), 30_000);
   });
 
-  it('keeps "no" as long as the zone says, at most five seconds, and not without that word', () => {
-    const no = (ttl: number, minimum: number, flags = NO_SUCH_NAME) =>
-      keepingTimeMs(response([], { flags, authorities: [authority(ttl, minimum)] }));
-    assert.equal(no(3_600, 2), 2_000);
-    assert.equal(no(1, 3_600), 1_000);
-    assert.equal(no(3_600, 3_600), 5_000);
-    assert.equal(no(3_600, 3_600, 0), 5_000);
-    assert.equal(keepingTimeMs(response([], { flags: NO_SUCH_NAME })), 0);
+  it('keeps a negative response for the time of its SOA record, at most five seconds, and not without that record', () => {
+    const negativeTime = (ttl: number, minimum: number, flags = NO_SUCH_NAME) =>
+      cacheTimeMs(response([], { flags, authorities: [authority(ttl, minimum)] }));
+    assert.equal(negativeTime(3_600, 2), 2_000);
+    assert.equal(negativeTime(1, 3_600), 1_000);
+    assert.equal(negativeTime(3_600, 3_600), 5_000);
+    assert.equal(negativeTime(3_600, 3_600, 0), 5_000);
+    assert.equal(cacheTimeMs(response([], { flags: NO_SUCH_NAME })), 0);
   });
 
-  it('keeps no failure, nothing that was cut short, and nothing that it cannot read', () => {
-    assert.equal(keepingTimeMs(response([address(60)], { flags: 2 })), 0);
-    assert.equal(keepingTimeMs(response([address(60)], { flags: 1 << 9 })), 0);
-    assert.equal(keepingTimeMs(response([address(60)]).subarray(0, -1)), 0);
-    assert.equal(keepingTimeMs(response([address(0)])), 0);
+  it('does not keep failures, truncated or malformed responses', () => {
+    assert.equal(cacheTimeMs(response([address(60)], { flags: 2 })), 0);
+    assert.equal(cacheTimeMs(response([address(60)], { flags: 1 << 9 })), 0);
+    assert.equal(cacheTimeMs(response([address(60)]).subarray(0, -1)), 0);
+    assert.equal(cacheTimeMs(response([address(0)])), 0);
   });
 
-  it('tells questions apart by all that changes their answer', () => {
+  it('has different keys for queries that can have different responses', () => {
     const others = [
       keyOf('b.example'),
       keyOf('a.example', { questions: [{ type: 'AAAA', name: 'a.example' }] }),
@@ -108,11 +108,11 @@ describe('the cache of forwarded answers', () => {
     assert.equal(keyOf('A.Example'), keyOf('a.example'));
   });
 
-  it('keeps nothing of askers that say more about themselves', () => {
+  it('does not keep responses to queries with EDNS options', () => {
     assert.equal(keyOf('a.example', option(0, [PADDING])), null);
   });
 
-  it('keeps a thousand answers, the newest', () => {
+  it('keeps the newest 1,000 responses', () => {
     const cache = createAnswerCache();
     for (let place = 0; place <= 1_000; place++) cache.keep(`k${place}`, response([address(20)]), 0);
     assert.equal(cache.find('k0', query('a.example'), 0), null);

@@ -10,19 +10,19 @@ import type { DnsServer } from '../../../agent/dns/dns-server.ts';
 import { createDnsServer } from '../../../agent/dns/dns-server.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
-import { networkState, sixOf, withMoreOfDb } from './network-state.ts';
+import { ip6Of, networkState, withMoreOfDb } from './network-state.ts';
 
 const SHOP = '127.0.0.21';
 const STRANGER = '127.0.0.22';
 const DIG = '/usr/bin/dig';
 
-/** A name server of the world outside, over UDP and TCP: counts questions, knows every name under example.org. */
-async function createUpstream(): Promise<{ port: number; asked: string[]; close: () => void }> {
-  const asked: string[] = [];
+/** Starts an external name server that knows all names below example.org, and records its queries. */
+async function createUpstream(): Promise<{ port: number; queries: string[]; close: () => void }> {
+  const queries: string[] = [];
   const answer = (query: Buffer, transport: string) => {
     const packet = decode(query);
     const name = packet.questions?.[0]?.name ?? '';
-    asked.push(`${transport} ${name}`);
+    queries.push(`${transport} ${name}`);
     const big = name.startsWith('big') && transport === 'udp';
     const known = name.toLowerCase().endsWith('example.org');
     return encode({
@@ -49,7 +49,7 @@ async function createUpstream(): Promise<{ port: number; asked: string[]; close:
   await new Promise<void>((resolve) => tcp.listen(port, '127.0.0.1', resolve));
   return {
     port,
-    asked,
+    queries,
     close: () => {
       udp.close();
       tcp.close();
@@ -70,19 +70,19 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
   let server: DnsServer;
   let port: number;
   let current: NetworkState;
-  let settled: Promise<void> = Promise.resolve();
+  let kernelReady: Promise<void> = Promise.resolve();
 
   before(async () => {
     current = networkState({ shop: SHOP, stranger: STRANGER });
     upstream = await createUpstream();
-    // The first of the resolvers is down: the next is asked.
+    // The first resolver is down, so the server must use the second one.
     const resolvers = [await unusedPort(), upstream.port].map((port) => ({ address: '127.0.0.1', port }));
     server = createDnsServer({
       clock: systemClock,
       address: '127.0.0.1',
       port: 0,
       networkState: () => current,
-      settled: () => settled,
+      routesApplied: () => kernelReady,
       resolvers: () => resolvers,
       log: () => {},
     });
@@ -102,41 +102,41 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
         else reject(error);
       });
     });
-  const short = async (asker: string, ...args: readonly string[]) =>
-    (await dig('-b', asker, '+short', ...args)).split('\n');
+  const short = async (client: string, ...args: readonly string[]) =>
+    (await dig('-b', client, '+short', ...args)).split('\n');
 
-  it('answers service names over UDP and TCP, by who asks', async () => {
+  it('answers service names over UDP and TCP, depending on the client', async () => {
     assert.deepEqual(await short(SHOP, 'web'), ['10.1.0.2']);
     assert.deepEqual(await short(SHOP, '+tcp', 'web'), ['10.1.0.2']);
     assert.deepEqual((await short(SHOP, 'db')).sort(), ['10.2.0.11', '10.2.0.12']);
     assert.match(await dig('-b', STRANGER, 'web'), /status: NXDOMAIN/);
   });
 
-  it('names what is new once the kernel leads there, and does not hold up the names of others', async () => {
-    let isThere = (): void => {};
-    settled = new Promise((resolve) => {
-      isThere = resolve;
+  it('answers with new addresses after the kernel can reach them, without a delay for external names', async () => {
+    let finishKernel = (): void => {};
+    kernelReady = new Promise((resolve) => {
+      finishKernel = resolve;
     });
     const events: string[] = [];
     const own = short(SHOP, 'web').then((answer) => events.push(...answer));
     await dig('-b', SHOP, 'www.example.org');
     events.push('kernel');
-    isThere();
+    finishKernel();
     await own;
-    settled = Promise.resolve();
+    kernelReady = Promise.resolve();
     assert.deepEqual(events, ['kernel', '10.1.0.2']);
   });
 
-  it('answers in the other direction', async () => {
+  it('answers reverse lookups', async () => {
     assert.deepEqual(await short(SHOP, '-x', '10.1.0.11'), ['web.1.w1.front.']);
   });
 
-  it('gives IPv6 addresses, and their names', async () => {
-    assert.deepEqual(await short(SHOP, 'web', 'AAAA'), [sixOf('10.1.0.2')]);
-    assert.deepEqual(await short(SHOP, '-x', sixOf('10.1.0.11')), ['web.1.w1.front.']);
+  it('answers with IPv6 addresses, and resolves them to names', async () => {
+    assert.deepEqual(await short(SHOP, 'web', 'AAAA'), [ip6Of('10.1.0.2')]);
+    assert.deepEqual(await short(SHOP, '-x', ip6Of('10.1.0.11')), ['web.1.w1.front.']);
   });
 
-  it('says of a known name that it has no IPv6 address, with a short life', async () => {
+  it('answers a known name without an IPv6 address with an empty response and a TTL of one second', async () => {
     const answer = await dig('-b', SHOP, 'db', 'AAAA');
     assert.match(answer, /status: NOERROR/);
     assert.match(answer, /ANSWER: 0, AUTHORITY: 1/);
@@ -145,15 +145,15 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     assert.match(await dig('-b', SHOP, 'w1'), /w1\.\s+1\s+IN\s+A\s+10\.1\.0\.11/);
   });
 
-  it('tells a task on internal networks only that nothing else exists', async () => {
-    const asked = upstream.asked.length;
+  it('denies external names to a task that has only internal networks', async () => {
+    const queries = upstream.queries.length;
     current = networkState({ shop: '10.1.0.21', stranger: STRANGER, vault: SHOP });
     assert.match(await dig('-b', SHOP, 'www.example.org'), /status: NXDOMAIN/);
     current = networkState({ shop: SHOP, stranger: STRANGER });
-    assert.equal(upstream.asked.length, asked);
+    assert.equal(upstream.queries.length, queries);
   });
 
-  it('refuses whole zones, other classes and unknown versions of EDNS', async () => {
+  it('refuses zone transfers, other classes and unknown EDNS versions', async () => {
     assert.match(
       await dig('-b', SHOP, '+noall', '+comments', 'version.bind', 'TXT', 'CH'),
       /status: REFUSED/,
@@ -162,26 +162,26 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     assert.match(await dig('-b', SHOP, 'web', 'IXFR=1', '+tcp'), /REFUSED|failed/);
   });
 
-  it('follows the network state at once', async () => {
+  it('uses a new network state immediately', async () => {
     const before = current;
     current = { ...current, backends: current.backends.filter(({ id }) => id !== 'd1') };
     assert.deepEqual(await short(SHOP, 'db'), ['10.2.0.12']);
     current = before;
   });
 
-  it('asks the resolvers for other names, past one that is down, and remembers the answer', async () => {
+  it('forwards external names to the next resolver if one is down, and caches the response', async () => {
     assert.deepEqual(await short(SHOP, 'www.example.org'), ['192.0.2.80']);
     assert.deepEqual(await short(STRANGER, '+noedns', 'host.example.org'), ['192.0.2.80']);
     assert.deepEqual(await short(STRANGER, '+noedns', 'HOST.example.org'), ['192.0.2.80']);
-    assert.equal(upstream.asked.filter((name) => /host\./i.test(name)).length, 1);
+    assert.equal(upstream.queries.filter((name) => /host\./i.test(name)).length, 1);
   });
 
-  it('lets an asker come again by TCP for an answer that was cut short', async () => {
+  it('lets a client repeat a query over TCP after a truncated response', async () => {
     assert.deepEqual(await short(SHOP, 'big.example.org'), ['192.0.2.80']);
-    assert.ok(upstream.asked.includes('tcp big.example.org'));
+    assert.ok(upstream.queries.includes('tcp big.example.org'));
   });
 
-  it('cuts a long list short for plain UDP, and gives all of it over TCP', async () => {
+  it('truncates a long response over plain UDP, and sends all of it over TCP', async () => {
     const before = current;
     current = withMoreOfDb(current, 200);
     const plain = await dig('-b', SHOP, '+noedns', '+ignore', 'db');
@@ -190,11 +190,11 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     current = before;
   });
 
-  it('answers SERVFAIL when no resolver answers in time', async () => {
+  it('answers SERVFAIL if no resolver responds in time', async () => {
     assert.match(await dig('-b', SHOP, 'silent.example.org'), /status: SERVFAIL/);
   });
 
-  it('answers a malformed question with FORMERR and ignores what is none', async () => {
+  it('answers a malformed query with FORMERR, and ignores other packets', async () => {
     const socket = createSocket('udp4');
     const answers: Buffer[] = [];
     socket.on('message', (message) => answers.push(message));
@@ -212,7 +212,7 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     assert.equal((answers[0]?.[3] ?? 0) & 15, 1);
   });
 
-  it('takes several questions over one connection, in pieces', async () => {
+  it('accepts several queries on one connection, also in parts', async () => {
     const question = encode({ type: 'query', id: 7, questions: [{ type: 'A', name: 'example.org' }] });
     const framed = Buffer.concat([new Uint8Array([0, question.length]), question]);
     const received = await new Promise<Buffer>((resolve, reject) => {

@@ -9,15 +9,15 @@ import { createForwarder } from '../../../agent/dns/dns-server.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import { createManualClock } from '../../manager/dispatcher/cluster-fixture.ts';
 
-/** A test has no second to wait for; what counts is that a total is long beside a step. */
+/** Short times for a fast test. The total is much longer than one step. */
 const TIMING = { stepMs: 60, totalMs: 600 };
 const SERVER_FAILURE = 2;
 
 interface Upstream extends Resolver {
-  readonly asked: Buffer[];
+  readonly queries: Buffer[];
 }
 
-/** What to send back for a question, and when. */
+/** The responses to a query, with their delays. */
 type Reply = (query: Buffer) => readonly { readonly bytes: Uint8Array; readonly delayMs?: number }[];
 
 const closing: (() => void)[] = [];
@@ -26,11 +26,11 @@ after(() => {
 });
 
 async function upstream(reply: Reply, address = '127.0.0.1'): Promise<Upstream> {
-  const asked: Buffer[] = [];
+  const queries: Buffer[] = [];
   const socket = createSocket(address.includes(':') ? 'udp6' : 'udp4');
   const timers = new Set<NodeJS.Timeout>();
   socket.on('message', (query, from) => {
-    asked.push(query);
+    queries.push(query);
     for (const { bytes, delayMs = 0 } of reply(query)) {
       timers.add(setTimeout(() => socket.send(bytes, from.port, from.address), delayMs));
     }
@@ -40,7 +40,7 @@ async function upstream(reply: Reply, address = '127.0.0.1'): Promise<Upstream> 
     for (const timer of timers) clearTimeout(timer);
     socket.close();
   });
-  return { address, port: socket.address().port, asked };
+  return { address, port: socket.address().port, queries };
 }
 
 function answer(
@@ -79,35 +79,35 @@ async function addressFrom(response: Promise<Uint8Array>): Promise<string> {
   return record?.type === 'A' ? record.data : `code ${packet.flags === undefined ? '' : packet.flags & 15}`;
 }
 
-describe('questions to resolvers', () => {
-  it('go to the next one when the first is silent, and to that one first from then on', async () => {
+describe('forwarded DNS queries', () => {
+  it('go to the next resolver if the first does not respond, and then start with that one', async () => {
     const [silent, good] = [await upstream(SILENT), await upstream(answering('192.0.2.1'))];
     const time = createManualClock();
     const { ask } = createForwarder(time.clock, TIMING);
     const response = ask(question(), 'udp', [silent, good]);
     await time.advance(TIMING.stepMs);
     assert.equal(await addressFrom(response), '192.0.2.1');
-    assert.equal(silent.asked.length, 1);
+    assert.equal(silent.queries.length, 1);
     assert.equal(await addressFrom(ask(question(), 'udp', [silent, good])), '192.0.2.1');
-    assert.equal(silent.asked.length, 1);
-    assert.equal(good.asked.length, 2);
+    assert.equal(silent.queries.length, 1);
+    assert.equal(good.queries.length, 2);
   });
 
-  it('are sent again to the only one, as a datagram may be lost', async () => {
+  it('are repeated to the only resolver, because a datagram can be lost', async () => {
     let count = 0;
     const lossy = await upstream((query) => (++count === 1 ? [] : answering('192.0.2.2')(query)));
     assert.equal(await addressFrom(forwarder().ask(question(), 'udp', [lossy])), '192.0.2.2');
   });
 
-  it('take the answer that comes first, also from one that was slow', async () => {
+  it('return the first response, also from a slow resolver', async () => {
     const slow = await upstream(answering('192.0.2.3', 2 * TIMING.stepMs));
     const slower = await upstream(answering('192.0.2.4', 8 * TIMING.stepMs));
     assert.equal(await addressFrom(forwarder().ask(question(), 'udp', [slow, slower])), '192.0.2.3');
-    assert.equal(slower.asked.length, 1);
+    assert.equal(slower.queries.length, 1);
   });
 
-  it('go under another id, and take no answer with a wrong id or question', async () => {
-    const confused = await upstream((query) => {
+  it('have a random ID, and ignore responses with another ID or question', async () => {
+    const misleading = await upstream((query) => {
       const id = decode(query).id ?? 0;
       return [
         { bytes: Buffer.from('rubbish') },
@@ -120,20 +120,20 @@ describe('questions to resolvers', () => {
     const { ask } = forwarder();
     const ids = new Set<number>();
     for (let round = 0; round < 3; round++) {
-      assert.equal(await addressFrom(ask(question(), 'udp', [confused])), '192.0.2.5');
+      assert.equal(await addressFrom(ask(question(), 'udp', [misleading])), '192.0.2.5');
     }
-    for (const query of confused.asked) ids.add(decode(query).id ?? 0);
+    for (const query of misleading.queries) ids.add(decode(query).id ?? 0);
     assert.ok(ids.size > 1);
   });
 
-  it('leave the spelling of names alone, both ways', async () => {
+  it('keep the case of names in queries and responses', async () => {
     const good = await upstream(answering('192.0.2.6'));
     const response = await forwarder().ask(question('wWw.eXample.Org'), 'udp', [good]);
-    assert.equal(decode(good.asked[0] ?? Buffer.of()).questions?.[0]?.name, 'wWw.eXample.Org');
+    assert.equal(decode(good.queries[0] ?? Buffer.of()).questions?.[0]?.name, 'wWw.eXample.Org');
     assert.equal(decode(Buffer.from(response)).questions?.[0]?.name, 'wWw.eXample.Org');
   });
 
-  it('take a failure only when no other resolver has an answer', async () => {
+  it('return a failure only if no other resolver has an answer', async () => {
     const failing = await upstream((query) => [
       { bytes: encode({ type: 'response', id: decode(query).id ?? 0, flags: SERVER_FAILURE }) },
     ]);
@@ -142,12 +142,12 @@ describe('questions to resolvers', () => {
     assert.equal(await addressFrom(forwarder().ask(question(), 'udp', [failing])), 'code 2');
   });
 
-  it('reach resolvers over IPv6', async () => {
+  it('can use resolvers with IPv6 addresses', async () => {
     const six = await upstream(answering('192.0.2.8'), '::1');
     assert.equal(await addressFrom(forwarder().ask(question(), 'udp', [six])), '192.0.2.8');
   });
 
-  it('look over messages that are no answer on a connection too', async () => {
+  it('ignore responses to other questions over TCP too', async () => {
     const frame = (bytes: Uint8Array) =>
       Buffer.concat([Buffer.of(bytes.length >>> 8, bytes.length & 255), bytes]);
     const server = createServer((socket) => {
@@ -167,10 +167,10 @@ describe('questions to resolvers', () => {
     assert.equal(await addressFrom(forwarder().ask(question(), 'tcp', [resolver])), '192.0.2.9');
   });
 
-  it('end with UNAVAILABLE when nobody answers, at once when there is nobody', async () => {
+  it('fail with UNAVAILABLE if no resolver responds, and immediately without resolvers', async () => {
     const silent = await upstream(SILENT);
     await assert.rejects(forwarder().ask(question(), 'udp', [silent]), { code: 'UNAVAILABLE' });
-    assert.equal(silent.asked.length, 4);
+    assert.equal(silent.queries.length, 4);
     await assert.rejects(forwarder().ask(question(), 'udp', []), { code: 'UNAVAILABLE' });
   });
 });

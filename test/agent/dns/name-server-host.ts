@@ -11,24 +11,24 @@ import type { NameServerSetting } from './name-server-process.ts';
 
 const ADDRESS = '169.254.1.1';
 const ADDRESS6 = 'fd00:99::1';
-/** Another resolver, which nobody is. */
-const NOBODY = '127.0.0.99';
+/** A resolver address where nothing listens. */
+const UNUSED_ADDRESS = '127.0.0.99';
 const PROGRAMS = ['/usr/bin/dig', '/usr/sbin/dnsmasq', '/usr/bin/getent', '/usr/bin/unshare'];
 const TIMEOUT_MS = 60_000;
 
-/** A network namespace with the node's name server, a dnsmasq for the world outside, and askers with addresses. */
+/** A network namespace with the name server of a node, dnsmasq for external names, and client addresses. */
 export interface NameServerHost {
-  /** Standard output of dig at the name server, asked from the address. */
-  dig(asker: string, ...args: readonly string[]): Promise<string>;
-  /** Addresses that libc finds for a name, in a container with such search domains; `null` = it finds none. */
+  /** Returns the output of dig for a query from the client address. */
+  dig(client: string, ...args: readonly string[]): Promise<string>;
+  /** Returns the addresses that libc finds for a name in a container with the search domains, or `null`. */
   addresses(name: string, search: readonly string[]): Promise<readonly string[] | null>;
   setNetworkState(networkState: NetworkState): Promise<void>;
-  /** The names that dnsmasq was asked for. */
-  askedOutside(): Promise<readonly string[]>;
+  /** Returns the names that dnsmasq was asked for. */
+  externalQueries(): Promise<readonly string[]>;
   remove(): Promise<void>;
 }
 
-/** Why these tests cannot run here; false when they can. */
+/** Returns why these tests cannot run on this machine, or false. */
 export function skipReason(): string | false {
   if (process.getuid?.() !== 0) return 'needs root';
   return PROGRAMS.map((program) => (existsSync(program) ? '' : `needs ${program}`)).find(Boolean) ?? false;
@@ -65,11 +65,11 @@ async function end(child: ChildProcess): Promise<void> {
   await once(child, 'exit');
 }
 
-/** The namespace of one test, with the askers' addresses on its own loopback. */
+/** Creates the namespace, with the addresses of the resolvers on its loopback interface. */
 export async function createNameServerHost(
   networkState: NetworkState,
-  askers: readonly string[],
-  world: readonly string[],
+  resolvers: readonly string[],
+  dnsmasqOptions: readonly string[],
 ): Promise<NameServerHost> {
   const folder = makeFolder();
   const namespace = `skep-names-${process.pid}`;
@@ -78,7 +78,7 @@ export async function createNameServerHost(
   const settingPath = join(folder, 'setting.json');
   const logPath = join(folder, 'outside.log');
   const write = (next: NetworkState): Promise<void> => {
-    const resolvers = [NOBODY, '::1', '127.0.0.53'].map((address) => ({ address, port: 53 }));
+    const resolvers = [UNUSED_ADDRESS, '::1', '127.0.0.53'].map((address) => ({ address, port: 53 }));
     const setting: NameServerSetting = { address: ADDRESS, networkState: next, resolvers };
     return writeFile(settingPath, JSON.stringify(setting));
   };
@@ -96,10 +96,10 @@ export async function createNameServerHost(
   try {
     await succeed('ip', 'netns', 'add', namespace);
     await succeed('ip', '-n', namespace, 'link', 'set', 'lo', 'up');
-    for (const address of [ADDRESS, ...askers]) {
+    for (const address of [ADDRESS, ...resolvers]) {
       await succeed('ip', '-n', namespace, 'address', 'add', `${address}/32`, 'dev', 'lo');
     }
-    // libc leaves out the family that a program's host has no address of.
+    // libc omits addresses of a family that the host itself has no address of.
     await succeed('ip', '-n', namespace, 'address', 'add', `${ADDRESS6}/128`, 'dev', 'lo', 'nodad');
     const listen = ['--listen-address=127.0.0.53', '--listen-address=::1', '--bind-interfaces'];
     const quiet = ['--no-resolv', '--no-hosts', '--conf-file=/dev/null', '--pid-file=', '--user=root'];
@@ -110,7 +110,7 @@ export async function createNameServerHost(
       ...quiet,
       '--log-queries',
       `--log-facility=${logPath}`,
-      ...world,
+      ...dnsmasqOptions,
     );
     await write(networkState);
     const suffix = extname(import.meta.filename);
@@ -119,13 +119,13 @@ export async function createNameServerHost(
     const server = start(process.execPath, ...loader, script, settingPath);
     await readyLine(server);
     return {
-      dig: (asker, ...args) =>
+      dig: (client, ...args) =>
         succeed(
           ...(inside as [string, string]),
           'dig',
           `@${ADDRESS}`,
           '-b',
-          asker,
+          client,
           '+tries=1',
           '+time=5',
           ...args,
@@ -148,7 +148,7 @@ export async function createNameServerHost(
         server.stdin?.write('again\n');
         await ready;
       },
-      askedOutside: async () => {
+      externalQueries: async () => {
         const log = await readFile(logPath, 'utf8').catch(() => '');
         return [...log.matchAll(/query\[\w+\] (\S+) from/g)].map(([, name = '']) => name);
       },

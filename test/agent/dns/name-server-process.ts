@@ -1,5 +1,5 @@
-// A node's name server in a process of its own, for tests in a network namespace. Argument: a JSON file with address,
-// network state and resolvers, read again on every line of standard input and told by a line; ends with its input.
+// The name server of a node as a process, for tests in a network namespace. Its argument is a JSON file with
+// the settings, which it reads again after every line on standard input. It exits at the end of its input.
 import { readFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import type { Resolver } from '../../../agent/dns/core/resolvers.ts';
@@ -7,7 +7,7 @@ import { createDnsServer } from '../../../agent/dns/dns-server.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 
-/** What the process is told. */
+/** The content of the JSON file. */
 export interface NameServerSetting {
   readonly address: string;
   readonly networkState: NetworkState;

@@ -3,16 +3,16 @@ import { embedAddress, formatAddress6, parseAddress, parseBlock6 } from '../../.
 
 const SUBNET6 = 'fd00:1::/64';
 
-/** The IPv6 address on `front` of whoever has this IPv4 address there. */
-export function sixOf(address: string): string {
+/** Returns the IPv6 address on `front` that belongs to an IPv4 address there. */
+export function ip6Of(address: string): string {
   const [block, value] = [parseBlock6(SUBNET6), parseAddress(address)];
   if (block === undefined || value === undefined) throw new Error(`no address: ${address}`);
   return formatAddress6(embedAddress(block, value));
 }
 
 /**
- * Two networks, the first with IPv6; `web` with a VIP on `front`, `db` without one on `shop_back`, `shop` on both. On
- * the internal `vault` a task and a container of one node; on `other` a stranger.
+ * A state in which `web` has a VIP on `front` (with IPv6), `db` has none and is on `shop_back`, and `shop` is on both.
+ * A task and a standalone container are on the internal network `vault`, and `stranger` is on `other`.
  */
 export function networkState(addresses: {
   readonly shop: string;
@@ -23,7 +23,7 @@ export function networkState(addresses: {
     networkId,
     address,
     aliases,
-    ...(networkId === 'f' ? { address6: sixOf(address) } : {}),
+    ...(networkId === 'f' ? { address6: ip6Of(address) } : {}),
   });
   const backend = { kind: 'backend', nodeId: 'node1', ready: true } as const;
   return {
@@ -51,7 +51,7 @@ export function networkState(addresses: {
         mode: 'vip',
         vips: [
           { networkId: 'i', address: '10.5.0.2' },
-          { networkId: 'f', address: '10.1.0.2', address6: sixOf('10.1.0.2') },
+          { networkId: 'f', address: '10.1.0.2', address6: ip6Of('10.1.0.2') },
         ],
         ports: [],
       },
@@ -122,7 +122,7 @@ export function networkState(addresses: {
   };
 }
 
-/** The same with `count` more tasks of the service `db`. */
+/** Returns the state with `count` additional tasks of the service `db`. */
 export function withMoreOfDb(state: NetworkState, count: number): NetworkState {
   const more = Array.from({ length: count }, (_, place): BackendItem => {
     const attachments = [{ networkId: 'b', address: `10.2.0.${place + 50}`, aliases: [] }];

@@ -10,61 +10,66 @@ import { planStage, SCRATCH_CONFIG } from '../../../agent/dockerfile/plan-stage.
 import { dockerfileTarget } from '../../fuzz/targets/dockerfile.ts';
 import { OPTIONS } from './stage-plans.ts';
 
-// Tests run from the root of the project, compiled or not.
+// Tests run in the root folder of the project.
 const FOLDER = path.resolve('test/fuzz/corpus/dockerfile');
 const FILES = new Map(
   readdirSync(FOLDER).map((name) => [name, readFileSync(path.join(FOLDER, name), 'utf8')]),
 );
 
-/** What all the needed stages of a file do, one line each. */
-function story(name: string, target = ''): readonly string[] {
+/** Returns the base image and the instructions of each required stage. */
+function instructionsOf(name: string, target = ''): readonly string[] {
   const file = parseDockerfile(FILES.get(name) ?? '', name);
   const { stages } = planBuild(file, { ...OPTIONS, target });
   return stages.flatMap(({ index, base }) => [
     `${index} ${base.kind === 'image' ? base.reference : base.kind}`,
     ...planStage(file, index, { config: SCRATCH_CONFIG, arguments: [] }, OPTIONS).operations.map(
-      (one) => one.createdBy,
+      ({ text }) => text,
     ),
   ]);
 }
 
-describe('a Dockerfile as people write them', () => {
-  it('of a Node service is understood', () => {
-    assert.deepEqual(story('node-service').slice(0, 7), [
+describe('a typical Dockerfile', () => {
+  it('is parsed for a Node service', () => {
+    const lines = instructionsOf('node-service').slice(0, 7);
+    assert.ok(lines[4]?.startsWith('RUN --mount=type=cache'));
+    assert.deepEqual(lines.toSpliced(4, 1), [
       '0 node:20-slim',
       'WORKDIR /app',
-      'ENV NODE_ENV=production NPM_CONFIG_UPDATE_NOTIFIER=false',
-      'COPY package.json package-lock.json* /app/ # buildkit',
-      'RUN /bin/sh -c npm ci --omit=dev # buildkit',
-      'COPY --exclude=*.test.js . /app/ # buildkit',
-      'RUN /bin/sh -c npm run build # buildkit',
+      'ENV NODE_ENV=production     NPM_CONFIG_UPDATE_NOTIFIER=false',
+      'COPY package.json package-lock.json* ./',
+      'COPY --exclude=*.test.js . .',
+      'RUN npm run build',
     ]);
   });
 
-  it('of a static program is pruned to what is needed', () => {
-    const lines = story('go-static');
+  it('is reduced to the required stages for a static program', () => {
+    const lines = instructionsOf('go-static');
     assert.deepEqual(
       lines.filter((line) => /^\d /.test(line)),
       ['0 golang:1.22', '2 scratch'],
     );
-    assert.equal(story('go-static', 'test').at(-1), 'RUN /bin/sh -c go test ./... # buildkit');
+    assert.equal(instructionsOf('go-static', 'test').at(-1), 'RUN go test ./...');
   });
 
-  it('on Windows is understood', () => {
-    assert.deepEqual(story('backtick'), [
-      '0 base',
-      'RUN /bin/sh -c dir c:\\   && echo done # buildkit',
-      'COPY a b /x/ # buildkit',
-    ]);
+  it('is parsed for Windows', () => {
+    assert.deepEqual(instructionsOf('backtick'), ['0 base', 'RUN dir c:\\   && echo done', 'COPY a b /x/']);
   });
 
-  it('that uses every form of variable is understood', () => {
-    const lines = story('matrix');
-    assert.equal(lines[2], 'ENV FLAVOUR=plain A=1 B=two words C=$A D=  E=');
-    assert.equal(lines.at(-1), 'LABEL com.example.name=x multi=a b f= g=/bin h=/usr/local/sbin');
+  it('is parsed with every form of variables', () => {
+    const file = parseDockerfile(FILES.get('matrix') ?? '', 'D');
+    const config = (index: number) =>
+      planStage(file, index, { config: SCRATCH_CONFIG, arguments: [] }, OPTIONS).config;
+    assert.deepEqual(config(0).env.slice(1), ['FLAVOUR=plain', 'A=1', 'B=two words', 'C=$A', 'D= ', 'E=']);
+    assert.deepEqual(config(4).labels, {
+      'com.example.name': 'x',
+      multi: 'a b',
+      f: '',
+      g: '/bin',
+      h: '/usr/local/sbin',
+    });
   });
 
-  it('with here-documents is understood', () => {
+  it('is parsed with here-documents', () => {
     const file = parseDockerfile(FILES.get('apt-heredoc') ?? '', 'D');
     const { operations } = planStage(file, 0, { config: SCRATCH_CONFIG, arguments: [] }, OPTIONS);
     const copies = operations.flatMap(({ action }) => (action.kind === 'copy' ? action.inline : []));
@@ -78,12 +83,12 @@ describe('a Dockerfile as people write them', () => {
   });
 
   for (const name of FILES.keys()) {
-    it(`is read and planned: ${name}`, () => assert.ok(story(name).length > 2));
+    it(`is parsed and planned: ${name}`, () => assert.ok(instructionsOf(name).length > 2));
   }
 });
 
-describe('a Dockerfile cut, doubled and mixed up', () => {
-  it('is planned, or refused with a place', () => {
+describe('a Dockerfile of random parts', () => {
+  it('is planned, or refused with a position', () => {
     const texts = [...FILES.values()];
     const piece = fc
       .tuple(fc.constantFrom(...texts), fc.nat(1_500), fc.nat(200))

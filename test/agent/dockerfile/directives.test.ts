@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import { parseDockerfile } from '../../../agent/dockerfile/parse.ts';
 import { refusal } from './parsed-files.ts';
 
-describe('the first lines of a Dockerfile', () => {
-  it('may have lines joined by a backtick', () => {
+describe('the parser directives of a Dockerfile', () => {
+  it('can set a backtick as line continuation', () => {
     const file = parseDockerfile(
       '# syntax=docker/dockerfile:1\n# escape=`\nFROM scratch\nRUN a `\n b\nRUN c \\\nRUN d',
       'D',
@@ -13,7 +13,7 @@ describe('the first lines of a Dockerfile', () => {
     assert.deepEqual(lines, ['RUN a  b', 'RUN c \\', 'RUN d']);
   });
 
-  const frontends: readonly (readonly [image: string, isOwn: boolean])[] = [
+  const frontends: readonly (readonly [image: string, isSupported: boolean])[] = [
     ['docker/dockerfile', true],
     ['docker/dockerfile:1.7-labs', true],
     ['docker.io/docker/dockerfile:1 and words', true],
@@ -30,23 +30,23 @@ describe('the first lines of a Dockerfile', () => {
     ['registry.example/dalec/frontend:latest', false],
     ['docker/dockerfile/x', false],
   ];
-  for (const [image, isOwn] of frontends) {
-    it(`${isOwn ? 'may' : 'may not'} name the frontend ${image}`, () => {
+  for (const [image, isSupported] of frontends) {
+    it(`${isSupported ? 'can' : 'cannot'} name the frontend ${image}`, () => {
       const text = `# escape=\`\n# Syntax = ${image}\nFROM scratch`;
       const words = `# syntax=${image} is not supported: expected docker/dockerfile`;
-      if (isOwn) assert.equal(parseDockerfile(text, 'D').escape, '`');
+      if (isSupported) assert.equal(parseDockerfile(text, 'D').escape, '`');
       else assert.ok(refusal(text).message.startsWith(`Dockerfile:2:1: ${words}`));
     });
   }
 
-  it('give way to the frontend that the user names instead of the one in the file', () => {
+  it('are overridden by a frontend that the user names', () => {
     const text = '# syntax=my/own\nFROM scratch';
     assert.equal(parseDockerfile(text, 'D', 'docker/dockerfile:1').stages.length, 1);
     const other = () => parseDockerfile('FROM scratch', 'D', 'my/own');
     assert.throws(other, { message: /^D:1:1: BUILDKIT_SYNTAX=my\/own is not supported/ });
   });
 
-  it('may begin with #!, before what names a frontend', () => {
+  it('can follow a #! line', () => {
     assert.equal(parseDockerfile('#!/usr/bin/env build\n# escape=`\nFROM scratch', 'D').escape, '\\');
     assert.match(
       refusal('#!/usr/bin/env build\n# syntax=my/own\nFROM x').message,
@@ -54,12 +54,12 @@ describe('the first lines of a Dockerfile', () => {
     );
   });
 
-  it('may say which checks to run', () => {
+  it('can name checks to run', () => {
     const text = '# check=skip=JSONArgsRecommended;error=true\n# escape=`\nFROM scratch';
     assert.equal(parseDockerfile(text, 'D').escape, '`');
   });
 
-  it('are comments once anything else came', () => {
+  it('are comments after any other line', () => {
     assert.equal(parseDockerfile('# hello\n# escape=`\nFROM scratch', 'D').escape, '\\');
     assert.equal(parseDockerfile('\uFEFF# escape=`\nFROM scratch', 'D').escape, '`');
   });

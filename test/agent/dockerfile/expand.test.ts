@@ -28,8 +28,8 @@ function expanded(text: string): string {
   return expandWord(scope(VALUES), { text, position: PLACE });
 }
 
-describe('the expansion of a word', () => {
-  it('refuses what must be set, with the reason given', () => {
+describe('the variable expansion of a word', () => {
+  it('refuses unset required variables with the given message', () => {
     assert.throws(() => expanded('${NONE:?give one}'), /^SkepError: Dockerfile:1:1: NONE: give one$/);
     assert.throws(() => expanded('${EMPTY:?}'), /EMPTY: must not be empty/);
     assert.throws(() => expanded('${NONE?}'), /NONE: must not be unset/);
@@ -89,15 +89,15 @@ describe('the expansion of a word', () => {
     ['${A//*/.}', '.'],
   ];
   for (const [written, result] of table) {
-    it(`makes ${JSON.stringify(result)} of ${written}`, () => assert.equal(expanded(written), result));
+    it(`expands ${written} to ${JSON.stringify(result)}`, () => assert.equal(expanded(written), result));
   }
 
-  it('takes a backtick for the escape where the file says so, and backslashes as they are', () => {
+  it('uses a backtick as escape character if the file sets it, and then keeps backslashes', () => {
     const word = { text: 'c:\\x `$A $A', position: PLACE };
     assert.equal(expandWord(scope(VALUES, '`'), word), 'c:\\x $A one');
   });
 
-  it('leaves text without signs alone', () => {
+  it('does not change text without special characters', () => {
     fc.assert(
       fc.property(
         fc.string().filter((text) => !/[$\\'"]/.test(text)),
@@ -108,7 +108,7 @@ describe('the expansion of a word', () => {
     );
   });
 
-  it('of a text in single quotes is the text', () => {
+  it('keeps single-quoted text', () => {
     fc.assert(
       fc.property(
         fc.string().filter((text) => !text.includes("'")),
@@ -119,20 +119,20 @@ describe('the expansion of a word', () => {
     );
   });
 
-  it('throws nothing but a SkepError with the place', () => {
+  it('throws only errors with a position', () => {
     const texts = textOf('${ } $A : - + ? # % / \\ " \' A NONE *', [' ']);
     fc.assert(
       fc.property(texts, (text) => {
-        const refused = refusalOf(() => expanded(text));
-        if (refused !== undefined) assert.match(refused.message, /^Dockerfile:1:\d+: /);
+        const refusal = refusalOf(() => expanded(text));
+        if (refusal !== undefined) assert.match(refusal.message, /^Dockerfile:1:\d+: /);
       }),
       { numRuns: 2_000 },
     );
   });
 });
 
-describe('the expansion into words', () => {
-  it('separates at blanks that come out of variables, unless they are quoted', () => {
+describe('the variable expansion to several words', () => {
+  it('splits values at spaces, unless they are quoted', () => {
     const words = (text: string): readonly string[] => expandWords(scope(VALUES), { text, position: PLACE });
     assert.deepEqual(words('$TWO'), ['x', 'y']);
     assert.deepEqual(words('a${TWO}b'), ['ax', 'yb']);
@@ -141,8 +141,8 @@ describe('the expansion into words', () => {
   });
 });
 
-describe('the expansion of a here-document', () => {
-  it('keeps quotes, and takes a backslash away from what it stands before', () => {
+describe('the variable expansion of a here-document', () => {
+  it('keeps quotes, and removes backslashes before special characters', () => {
     const text = "'$A' \"${A}\" \\$A \\\\ it's\n";
     assert.equal(
       expandDocument(scope(VALUES), { text, position: PLACE }, 1_000),
@@ -150,7 +150,7 @@ describe('the expansion of a here-document', () => {
     );
   });
 
-  it('names the line of what is wrong', () => {
+  it('reports the line of an error', () => {
     assert.throws(
       () => expandDocument(scope(VALUES), { text: 'a\n b ${A!}\n', position: { line: 5, column: 1 } }, 1_000),
       /Dockerfile:6:4: unknown operator "!"/,
@@ -158,27 +158,27 @@ describe('the expansion of a here-document', () => {
   });
 });
 
-describe('what expansions may cost', () => {
-  it('ends where a value grows too long', () => {
+describe('the limits of variable expansion', () => {
+  it('apply to the length of a value', () => {
     const values = { A: 'x'.repeat(70_000) };
     assert.throws(() => expandWord(scope(values), { text: '$A$A', position: PLACE }), {
       code: 'RESOURCE_EXHAUSTED',
-      message: /Dockerfile:1:1: with its variables replaced/,
+      message: /Dockerfile:1:1: this text is longer than/,
     });
   });
 
-  it('ends where the values of a stage together do', () => {
+  it('apply to the total length of the values in a stage', () => {
     const shared = scope({ A: 'x'.repeat(100_000) });
     const word = { text: '$A', position: PLACE };
     assert.throws(
       () => {
         for (let round = 0; round < 1_000; round++) expandWord(shared, word);
       },
-      { code: 'RESOURCE_EXHAUSTED', message: /variables of this stage/ },
+      { code: 'RESOURCE_EXHAUSTED', message: /texts of this stage exceed/ },
     );
   });
 
-  it('ends where patterns would be matched without end', () => {
+  it('apply to the time of pattern matching', () => {
     const shared = scope({ A: 'a'.repeat(60_000) });
     const word = { text: `\${A//${'*a'.repeat(200)}b/}`, position: PLACE };
     assert.throws(() => expandWord(shared, word), { code: 'RESOURCE_EXHAUSTED', message: /take too long/ });

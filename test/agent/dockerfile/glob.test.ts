@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { hasWildcards, matchingPaths } from '../../../agent/dockerfile/glob.ts';
 
-describe('a source of COPY', () => {
-  it('stands for what is there', () => {
+describe('a source pattern of COPY', () => {
+  it('matches existing files', () => {
     const paths = ['', 'a.o', 'b.o', 'd', 'd/c.o', 'd/e', 'd/e/f.o'];
     assert.deepEqual(matchingPaths('*.o', paths, false), ['a.o', 'b.o']);
     assert.deepEqual(matchingPaths('x*', paths, false), []);
     assert.deepEqual(['a', 'a*', 'a?', '[a]', 'a\\*'].map(hasWildcards), [false, true, true, true, true]);
   });
 
-  // After the cases of Go's path/filepath match_test.go.
+  // These cases are based on match_test.go in Go's path/filepath.
   const table: readonly (readonly [pattern: string, path: string, matches: boolean])[] = [
     ['abc', 'abc', true],
     ['*', 'abc', true],
@@ -39,18 +39,18 @@ describe('a source of COPY', () => {
     ['?', '😀', true],
   ];
   for (const [pattern, path, matches] of table) {
-    it(`${pattern} ${matches ? 'is' : 'is not'} ${path}`, () =>
+    it(`${pattern} ${matches ? 'matches' : 'does not match'} ${path}`, () =>
       assert.deepEqual(matchingPaths(pattern, [path], false), matches ? [path] : []));
   }
 
   for (const pattern of ['[]a]', '[-]', '[x-]', '[-x]', '[', '[^', '[^bc', 'a[', 'a\\']) {
-    it(`${pattern} is refused`, () => {
+    it(`${pattern} is invalid`, () => {
       const match = () => matchingPaths(pattern, ['a'], false);
       assert.throws(match, { code: 'INVALID_ARGUMENT', message: /invalid pattern/ });
     });
   }
 
-  it('crosses folders with --parents, and names nothing twice', () => {
+  it('matches across folders with --parents, and returns no files below a matching folder', () => {
     const paths = ['', 'd', 'd-e', 'd/c.o', 'd/e', 'd/e/e', 'd/e/e/f.o', 'd/e/f.o'];
     assert.deepEqual(matchingPaths('d/**/*.o', paths, true), ['d/c.o', 'd/e/e/f.o', 'd/e/f.o']);
     assert.deepEqual(matchingPaths('**/e', paths, true), ['d/e']);

@@ -4,13 +4,13 @@ import { parseDockerfile } from '../../../agent/dockerfile/parse.ts';
 import { copyOf, instructions, runOf } from './parsed-files.ts';
 
 describe('a here-document', () => {
-  it('is the text up to its name', () => {
+  it('ends at the line with its name', () => {
     assert.deepEqual(runOf('RUN <<EOF\na\n# b\n\n  c \\\nEOF\nRUN x').documents, [
       { name: 'EOF', content: 'a\n# b\n\n  c \\\n', expands: true, position: { line: 2, column: 5 } },
     ]);
   });
 
-  it('loses tabs in front with <<-, and its variables stay with quotes', () => {
+  it('loses leading tabs with <<-, and expands no variables if its name is quoted', () => {
     const { documents } = copyOf('COPY <<-"EOF" /a\n\t\tone\n\t two\n\tEOF');
     assert.deepEqual(documents[0], {
       name: 'EOF',
@@ -20,7 +20,7 @@ describe('a here-document', () => {
     });
   });
 
-  it('comes several times in one instruction', () => {
+  it('can occur several times in one instruction', () => {
     const { documents, sources, destination } = copyOf("COPY a <<b <<'c' /d/\n1\nb\n2\nc");
     assert.deepEqual(
       documents.map(({ name, content, expands }) => [name, content, expands]),
@@ -32,13 +32,13 @@ describe('a here-document', () => {
     assert.deepEqual([sources.map((word) => word.text), destination.text], [['a'], '/d/']);
   });
 
-  it('follows an instruction that waits for a later build', () => {
+  it('can be part of an ONBUILD instruction', () => {
     const [instruction] = instructions('ONBUILD RUN <<EOF\nmake\nEOF');
     assert.ok(instruction?.body.kind === 'onbuild');
     assert.equal(instruction.body.trigger.text, 'RUN <<EOF\nmake\nEOF');
   });
 
-  const marks: readonly (readonly [line: string, names: readonly string[], expands?: boolean])[] = [
+  const operators: readonly (readonly [line: string, names: readonly string[], expands?: boolean])[] = [
     ['cat << EOF > /x', ['EOF']],
     ['cat <<\tEOF', ['EOF']],
     ['cat <<- EOF', ['EOF']],
@@ -53,8 +53,8 @@ describe('a here-document', () => {
     ['cat <<A - 3<< B << "C"', ['A', 'B', 'C']],
     ["echo '((' <<EOF", ['EOF']],
   ];
-  for (const [line, names, expands] of marks) {
-    it(`is named by ${JSON.stringify(line)}`, () => {
+  for (const [line, names, expands] of operators) {
+    it(`is found in ${JSON.stringify(line)}`, () => {
       const { documents } = runOf(`RUN ${line}\n${names.map((name) => `1\n${name}\n`).join('')}RUN x`);
       assert.deepEqual(
         documents.map(({ name, content }) => [name, content]),
@@ -64,7 +64,7 @@ describe('a here-document', () => {
     });
   }
 
-  it('keeps the line ends of Windows as in Docker, with a warning; continued lines do not', () => {
+  it('keeps Windows line ends with a warning, but continued lines do not', () => {
     const text = 'FROM a\r\nRUN b \\\r\n  # c\r\n  && d\r\nCOPY <<EOF /e\r\n1\r\n2\r\nEOF\r\n';
     const { stages, warnings } = parseDockerfile(text, 'D');
     assert.deepEqual(
@@ -76,7 +76,7 @@ describe('a here-document', () => {
     ]);
   });
 
-  it('is named with a blank in COPY too, among other sources', () => {
+  it('can have a space before its name in COPY, between other sources', () => {
     const { documents, sources, destination } = copyOf('COPY a << b c << "d e" /f/\n1\nb\n2\nd e');
     assert.deepEqual(
       documents.map(({ name, content }) => [name, content]),
@@ -88,19 +88,19 @@ describe('a here-document', () => {
     assert.deepEqual([sources.map((word) => word.text), destination.text], [['a', 'c'], '/f/']);
   });
 
-  it('ends with a backslash as the escape, whatever the file says of its own', () => {
+  it('uses a backslash to escape its name, regardless of the escape directive', () => {
     const file = parseDockerfile("# escape=`\nFROM x\nRUN <<a\\'b\n1\na'b\n", 'D');
     const body = file.stages[0]?.instructions[0]?.body;
     assert.ok(body?.kind === 'run');
     assert.equal(body.documents[0]?.content, '1\n');
   });
 
-  const none = [
+  const others = [
     ...['echo "<<EOF"', 'cat <<<EOF', 'cat <<< EOF', 'cat <<<"$A"', "echo it's <<EOF", 'cat <<'],
     ...['echo $((1<<2))', 'echo $((1 << 3))', 'echo $((1 << BITS))', 'echo $(( (A + 1) <<B ))'],
     ...['((x = 1 << y))', 'expr 1 << 3', '["cat", "<<EOF"]', '["cat", "<< EOF"]'],
   ];
-  it('is none where the shell alone knows: in quotes, as <<<, where it shifts bits, or beside an open quote', () => {
-    for (const line of none) assert.deepEqual(runOf(`RUN ${line}\nRUN x`).documents, [], line);
+  it('is not found in quotes, in <<<, in bit shifts, and after an unclosed quote', () => {
+    for (const line of others) assert.deepEqual(runOf(`RUN ${line}\nRUN x`).documents, [], line);
   });
 });

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { changeMode, parseModeChange } from '../../../agent/dockerfile/mode-change.ts';
 
-describe('a change of modes', () => {
-  // As GNU chmod has it with the mask 022.
+describe('a symbolic mode change', () => {
+  // The results are those of GNU chmod with the umask 022.
   const table: readonly (readonly [text: string, from: number, to: number, isFolder?: boolean])[] = [
     ['+x', 0o644, 0o755],
     ['+w', 0o444, 0o644],
@@ -20,14 +20,14 @@ describe('a change of modes', () => {
     ['a-x+X', 0o755, 0o644],
   ];
   for (const [text, from, to, isFolder = false] of table) {
-    it(`makes ${to.toString(8)} of ${from.toString(8)} by ${text}${isFolder ? ', for a folder' : ''}`, () => {
+    it(`${text} changes ${from.toString(8)} to ${to.toString(8)}${isFolder ? ' for a folder' : ''}`, () => {
       const change = parseModeChange(text);
       assert.ok(change);
       assert.equal(changeMode(change, from, isFolder).toString(8), to.toString(8));
     });
   }
 
-  it('is nothing else', () => {
+  it('is refused if it is invalid', () => {
     for (const text of ['', 'x', 'u', 'u+y', 'u+x,', ',u+x', '0755', 'b+x', 'u+x g+x', `+${'x'.repeat(100)}`])
       assert.equal(parseModeChange(text), null, text);
   });

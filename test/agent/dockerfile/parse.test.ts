@@ -7,16 +7,16 @@ import { refusalOf } from '../../harness/refusal.ts';
 import { bodyOf, copyOf, instructions, lineOf, refusal, runOf } from './parsed-files.ts';
 
 describe('the lines of a Dockerfile', () => {
-  it('are joined where they end with a backslash, without the line end', () => {
+  it('are joined after a backslash at the end, without the line break', () => {
     assert.equal(lineOf('RUN a \\\n  && b \\  \n  && c'), 'a   && b   && c');
     assert.equal(lineOf('RUN a\\\r\n b\r\n'), 'a b');
   });
 
-  it('are not joined where the backslash itself is escaped', () => {
+  it('are not joined if the backslash is escaped', () => {
     assert.equal(instructions('RUN a \\\\\nRUN b').length, 2);
   });
 
-  it('leave out comments and empty ones between joined ones, and warn of the empty', () => {
+  it('can have comments and empty lines between joined lines, with a warning for empty lines', () => {
     const file = parseDockerfile('FROM scratch\nRUN a \\\n# said\n\n   # more\n  b', 'Dockerfile');
     assert.deepEqual(file.stages[0]?.instructions[0]?.body, {
       kind: 'run',
@@ -29,23 +29,23 @@ describe('the lines of a Dockerfile', () => {
     assert.match(file.warnings.join(), /^Dockerfile:4:1: an empty line within an instruction/);
   });
 
-  it('keep a sign of comments that does not begin a line', () => {
+  it('keep a # that is not at the start', () => {
     assert.equal(lineOf('RUN echo a # b'), 'echo a # b');
   });
 });
 
 describe('an instruction', () => {
-  it('takes a list in JSON as it is, and anything else as a line of the shell', () => {
+  it('accepts a JSON array as arguments, and anything else as a shell command', () => {
     assert.deepEqual(runOf('RUN ["a", "b c"]').command, { kind: 'exec', argv: ['a', 'b c'] });
     assert.deepEqual(runOf("RUN ['a']").command, { kind: 'shell', line: "['a']" });
     assert.deepEqual(runOf('RUN [ -f x ]').command, { kind: 'shell', line: '[ -f x ]' });
   });
 
-  it('is written in any case', () => {
+  it('can be lowercase', () => {
     assert.equal(instructions('run a')[0]?.text, 'RUN a');
   });
 
-  it('takes flags in front, quotes taken off', () => {
+  it('accepts flags, also in quotes', () => {
     const body = runOf(
       'RUN --mount=type=cache,target=/c --mount="type=tmpfs,target=/t t" --network=none -- --make',
     );
@@ -72,7 +72,7 @@ describe('an instruction', () => {
     );
   });
 
-  it('gives the old form of ENV the rest of the line', () => {
+  it('uses the rest of the line as value of ENV without an equals sign', () => {
     const body = bodyOf('ENV A  b = "c"');
     assert.ok(body.kind === 'env');
     assert.deepEqual(body.pairs, [
@@ -83,7 +83,7 @@ describe('an instruction', () => {
     ]);
   });
 
-  it('knows where each word was, also on a joined line', () => {
+  it('has the position of each word, also on a continued line', () => {
     const body = bodyOf('  EXPOSE 80 \\\n   443');
     assert.ok(body.kind === 'expose');
     assert.deepEqual(
@@ -96,7 +96,7 @@ describe('an instruction', () => {
   });
 });
 
-describe('a Dockerfile is refused with file, line, column and what was expected:', () => {
+describe('an invalid Dockerfile is refused with position and expected syntax:', () => {
   const head = 'FROM scratch\n';
   const refused: readonly (readonly [text: string, message: string])[] = [
     ['', 'Dockerfile:1:1: the file has no stages: expected FROM'],
@@ -175,18 +175,18 @@ describe('a Dockerfile is refused with file, line, column and what was expected:
     });
   }
 
-  it('MAINTAINER is taken, with a warning', () => {
+  it('a MAINTAINER instruction gives a warning', () => {
     const file = parseDockerfile(`${head}MAINTAINER me <me@x>`, 'Dockerfile');
     assert.match(file.warnings.join(), /^Dockerfile:2:1: MAINTAINER is deprecated/);
   });
 });
 
-describe('a limit of a Dockerfile', () => {
+describe('a Dockerfile is refused above the limit of', () => {
   const limits: readonly (readonly [what: string, text: string, message: RegExp])[] = [
-    ['its length', `FROM x\n#${'y'.repeat(1 << 20)}`, /the file is longer than/],
-    ['an instruction', `FROM x\nRUN ${'y'.repeat(70_000)}`, /Dockerfile:2:1: the instruction is longer/],
+    ['file length', `FROM x\n#${'y'.repeat(1 << 20)}`, /the file is longer than/],
+    ['instruction length', `FROM x\nRUN ${'y'.repeat(70_000)}`, /Dockerfile:2:1: the instruction is longer/],
     [
-      'a joined instruction',
+      'joined instruction length',
       `FROM x\nRUN a\\\n${'yyyyyyyyy\\\n'.repeat(8_000)}`,
       /Dockerfile:2:1: the instruction is/,
     ],
@@ -203,26 +203,26 @@ describe('a limit of a Dockerfile', () => {
       /more than 32 here-documents/,
     ],
     [
-      'braces',
+      'nested variables',
       `FROM x\nENV a=${'${a:-'.repeat(17)}${'}'.repeat(17)}`,
       /Dockerfile:2:\d+: more than 16 nested \$\{/,
     ],
   ];
   for (const [what, text, message] of limits) {
-    it(`is told: ${what}`, () => {
+    it(`${what}`, () => {
       const error = refusal(text);
       assert.match(error.message, message);
       assert.equal(error.code, 'RESOURCE_EXHAUSTED');
     });
   }
 
-  it('lets lines of mere blanks and many joined lines through without delay', () => {
+  it('parses many spaces and joined lines quickly', () => {
     assert.equal(instructions(`RUN a${' '.repeat(60_000)}b`).length, 1);
     assert.equal(instructions(`EXPOSE ${'8\\\n \\\n'.repeat(15_000)}`).length, 1);
   });
 });
 
-describe('any text', () => {
+describe('any text as Dockerfile', () => {
   const fragments = fc.constantFrom(
     ...[
       'FROM a AS b\n',
@@ -270,7 +270,7 @@ describe('any text', () => {
     ],
   );
 
-  it('is read, or refused with a place', () => {
+  it('is parsed, or refused with a position', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(fragments, fc.string({ maxLength: 4 })), { maxLength: 40 }), (parts) => {
         const refused = refusalOf(() => parseDockerfile(parts.join(''), 'Dockerfile'));
@@ -280,7 +280,7 @@ describe('any text', () => {
     );
   });
 
-  it('that was read says the same once more when its instructions are written out', () => {
+  it('gives the same instructions after it is parsed, printed and parsed again', () => {
     const one = fc.constantFrom(
       'RUN a \\\n b',
       'ENV a=1 \\\n b="c d"',

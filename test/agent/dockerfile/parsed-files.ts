@@ -3,40 +3,40 @@ import { parseDockerfile } from '../../../agent/dockerfile/parse.ts';
 import type { Instruction, InstructionBody } from '../../../agent/dockerfile/syntax.ts';
 import { SkepError } from '../../../lib/errors.ts';
 
-/** Instructions on nothing. */
+/** Parses instructions after `FROM scratch`. */
 export function instructions(text: string): readonly Instruction[] {
   return parseDockerfile(`FROM scratch\n${text}`, 'Dockerfile').stages[0]?.instructions ?? [];
 }
 
-/** The first of some instructions. */
+/** Parses the first instruction. */
 export function bodyOf(text: string): InstructionBody {
   const [instruction] = instructions(text);
-  assert.ok(instruction, 'an instruction');
+  assert.ok(instruction, 'expected an instruction');
   return instruction.body;
 }
 
-/** The same, for COPY and ADD. */
+/** Parses a COPY or ADD instruction. */
 export function copyOf(text: string): Extract<InstructionBody, { kind: 'copy' }> {
   const body = bodyOf(text);
   assert.ok(body.kind === 'copy');
   return body;
 }
 
-/** The same, for RUN. */
+/** Parses a RUN instruction. */
 export function runOf(text: string): Extract<InstructionBody, { kind: 'run' }> {
   const body = bodyOf(text);
   assert.ok(body.kind === 'run');
   return body;
 }
 
-/** What RUN gives to the shell. */
+/** Returns the shell command of a RUN instruction. */
 export function lineOf(text: string): string {
   const { command } = runOf(text);
   assert.ok(command.kind === 'shell');
   return command.line;
 }
 
-/** Why a file is refused. */
+/** Returns the error of an invalid Dockerfile. */
 export function refusal(text: string): SkepError {
   try {
     parseDockerfile(text, 'Dockerfile');
@@ -44,5 +44,5 @@ export function refusal(text: string): SkepError {
     assert.ok(error instanceof SkepError);
     return error;
   }
-  return assert.fail('it was accepted');
+  return assert.fail('the Dockerfile was accepted');
 }

@@ -30,20 +30,20 @@ RUN --mount=from=0,target=/m --mount=type=cache,from=i:1,target=/c make
 COPY --from=i:1 /y /z`;
 
 describe('the plan of a build', () => {
-  it('holds what the last stage needs, in the order of the file', () => {
+  it('contains the stages that the last one needs, in the order of the file', () => {
     const { stages, target } = plan(TREE);
     assert.deepEqual(
-      stages.map(({ index, name, dependsOn, images }) => ({ index, name, dependsOn, images })),
+      stages.map(({ index, name, dependsOn }) => ({ index, name, dependsOn })),
       [
-        { index: 0, name: 'one', dependsOn: [], images: [] },
-        { index: 1, name: 'two', dependsOn: [0], images: [] },
-        { index: 3, name: 'four', dependsOn: [0, 1], images: ['i:1'] },
+        { index: 0, name: 'one', dependsOn: [] },
+        { index: 1, name: 'two', dependsOn: [0] },
+        { index: 3, name: 'four', dependsOn: [0, 1] },
       ],
     );
     assert.equal(target, 3);
   });
 
-  it('ends at the target, by name in any case or by number', () => {
+  it('ends at the target stage, whose name can have any case, or which can be a number', () => {
     const indexes = (target: string): readonly number[] =>
       plan(TREE, { target }).stages.map((stage) => stage.index);
     assert.deepEqual(indexes('Two'), [0, 1]);
@@ -54,7 +54,7 @@ describe('the plan of a build', () => {
     });
   });
 
-  it('begins stages with scratch, an earlier stage or an image', () => {
+  it('starts stages from scratch, an earlier stage or an image', () => {
     assert.deepEqual(basesOf('FROM scratch AS x\nFROM X AS z\nFROM z'), [
       { kind: 'scratch' },
       { kind: 'stage', index: 0 },
@@ -65,14 +65,14 @@ describe('the plan of a build', () => {
     assert.deepEqual(basesOf('FROM debian AS debian\nFROM Debian'), [image, { kind: 'stage', index: 0 }]);
   });
 
-  it('takes the name of a later stage, and a number, for an image', () => {
+  it('treats the name of a later stage or a number as an image', () => {
     const of = (reference: string): unknown => ({ kind: 'image', reference, platform: 'linux/arm64/v8' });
     const text = 'FROM debian AS base\nFROM base AS debian\nFROM debian';
     assert.deepEqual(basesOf(text), [of('debian'), { kind: 'stage', index: 0 }, { kind: 'stage', index: 1 }]);
     assert.deepEqual(basesOf('FROM x\nFROM 0'), [of('0')]);
   });
 
-  it('takes of several stages with one name the last above, and warns', () => {
+  it('uses the last earlier stage with a duplicate name, and warns', () => {
     const text = 'FROM a AS x\nFROM b AS X\nFROM x AS x\nCOPY --from=x /f /f\nFROM c AS x';
     const { stages, warnings } = plan(text, { target: '2' });
     assert.deepEqual(
@@ -89,13 +89,13 @@ describe('the plan of a build', () => {
     );
   });
 
-  it('lets a stage be called scratch, with a warning', () => {
+  it('allows the stage name scratch with a warning', () => {
     const { stages, warnings } = plan('FROM a AS scratch\nFROM scratch\nCOPY --from=Scratch / /x/');
     assert.deepEqual(stages.at(-1)?.base, { kind: 'stage', index: 0 });
     assert.match(warnings[0] ?? '', /^Dockerfile:1:1: the stage name "scratch" is reserved/);
   });
 
-  it('reads platforms as Docker does, whatever they are called', () => {
+  it('accepts the same platform names as Docker', () => {
     const platforms = ['arm64', 'aarch64', 'Linux/AMD64', 'linux/x86_64', 'armhf'].map((name) => {
       const [base] = basesOf(`FROM --platform=${name} x`);
       return typeof base === 'object' && base !== null && 'platform' in base ? base.platform : base;
@@ -103,7 +103,7 @@ describe('the plan of a build', () => {
     assert.deepEqual(platforms, ['linux/arm64', 'linux/arm64', 'linux/amd64', 'linux/amd64', 'linux/arm/v7']);
   });
 
-  it('takes ARG before the first FROM, the user winning, and the platforms', () => {
+  it('uses ARG before the first FROM, with values of the user and the platforms', () => {
     const text = 'ARG A=1\nARG B=img:$A\nFROM --platform=$BUILDPLATFORM $B';
     assert.deepEqual(basesOf(text), [{ kind: 'image', reference: 'img:1', platform: 'linux/amd64' }]);
     assert.deepEqual(basesOf(text, { buildArgs: { A: '2' } }), [
@@ -114,7 +114,7 @@ describe('the plan of a build', () => {
     ]);
   });
 
-  it('needs what a stage left for those that begin with it', () => {
+  it('includes stages that ONBUILD instructions of a base stage use', () => {
     const { stages } = plan('FROM x AS a\nFROM y AS b\nONBUILD COPY --from=a /p /p\nFROM b');
     assert.deepEqual(
       stages.map((stage) => stage.dependsOn),
@@ -136,23 +136,23 @@ describe('the plan of a build', () => {
     ['FROM --platform=amd65 x', /Dockerfile:1:17: FROM --platform="amd65": invalid platform/],
   ];
   for (const [text, message] of refused) {
-    it(`is refused: ${JSON.stringify(text)}`, () => {
+    it(`is refused for ${JSON.stringify(text)}`, () => {
       assert.throws(() => plan(text), { code: 'INVALID_ARGUMENT', message });
     });
   }
 
-  it('refuses steps with all rights that are not allowed, in stages that it needs', () => {
+  it('refuses --security=insecure in required stages, unless it is allowed', () => {
     const text = 'FROM a AS x\nRUN --security=insecure y\nFROM b';
     assert.equal(plan(text).stages.length, 1);
     assert.equal(plan(text, { target: 'x', allow: ['security.insecure'] }).stages.length, 1);
     assert.throws(() => plan(text, { target: 'x' }), /^SkepError: Dockerfile:2:16: RUN --security=insecure/);
   });
 
-  it('does not look at stages that it does not need', () => {
+  it('does not check stages that are not required', () => {
     assert.equal(plan('FROM $X AS a\nFROM b').stages.length, 1);
   });
 
-  it('warns of build arguments that nothing takes, as Docker does', () => {
+  it('warns about unused build arguments', () => {
     const text = 'ARG A\nFROM x\nARG B\nONBUILD ARG C';
     const buildArgs = {
       A: '',

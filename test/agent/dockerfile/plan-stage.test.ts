@@ -4,8 +4,8 @@ import { describe, it } from 'node:test';
 import type { PlannedStage } from '../../../agent/dockerfile/plan-stage.ts';
 import { actionOf, lastOf, PATH, plan, planFile } from './stage-plans.ts';
 
-describe('the configuration', () => {
-  it('loses the CMD of the base with an ENTRYPOINT, unless the stage gave one before', () => {
+describe('the configuration of a planned image', () => {
+  it('has no CMD of the base after ENTRYPOINT, unless the stage sets CMD', () => {
     const config = { cmd: ['old'], entrypoint: ['older'] };
     assert.deepEqual(plan('ENTRYPOINT ["x"]', { config }).config.cmd, []);
     assert.deepEqual(plan('CMD ["new"]\nENTRYPOINT ["x"]', { config }).config.cmd, ['new']);
@@ -13,17 +13,17 @@ describe('the configuration', () => {
     assert.deepEqual(plan('LABEL a=1', { config }).config.cmd, ['old']);
   });
 
-  it('takes folders from where the stage is', () => {
+  it('resolves folders relative to the working directory', () => {
     assert.equal(plan('WORKDIR a\nWORKDIR ../b/./c').config.workingDir, '/b/c');
     assert.deepEqual(actionOf('folder', 'USER me\nWORKDIR a'), { kind: 'folder', path: '/a', user: 'me' });
   });
 
-  it('uses the shell of the stage, or of the base, for lines', () => {
+  it('uses the shell of the stage or the base image for shell commands', () => {
     assert.deepEqual(plan('SHELL ["/bin/bash", "-c"]\nCMD a b').config.cmd, ['/bin/bash', '-c', 'a b']);
     assert.deepEqual(actionOf('run', 'RUN a', { config: { shell: ['/sh'] } }).argv, ['/sh', 'a']);
   });
 
-  it('takes ports of the three protocols, and ranges', () => {
+  it('accepts ports with three protocols, and ranges', () => {
     assert.deepEqual(plan('EXPOSE 80 53/udp 1-2/SCTP 80').config.exposedPorts, [
       '80/tcp',
       '53/udp',
@@ -43,7 +43,7 @@ describe('the configuration', () => {
     ['$NONE', ''],
   ];
   for (const [text, exposed, isWarned = false] of ports) {
-    it(`exposes with EXPOSE ${text} the ports of the container`, () => {
+    it(`has the container ports of EXPOSE ${text}`, () => {
       const { config, warnings } = plan(`EXPOSE ${text}`);
       assert.equal(config.exposedPorts.join(' '), exposed);
       assert.equal(warnings.length, isWarned ? 1 : 0);
@@ -51,11 +51,11 @@ describe('the configuration', () => {
     });
   }
 
-  it('exposes long ranges', () => {
+  it('accepts long port ranges', () => {
     assert.equal(plan('EXPOSE 16384-32768/udp 5060').config.exposedPorts.length, 16_386);
   });
 
-  it('takes a health check', () => {
+  it('contains the health check', () => {
     const { config } = plan('HEALTHCHECK --interval=1m --timeout=2s --retries=5 CMD ["a", "b"]');
     assert.deepEqual(
       [config.health?.test, config.health?.intervalMs, config.health?.timeoutMs, config.health?.retries],
@@ -64,12 +64,12 @@ describe('the configuration', () => {
     assert.deepEqual(plan('HEALTHCHECK NONE').config.health?.test, ['NONE']);
   });
 
-  it('names its author from MAINTAINER, which is no word of a shell', () => {
+  it('has the author of MAINTAINER, without expansion or quotes', () => {
     assert.equal(plan('MAINTAINER me').author, 'me');
     assert.equal(plan("MAINTAINER Pat O'Nym $A").author, "Pat O'Nym $A");
   });
 
-  it('takes a volume without a slash from the root, and a user that is nothing for root, with warnings', () => {
+  it('resolves relative volumes from the root, and an empty user as root, with warnings', () => {
     const { config, warnings } = plan('WORKDIR /w\nVOLUME data ./logs /c\nUSER me\nUSER $NONE');
     assert.deepEqual([config.volumes, config.user], [['/data', '/logs', '/c'], '']);
     assert.match(warnings[0] ?? '', /^Dockerfile:3:1: VOLUME ".\/logs" means \/logs/);
@@ -78,7 +78,7 @@ describe('the configuration', () => {
 });
 
 describe('ONBUILD', () => {
-  it('of an image runs first, and is not inherited', () => {
+  it('of a base image runs first, and is not inherited', () => {
     const config = { onBuild: ['ENV A=1', 'COPY --from=other:1 /x /y', 'RUN <<E\nmake\nE'] };
     const planned = plan('LABEL a=$A', { config });
     assert.deepEqual(
@@ -92,7 +92,7 @@ describe('ONBUILD', () => {
     );
   });
 
-  it('of an image may take from stages of the file that begins with it', () => {
+  it('of a base image can use earlier stages of the current file', () => {
     const config = { onBuild: ['COPY --from=one /x /y', 'COPY --from=0 /x /z', 'COPY --from=two /x /'] };
     const { operations } = planFile('FROM a AS one\nFROM base', { index: 1, config });
     assert.deepEqual(
@@ -105,7 +105,7 @@ describe('ONBUILD', () => {
     );
   });
 
-  it('of an earlier stage keeps its places in the file', () => {
+  it('of an earlier stage keeps its position in the file', () => {
     const text = 'FROM a AS one\nFROM b AS two\nONBUILD COPY --from=one x /y\nFROM two';
     const [operation] = planFile(text, {
       index: 2,
@@ -116,7 +116,7 @@ describe('ONBUILD', () => {
     assert.deepEqual(operation.action.from, { kind: 'stage', index: 0 });
   });
 
-  it('of an image that is malformed, or names no earlier stage, is refused with the image', () => {
+  it('of a base image reports that image in errors', () => {
     const refused =
       (trigger: string): (() => PlannedStage) =>
       () =>
@@ -129,7 +129,7 @@ describe('ONBUILD', () => {
 });
 
 describe('RUN', () => {
-  it('has the environment, folder and user of where it is, and build arguments', () => {
+  it('has the environment, working directory and user at its position, and build arguments', () => {
     const action = actionOf('run', 'ENV E=1\nARG A=2 N\nWORKDIR /w\nUSER me\nRUN --network=host ["x", "y"]', {
       options: { buildArgs: { https_proxy: 'p', other: 'o' } },
     });
@@ -149,7 +149,7 @@ describe('RUN', () => {
     assert.equal(actionOf('run', 'RUN x', { config: { workingDir: '' } }).workdir, '/');
   });
 
-  it('has all rights on the node with --security=insecure, where that is allowed', () => {
+  it('is privileged with --security=insecure, if that is allowed', () => {
     const config = { onBuild: ['RUN --security=insecure make'] };
     const options = { allow: ['security.insecure'] };
     const text = 'RUN --security=insecure make';
@@ -164,7 +164,7 @@ describe('RUN', () => {
     );
   });
 
-  it('gives a here-document to the shell, and runs one with an interpreter as a script', () => {
+  it('passes a here-document to the shell, or runs it as a script if it starts with #!', () => {
     assert.deepEqual(actionOf('run', 'RUN <<E\na $B\nb\nE').argv, ['/bin/sh', '-c', 'a $B\nb\n']);
     assert.deepEqual(actionOf('run', 'RUN << E\na $B\nb\nE').argv, ['/bin/sh', '-c', 'a $B\nb\n']);
     assert.deepEqual(actionOf('run', 'RUN cat << E > /x\na\nE').argv, [
@@ -184,7 +184,7 @@ describe('RUN', () => {
     ]);
   });
 
-  it('takes mounts with their defaults', () => {
+  it('supports mounts with default options', () => {
     const mountsOf = (flags: string): unknown =>
       actionOf('run', `WORKDIR /w\nARG D=/d\nRUN ${flags} x`).mounts;
     const owner = { uid: 0, gid: 0 };
@@ -255,7 +255,7 @@ describe('RUN', () => {
 });
 
 describe('COPY and ADD', () => {
-  it('take sources within the context, and the destination from the working folder', () => {
+  it('resolve sources in the context, and the destination relative to the working directory', () => {
     assert.deepEqual(
       actionOf('copy', 'WORKDIR /w\nCOPY --chown=a:b --chmod=0640 --exclude=*.o ./x /../y z/* d/'),
       {
@@ -282,14 +282,14 @@ describe('COPY and ADD', () => {
     assert.deepEqual(sourcesOf('a/./b'), ['a/b']);
   });
 
-  it('make a folder of a destination that several sources go to, with or without a slash', () => {
+  it('use the destination as folder if there are several sources', () => {
     assert.equal(actionOf('copy', 'COPY a b /c').destination, '/c/');
     assert.equal(actionOf('copy', 'COPY a <<b /c\nb').destination, '/c/');
     assert.equal(actionOf('copy', 'COPY * /c').destination, '/c');
     assert.equal(actionOf('copy', 'WORKDIR /w\nCOPY a $NONE').destination, '/w/');
   });
 
-  it('make a folder of a destination that ends like one', () => {
+  it('use the destination as folder if it ends with a slash or a dot', () => {
     const destinationOf = (text: string): string =>
       actionOf('copy', `WORKDIR /w\nCOPY a ${text}`).destination;
     assert.deepEqual(['.', './', 'x', 'x/', '/', '/y/.', '..'].map(destinationOf), [
@@ -303,7 +303,7 @@ describe('COPY and ADD', () => {
     ]);
   });
 
-  it('take files from the Dockerfile itself', () => {
+  it('copy here-documents', () => {
     const action = actionOf('copy', 'ARG N=you\nCOPY <<a <<"b" /d/\nhi $N\na\nhi $N\nb');
     assert.deepEqual(action.inline, [
       { name: 'a', content: 'hi you\n' },
@@ -334,47 +334,18 @@ describe('COPY and ADD', () => {
     ['EXPOSE 80/tcp/udp', /expected PORT/],
     ['VOLUME $NONE', /Dockerfile:2:8: VOLUME "": expected a path/],
     ['STOPSIGNAL now!', /Dockerfile:2:12: STOPSIGNAL "NOW!": expected a signal/],
-    ['LABEL __proto__=x', /Dockerfile:2:7: invalid name "__proto__"/],
+    ['LABEL __proto__=x', /Dockerfile:2:7: the label name "__proto__" is reserved/],
   ];
   for (const [text, message] of refused) {
-    it(`refused: ${JSON.stringify(text)}`, () => {
+    it(`refuse ${JSON.stringify(text)}`, () => {
       assert.throws(() => plan(text), { code: 'INVALID_ARGUMENT', message });
     });
   }
 });
 
-describe('the history of an image', () => {
-  it('says to the reader what the file says', () => {
+describe('the history of a planned image', () => {
+  it('contains the normalized instruction and its position', () => {
     const operation = lastOf('run  a \\\n b <<E\nx\nE');
     assert.deepEqual([operation.text, operation.position], ['RUN a  b <<E', { line: 2, column: 1 }]);
   });
-
-  const table: readonly (readonly [text: string, createdBy: string])[] = [
-    ['RUN make it', 'RUN /bin/sh -c make it # buildkit'],
-    ['ARG A=1 B\nRUN make', 'RUN |2 A=1 B= /bin/sh -c make # buildkit'],
-    ['RUN ["make", "it"]', 'RUN make it # buildkit'],
-    ['COPY --chown=a --chmod=755 x /y/', 'COPY --chown=a --chmod=0755 x /y/ # buildkit'],
-    ['COPY --chmod=u+x,go= x /y', 'COPY --chmod=u+x,go= x /y # buildkit'],
-    ['ADD . /y', 'ADD . /y # buildkit'],
-    ['ENV A=1 B="x y"', 'ENV A=1 B=x y'],
-    ['LABEL a=1', 'LABEL a=1'],
-    ['ARG A=1', 'ARG A=1'],
-    ['CMD ["nginx", "-g"]', 'CMD ["nginx" "-g"]'],
-    ['ENTRYPOINT run', 'ENTRYPOINT ["/bin/sh" "-c" "run"]'],
-    ['EXPOSE 443 80', 'EXPOSE map[443/tcp:{} 80/tcp:{}]'],
-    ['VOLUME /a /b', 'VOLUME [/a /b]'],
-    ['WORKDIR x', 'WORKDIR /x'],
-    ['USER me', 'USER me'],
-    ['STOPSIGNAL SIGQUIT', 'STOPSIGNAL SIGQUIT'],
-    ['SHELL ["/bin/bash", "-c"]', 'SHELL [/bin/bash -c]'],
-    ['ONBUILD RUN x', 'ONBUILD RUN x'],
-    ['MAINTAINER me', 'MAINTAINER me'],
-    [
-      'HEALTHCHECK --interval=90s --retries=3 CMD x',
-      `HEALTHCHECK &{["CMD-SHELL" "x"] "1m30s" "30s" "0s" "5s" '\\x03'}`,
-    ],
-  ];
-  for (const [text, createdBy] of table) {
-    it(createdBy, () => assert.equal(lastOf(text).createdBy, createdBy));
-  }
 });

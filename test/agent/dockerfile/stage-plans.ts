@@ -10,7 +10,7 @@ import {
 import type { StageOptions } from '../../../agent/dockerfile/syntax.ts';
 import type { ImageConfig } from '../../../agent/image/image-store.ts';
 
-/** What a build is asked for when nothing is said. */
+/** The default options of a stage. */
 export const OPTIONS: StageOptions = {
   buildArgs: {},
   target: '',
@@ -18,41 +18,41 @@ export const OPTIONS: StageOptions = {
   hostPlatform: 'linux/amd64',
   network: 'default',
 };
-/** What a stage on nothing begins with. */
+/** The PATH of a stage from scratch. */
 export const PATH = SCRATCH_CONFIG.env[0] ?? '';
 
-/** What a stage is planned with, where that is not the usual. */
-export interface Given {
+/** Replacements for the default inputs of a stage plan. */
+export interface PlanInputs {
   readonly config?: Partial<ImageConfig>;
   readonly arguments?: StageStart['arguments'];
   readonly options?: Partial<StageOptions>;
   readonly index?: number;
 }
 
-/** One stage of a whole file, the first unless `index` says so. */
-export function planFile(text: string, given: Given = {}): PlannedStage {
+/** Plans one stage of a Dockerfile, by default the first. */
+export function planFile(text: string, given: PlanInputs = {}): PlannedStage {
   const start = { config: { ...SCRATCH_CONFIG, ...given.config }, arguments: given.arguments ?? [] };
   const file = parseDockerfile(text, 'Dockerfile');
   return planStage(file, given.index ?? 0, start, { ...OPTIONS, ...given.options });
 }
 
-/** Instructions on `FROM base`. */
-export function plan(text: string, given: Given = {}): PlannedStage {
+/** Plans instructions after `FROM base`. */
+export function plan(text: string, given: PlanInputs = {}): PlannedStage {
   return planFile(`FROM base\n${text}`, given);
 }
 
-/** The last operation of instructions. */
-export function lastOf(text: string, given: Given = {}): BuildOperation {
+/** Returns the last operation of the instructions. */
+export function lastOf(text: string, given: PlanInputs = {}): BuildOperation {
   const operation = plan(text, given).operations.at(-1);
-  assert.ok(operation, 'an operation');
+  assert.ok(operation, 'expected an operation');
   return operation;
 }
 
-/** What the last instruction does. */
+/** Returns the action of the last instruction. */
 export function actionOf<K extends BuildAction['kind']>(
   kind: K,
   text: string,
-  given: Given = {},
+  given: PlanInputs = {},
 ): Extract<BuildAction, { kind: K }> {
   const { action } = lastOf(text, given);
   assert.equal(action.kind, kind);

@@ -7,10 +7,10 @@ import { duringSuite } from '../../harness/during-suite.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { keeperBinaryPath, skipReason, startTestNode } from './test-node.ts';
 
-/** A keeper in a mount namespace of its own, in which a file system is mounted below the bind's source. */
-function keeperWithMount(folder: string, below: string): string {
+/** Creates a keeper in a separate mount namespace, with a file system below the source of the bind. */
+function keeperWithMount(folder: string, subfolder: string): string {
   const program = join(folder, 'keeper');
-  const inner = `mount -t tmpfs inner ${below} && echo deep > ${below}/file && exec ${keeperBinaryPath} "$@"`;
+  const inner = `mount -t tmpfs inner ${subfolder} && echo deep > ${subfolder}/file && exec ${keeperBinaryPath} "$@"`;
   writeFileSync(program, `#!/bin/sh\nexec unshare -m --propagation private sh -c '${inner}' keeper "$@"\n`);
   chmodSync(program, 0o755);
   return program;
@@ -27,30 +27,30 @@ describe('mounts below the source of a bind', { skip: skipReason }, () => {
     '(: > /data/top) 2>/dev/null && echo top || echo top-refused; ' +
     '(: > /data/below/new) 2>/dev/null && echo below || echo below-refused';
 
-  async function look(id: string, bind: Pick<ContainerBind, 'readOnly' | 'recursive'>): Promise<string[]> {
+  async function run(id: string, bind: Pick<ContainerBind, 'readOnly' | 'recursive'>): Promise<string[]> {
     const binds: ContainerBind[] = [{ source, target: '/data', propagation: 'rprivate', ...bind }];
     return (await node.run(id, script, { binds })).output.trim().split('\n');
   }
 
-  it('come along, and are read-only with the bind', async () => {
-    assert.deepEqual(await look('plain', { readOnly: false }), ['deep', 'top', 'below']);
-    assert.deepEqual(await look('sealed', { readOnly: true }), ['deep', 'top-refused', 'below-refused']);
-    const enabled = await look('enabled', { readOnly: true, recursive: 'enabled' });
+  it('are included, and are read-only if the bind is', async () => {
+    assert.deepEqual(await run('plain', { readOnly: false }), ['deep', 'top', 'below']);
+    assert.deepEqual(await run('sealed', { readOnly: true }), ['deep', 'top-refused', 'below-refused']);
+    const enabled = await run('enabled', { readOnly: true, recursive: 'enabled' });
     assert.deepEqual(enabled, ['deep', 'top-refused', 'below-refused']);
   });
 
-  it('stay behind when recursion is disabled', async () => {
-    const own = await look('disabled', { readOnly: false, recursive: 'disabled' });
+  it('are excluded if recursion is disabled', async () => {
+    const own = await run('disabled', { readOnly: false, recursive: 'disabled' });
     assert.deepEqual(own, ['none', 'top', 'below']);
     assert.deepEqual(readdirSync(join(source, 'below')), ['new']);
-    const sealed = await look('flat', { readOnly: true, recursive: 'disabled' });
+    const sealed = await run('flat', { readOnly: true, recursive: 'disabled' });
     assert.deepEqual(sealed, ['none', 'top-refused', 'below-refused']);
   });
 
-  it('stay writable, or must be read-only, as asked', async () => {
-    const writable = await look('writable', { readOnly: true, recursive: 'writable' });
+  it('are writable or read-only as configured', async () => {
+    const writable = await run('writable', { readOnly: true, recursive: 'writable' });
     assert.deepEqual(writable, ['deep', 'top-refused', 'below']);
-    const strict = await look('strict', { readOnly: true, recursive: 'readonly' });
+    const strict = await run('strict', { readOnly: true, recursive: 'readonly' });
     assert.deepEqual(strict, ['deep', 'top-refused', 'below-refused']);
   });
 });

@@ -31,7 +31,7 @@ const V1: CgroupLayout = {
     { mountPoint: '/cg/memory', controllers: ['memory'] },
     { mountPoint: '/cg/pids', controllers: ['pids'] },
   ],
-  further: [
+  additional: [
     { mountPoint: '/cg/cpuset', controllers: ['cpuset'] },
     { mountPoint: '/cg/blkio', controllers: ['blkio'] },
     { mountPoint: '/cg/systemd', controllers: ['name=systemd'] },
@@ -42,23 +42,23 @@ const MEBIBYTE = 1024 * 1024;
 const numbers = new Map([['/dev/sda', '8:0']]);
 
 function plan(layout: CgroupLayout, limits: Partial<CgroupLimits>) {
-  const whole = { nanoCpus: null, memoryBytes: null, pids: null, ...limits };
+  const allLimits = { nanoCpus: null, memoryBytes: null, pids: null, ...limits };
   const devices = { rules: null, blockNumbers: numbers, writableGroups: false };
-  return planCgroups(layout, '/skep', 'c1', whole, devices);
+  return planCgroups(layout, '/skep', 'c1', allLimits, devices);
 }
 
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);
-const shown = (step: Step): string => `${step.kind} ${step.path?.replace('/cg/', '')} ${text(step.bytes)}`;
+const textOf = (step: Step): string => `${step.kind} ${step.path?.replace('/cg/', '')} ${text(step.bytes)}`;
 
-/** Every file of the container's own group that is written, in order. */
-function written(
+/** Returns the steps that write to the group of the container, in order. */
+function writesOf(
   layout: CgroupLayout,
   some: Partial<ControlGroupSettings>,
   limits: Partial<CgroupLimits> = {},
 ) {
   return plan(layout, { ...limits, controlGroup: controlGroup(some) })
     .keeperSteps.filter(({ path, kind }) => path?.includes('skep/c1') && kind !== 'cgroup')
-    .map(shown);
+    .map(textOf);
 }
 
 const RATES = {
@@ -68,14 +68,14 @@ const RATES = {
   writeOperationsPerSecond: [{ path: '/dev/sda', rate: 4 }],
 };
 
-describe('the limits of a version 2 group', () => {
-  it('are those of version 1 in its own files and scales', () => {
-    assert.deepEqual(written(V2, { cpuShares: 1024, cpusetCpus: '0-1', cpusetMems: '0' }), [
+describe('the limits in control groups version 2', () => {
+  it('have the file names and scales of version 2', () => {
+    assert.deepEqual(writesOf(V2, { cpuShares: 1024, cpusetCpus: '0-1', cpusetMems: '0' }), [
       'limit skep/c1/cpu.weight 100',
       'limit skep/c1/cpuset.cpus 0-1',
       'limit skep/c1/cpuset.mems 0',
     ]);
-    assert.deepEqual(written(V2, RATES), [
+    assert.deepEqual(writesOf(V2, RATES), [
       'limit skep/c1/io.max 8:0 rbps=1',
       'limit skep/c1/io.max 8:0 wbps=2',
       'limit skep/c1/io.max 8:0 riops=3',
@@ -88,34 +88,34 @@ describe('the limits of a version 2 group', () => {
     );
   });
 
-  it('name quota and period together', () => {
-    assert.deepEqual(written(V2, { cpuQuotaUs: 50_000 }), ['limit skep/c1/cpu.max 50000 100000']);
-    assert.deepEqual(written(V2, { cpuQuotaUs: -1, cpuPeriodUs: 20_000 }), [
+  it('include quota and period in one value', () => {
+    assert.deepEqual(writesOf(V2, { cpuQuotaUs: 50_000 }), ['limit skep/c1/cpu.max 50000 100000']);
+    assert.deepEqual(writesOf(V2, { cpuQuotaUs: -1, cpuPeriodUs: 20_000 }), [
       'limit skep/c1/cpu.max max 20000',
     ]);
-    assert.deepEqual(written(V2, { cpuPeriodUs: 20_000 }), ['limit skep/c1/cpu.max max 20000']);
+    assert.deepEqual(writesOf(V2, { cpuPeriodUs: 20_000 }), ['limit skep/c1/cpu.max max 20000']);
   });
 
-  it('count swap by itself', () => {
+  it('count swap separately from memory', () => {
     const memory = { memoryBytes: 64 * MEBIBYTE };
     const swap = (some: Partial<ControlGroupSettings>) =>
-      written(V2, some, memory).at(-1)?.split('swap.max ')[1];
+      writesOf(V2, some, memory).at(-1)?.split('swap.max ')[1];
     assert.equal(swap({}), String(64 * MEBIBYTE));
     assert.equal(swap({ memorySwapBytes: 64 * MEBIBYTE }), '0');
     assert.equal(swap({ memorySwapBytes: 100 * MEBIBYTE }), String(36 * MEBIBYTE));
     assert.equal(swap({ memorySwapBytes: -1 }), 'max');
-    const reserved = written(V2, {}, { ...memory, memoryReservationBytes: 32 * MEBIBYTE });
+    const reserved = writesOf(V2, {}, { ...memory, memoryReservationBytes: 32 * MEBIBYTE });
     assert.ok(reserved.includes(`limit skep/c1/memory.low ${32 * MEBIBYTE}`));
   });
 
-  it('are refused where version 2 has none', () => {
-    assert.throws(() => written(V2, { memorySwappiness: 0 }), /cannot set --memory-swappiness/);
-    assert.throws(() => written(V2, { oomKillDisable: true }), /cannot set --oom-kill-disable/);
+  it('are refused if version 2 does not support them', () => {
+    assert.throws(() => writesOf(V2, { memorySwappiness: 0 }), /cannot set --memory-swappiness/);
+    assert.throws(() => writesOf(V2, { oomKillDisable: true }), /cannot set --oom-kill-disable/);
   });
 
-  it('have their controllers handed down', () => {
+  it('enable their controllers in the parent groups', () => {
     const writes = plan(V2, { controlGroup: controlGroup({ ...RATES, cpusetCpus: '0' }) }).keeperSteps.map(
-      shown,
+      textOf,
     );
     for (const folder of ['/cg/', 'skep/']) {
       const control = `hostWrite ${folder}cgroup.subtree_control`.replace('/cg/', '');
@@ -130,11 +130,11 @@ describe('the limits of a version 2 group', () => {
   });
 });
 
-describe('the groups of a container that may run a systemd', () => {
+describe('the control groups of a container that can run systemd', () => {
   const limits = { nanoCpus: null, memoryBytes: null, pids: null };
-  const devices = { rules: null, blockNumbers: numbers, writableGroups: true, hasUnits: true };
+  const devices = { rules: null, blockNumbers: numbers, writableGroups: true, mayRunSystemd: true };
 
-  it('include those in which a systemd keeps its units', () => {
+  it('include those that systemd uses', () => {
     const { joinPaths, mountSteps } = planCgroups(V1, '/skep', 'c1', limits, devices);
     assert.deepEqual(joinPaths.slice(-2), ['/cg/systemd/skep/c1/tasks', '/cg/unified/skep/c1/cgroup.procs']);
     assert.deepEqual(
@@ -146,7 +146,7 @@ describe('the groups of a container that may run a systemd', () => {
     );
   });
 
-  it('are entered where the first process is, which may have closed its own to others', () => {
+  it('are joined at the group of the first process', () => {
     const [own] = planCgroups(V2, '/skep', 'c1', limits, devices).joinPaths;
     const entered = (groups: string) => groupOfFirstProcess('c1', [own ?? ''], groups);
     assert.deepEqual(entered('0::/skep/c1/init.scope\n'), ['/cg/skep/c1/init.scope/cgroup.procs']);
@@ -155,9 +155,9 @@ describe('the groups of a container that may run a systemd', () => {
   });
 });
 
-describe('the limits of version 1 groups', () => {
-  it('lie in one group of each hierarchy that is needed', () => {
-    assert.deepEqual(written(V1, { cpuShares: 2, cpusetCpus: '1', blockWeight: 10, ...RATES }), [
+describe('the limits in control groups version 1', () => {
+  it('use one group in each required hierarchy', () => {
+    assert.deepEqual(writesOf(V1, { cpuShares: 2, cpusetCpus: '1', blockWeight: 10, ...RATES }), [
       'limit cpu/skep/c1/cpu.shares 2',
       'cpuset cpuset/skep/c1 ',
       'limit cpuset/skep/c1/cpuset.cpus 1',
@@ -174,19 +174,19 @@ describe('the limits of version 1 groups', () => {
     );
   });
 
-  it('are refused where the controller is not mounted', () => {
+  it('are refused if the controller is not mounted', () => {
     const bare: CgroupLayout = { version: 1, hierarchies: V1.hierarchies };
     assert.throws(
-      () => written(bare, { cpusetCpus: '0' }),
+      () => writesOf(bare, { cpusetCpus: '0' }),
       /cannot set --cpuset-cpus .* no cpuset controller/,
     );
     assert.throws(
-      () => written(bare, { blockWeight: 10 }),
+      () => writesOf(bare, { blockWeight: 10 }),
       /cannot set --blkio-weight .* no blkio controller/,
     );
   });
 
-  it('give a cpuset that shares its hierarchy processors in any case', () => {
+  it('always set the processors of a cpuset in a shared hierarchy', () => {
     const lines = ['cpu,cpuset', 'memory', 'pids'].map(
       (names, index) => `${index} 1 0:1 / /cg/${index} rw - cgroup cgroup rw,${names}`,
     );
@@ -196,7 +196,7 @@ describe('the limits of version 1 groups', () => {
   });
 
   it('set memory before memory and swap', () => {
-    const lines = written(V1, { memorySwapBytes: 20 }, { memoryBytes: 10 });
+    const lines = writesOf(V1, { memorySwapBytes: 20 }, { memoryBytes: 10 });
     assert.deepEqual(lines, [
       'hostWrite memory/skep/c1/memory.limit_in_bytes 10',
       'limit memory/skep/c1/memory.memsw.limit_in_bytes 20',
@@ -204,8 +204,8 @@ describe('the limits of version 1 groups', () => {
   });
 });
 
-describe('scales', () => {
-  it('reach from end to end and never turn around', () => {
+describe('the conversion of limits', () => {
+  it('covers the complete range in increasing order', () => {
     assert.deepEqual(
       [1, 2, 3, 512, 1024, 2048, 262_143].map(weightOfShares),
       [1, 1, 2, 59, 100, 174, 10_000],
@@ -219,7 +219,7 @@ describe('scales', () => {
     );
   });
 
-  it('name the option that needs a controller', () => {
+  it('reports the option that needs a controller', () => {
     assert.deepEqual(
       [...additionalControllers(controlGroup({ cpusetCpus: '0', cpusetMems: '0' }))],
       [['cpuset', '--cpuset-cpus']],
@@ -240,8 +240,8 @@ const NODE = {
   permissions: 'r',
 } as const;
 
-describe('device nodes', () => {
-  it('are made by one step, or by one for each where users are mapped', () => {
+describe('the device nodes of a container', () => {
+  it('are created in one step, or separately with mapped users', () => {
     const node = { ...NODE, mode: 0o20600, number: 259n };
     const nodes = [node, { ...node, pathInContainer: '/dev/y' }];
     const [step, ...none] = planDeviceNodes(nodes, false);
@@ -260,10 +260,10 @@ describe('device nodes', () => {
   });
 });
 
-describe('device rules', () => {
+describe('the device rules of a container', () => {
   const request = { id: 'c1', privileged: false } as unknown as ContainerRequest;
 
-  it('are the usual ones, those of the devices, and those asked for', () => {
+  it('include the defaults, its devices and the requested rules', () => {
     const rules = deviceRules(
       { ...request, deviceRules: ['a 10:* rw', 'c 1:3 rwm'] },
       { ...NO_DEVICES, nodes: [NODE] },
@@ -278,7 +278,7 @@ describe('device rules', () => {
     );
   });
 
-  it('take the numbers apart as the C library puts them together', () => {
+  it('split device numbers like the C library', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 2 ** 32 - 1 }),

@@ -28,7 +28,7 @@ describe('the limits of a running container', { skip: skipReason || notVersion1 
   };
   const start = (id: string, command = 'sleep 1000') => node.executor.start(node.request(id, sh(command)));
 
-  it('follow what is asked, up, down and back, while it goes on', async () => {
+  it('can be increased, decreased and removed while it runs', async () => {
     const { pid } = await start('memory');
     const steps = [
       limits({ memoryBytes: 64 * MEBIBYTE, nanoCpus: 5e8, pids: 50 }, { cpuShares: 512 }),
@@ -36,14 +36,14 @@ describe('the limits of a running container', { skip: skipReason || notVersion1 
       limits({ memoryBytes: 32 * MEBIBYTE }),
     ];
     let before = UNLIMITED;
-    const seen: unknown[] = [];
+    const values: unknown[] = [];
     for (const after of steps) {
       await node.executor.limit('memory', { before, after });
       before = after;
       const files = ['memory.limit_in_bytes', 'memory.memsw.limit_in_bytes', 'pids.max', 'cpu.cfs_quota_us'];
-      seen.push([...files, 'cpu.shares'].map((file) => read('memory', file)));
+      values.push([...files, 'cpu.shares'].map((file) => read('memory', file)));
     }
-    assert.deepEqual(seen, [
+    assert.deepEqual(values, [
       [String(64 * MEBIBYTE), String(128 * MEBIBYTE), '50', '50000', '512'],
       [String(512 * MEBIBYTE), String(1024 * MEBIBYTE), 'max', '-1', '1024'],
       [String(32 * MEBIBYTE), String(64 * MEBIBYTE), 'max', '-1', '1024'],
@@ -52,7 +52,7 @@ describe('the limits of a running container', { skip: skipReason || notVersion1 
     assert.deepEqual([state?.pid, state?.exit], [pid, null]);
   });
 
-  it('hold for each of its processes and those that enter it later, also where it was in no group', async () => {
+  it('apply to all current and later processes, also for a controller that it did not use before', async () => {
     await start('processors', 'sleep 1000 & sleep 1000');
     assert.equal(read('processors', 'cpuset.cpus'), undefined);
     await node.executor.limit('processors', { before: UNLIMITED, after: limits({}, { cpusetCpus: '0' }) });
@@ -67,7 +67,7 @@ describe('the limits of a running container', { skip: skipReason || notVersion1 
     assert.deepEqual(node.cgroups('processors'), []);
   });
 
-  it('stay as they are when the kernel refuses one, which is named', async () => {
+  it('do not change if the kernel refuses one of them, which is reported', async () => {
     await start('refused');
     const before = limits({ memoryBytes: 64 * MEBIBYTE });
     await node.executor.limit('refused', { before: UNLIMITED, after: before });
@@ -81,26 +81,26 @@ describe('the limits of a running container', { skip: skipReason || notVersion1 
   });
 });
 
-describe('another limit in a group of version 2', () => {
+describe('a limit change in control groups version 2', () => {
   const version2: CgroupLayout = { version: 2, mountPoint: '/cg' };
   const joinPaths = ['/cg/skep/c1/cgroup.procs'];
-  const shown = (before: CgroupLimits, after: CgroupLimits) =>
+  const writesOf = (before: CgroupLimits, after: CgroupLimits) =>
     planLimitChange(version2, joinPaths, { before, after }, new Map()).writes.map(
       ({ path, value }) => `${path.replace('/cg/', '')} ${value}`,
     );
 
-  it('is written alone, and what is asked for no more is as the kernel has it', () => {
+  it('writes only changed limits, and resets removed ones to the default', () => {
     const before = limits({ memoryBytes: 1_000, pids: 10 }, { cpuShares: 512 });
-    assert.deepEqual(shown(before, limits({ memoryBytes: 2_000, pids: 10 })), [
+    assert.deepEqual(writesOf(before, limits({ memoryBytes: 2_000, pids: 10 })), [
       'skep/c1/cpu.weight 100',
       'skep/c1/memory.max 2000',
       'skep/c1/memory.swap.max 2000',
     ]);
-    assert.deepEqual(shown(before, before), []);
+    assert.deepEqual(writesOf(before, before), []);
   });
 
-  it('finds its controller handed down first', () => {
-    assert.deepEqual(shown(UNLIMITED, limits({}, { cpusetCpus: '1' })), [
+  it('enables the controller in the parent groups first', () => {
+    assert.deepEqual(writesOf(UNLIMITED, limits({}, { cpusetCpus: '1' })), [
       'cgroup.subtree_control +cpuset',
       'skep/cgroup.subtree_control +cpuset',
       'skep/c1/cpuset.cpus 1',

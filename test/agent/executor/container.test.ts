@@ -20,7 +20,7 @@ import { skipReason, startTestNode } from './test-node.ts';
 describe('a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('runs its program, keeps its exit code and leaves nothing once removed', async () => {
+  it('runs its program, keeps its exit code, and leaves no files after its removal', async () => {
     const run = await node.run('plain', 'echo hello; echo oops >&2; exit 3');
     assert.equal(run.exitCode, 3);
     assert.equal(run.state.exit?.signal, null);
@@ -42,7 +42,7 @@ describe('a container', { skip: skipReason }, () => {
     );
   });
 
-  it('says 127 and 126 for programs that cannot be run, and undoes the start', async () => {
+  it('has exit code 127 or 126 if its program cannot run, and removes its files', async () => {
     const missing = node.executor.start(node.request('missing', ['no-such-program']));
     await assert.rejects(missing, (error) => {
       assert.equal(exitCodeOfError(error), 127);
@@ -62,7 +62,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.equal(existsSync(join(node.stateFolder, 'format')), false);
   });
 
-  describe('names what keeps a program from running, however it is started', () => {
+  describe('reports why a program cannot run, for all ways to start it', () => {
     const dynamic = readFileSync('/bin/true');
     dynamic.write('/no', dynamic.indexOf('/lib'));
     const foreign = readFileSync('/bin/busybox');
@@ -132,7 +132,7 @@ describe('a container', { skip: skipReason }, () => {
     }
   });
 
-  it('enters no folder that is not there, and makes none', async () => {
+  it('refuses a missing working directory for exec, but creates its own', async () => {
     const options = { env: ['PATH=/bin'], user: '', tty: false, stdin: false, privileged: false };
     await node.executor.start(node.request('worker', ['sleep', '1000'], { workdir: '/made/for/it' }));
     const typo = node.executor.execStream('worker', ['true'], { ...options, workdir: '/typo' });
@@ -146,17 +146,17 @@ describe('a container', { skip: skipReason }, () => {
       (await node.executor.exec('worker', ['true'], { ...check, workdir: '/typo' })).exitCode,
       126,
     );
-    const look = ['sh', '-c', 'test -d /made/for/it && ! test -e /typo'];
-    assert.equal((await node.executor.exec('worker', look, { ...check, workdir: '/' })).exitCode, 0);
-    const stranger = node.executor.execStream('worker', ['true'], {
+    const script = ['sh', '-c', 'test -d /made/for/it && ! test -e /typo'];
+    assert.equal((await node.executor.exec('worker', script, { ...check, workdir: '/' })).exitCode, 0);
+    const unknownUser = node.executor.execStream('worker', ['true'], {
       ...options,
       workdir: '/',
       user: 'stranger',
     });
-    await assert.rejects(stranger, (error) => exitCodeOfError(error) === 126);
+    await assert.rejects(unknownUser, (error) => exitCodeOfError(error) === 126);
   });
 
-  it('has its tmpfs as the options say', async () => {
+  it('has tmpfs mounts with the requested options', async () => {
     const tmpfs = (target: string, more: Partial<ContainerTmpfs>): ContainerTmpfs => ({
       target,
       readOnly: false,
@@ -164,10 +164,10 @@ describe('a container', { skip: skipReason }, () => {
       mode: 0o1777,
       ...more,
     });
-    const look =
+    const script =
       'cp /bin/busybox /free/echo; /free/echo ran; cp /bin/busybox /strict/echo; /strict/echo ran 2>&1; ' +
       'stat -c "%u:%g %a" /owned; touch /owned/a /owned/b 2>&1; grep -E " /(strict|free|share) " /proc/mounts';
-    const run = await node.run('memory', look, {
+    const run = await node.run('memory', script, {
       tmpfs: [
         tmpfs('/strict', {}),
         tmpfs('/free', { options: 'exec,suid,dev,noatime' }),
@@ -190,7 +190,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.ok(Math.abs(Number(size) - tenth) < tenth / 100, `${size} of ${tenth}`);
   });
 
-  describe('has a part of a volume', () => {
+  describe('can mount a subpath of a volume', () => {
     const idMap = {
       users: [{ inside: 0, outside: 300_000, count: 65_536 }],
       groups: [{ inside: 0, outside: 300_000, count: 65_536 }],
@@ -200,7 +200,7 @@ describe('a container', { skip: skipReason }, () => {
       target: '/part',
       readOnly: false,
       propagation: 'rprivate',
-      ofNode: true,
+      isManaged: true,
       below,
     });
     before(() => {
@@ -217,7 +217,7 @@ describe('a container', { skip: skipReason }, () => {
       ['link', 'inside', {}],
       ['mapped', './site/../site/public', { idMap }],
     ] as const) {
-      it(`by its ${id}`, async () => {
+      it(`with a ${id}`, async () => {
         const run = await node.run(`part-${id}`, 'cat /part/page; ls /part', {
           binds: [part(below)],
           ...extra,
@@ -226,7 +226,7 @@ describe('a container', { skip: skipReason }, () => {
       });
     }
 
-    it('as a single file', async () => {
+    it('with a single file', async () => {
       const run = await node.run('part-file', 'cat /part', { binds: [part('site/public/page')] });
       assert.equal(run.output, 'hello\n');
     });
@@ -237,7 +237,7 @@ describe('a container', { skip: skipReason }, () => {
       ['../layer', /subpath \.\.\/layer leads out of the volume/],
       ['site/typo', /subpath site\/typo of the volume: no such file or directory/],
     ] as const) {
-      it(`never by ${below}`, async () => {
+      it(`but not ${below}`, async () => {
         for (const extra of [{}, { idMap }]) {
           const start = node.executor.start(
             node.request('part-none', ['true'], { binds: [part(below)], ...extra }),
@@ -248,7 +248,7 @@ describe('a container', { skip: skipReason }, () => {
     }
   });
 
-  it('names the step that failed', async () => {
+  it('reports the step that failed', async () => {
     const start = node.executor.start(node.request('stranger', ['true'], { user: 'stranger' }));
     await assert.rejects(
       start,
@@ -270,7 +270,7 @@ describe('a container', { skip: skipReason }, () => {
     );
   });
 
-  it('gets signals, and tells a signal from an exit code', async () => {
+  it('receives signals, and distinguishes a signal from an exit code', async () => {
     await node.executor.start(node.request('killed', ['sleep', '1000']));
     await assert.rejects(node.executor.remove('killed'), refusal('FAILED_PRECONDITION', /still running/));
     await node.executor.kill('killed');
@@ -288,22 +288,22 @@ describe('a container', { skip: skipReason }, () => {
     await assert.rejects(node.executor.signal('nobody', 15), refusal('NOT_FOUND', /nobody/));
   });
 
-  it('with a reaper as PID 1 ends by a signal that its program does not handle', async () => {
+  it('exits with an init process after an unhandled signal', async () => {
     await node.executor.start(node.request('init', ['sleep', '1000'], { init: true }));
-    const seen = await node.executor.exec('init', ['ps', '-o', 'pid,args'], {
+    const processes = await node.executor.exec('init', ['ps', '-o', 'pid,args'], {
       env: ['PATH=/bin'],
       workdir: '/',
       user: '',
       timeoutMs: 5_000,
     });
-    assert.match(seen.output, /1 skep-init \/bin\/sleep sleep 1000/);
+    assert.match(processes.output, /1 skep-init \/bin\/sleep sleep 1000/);
     await node.executor.signal('init', 15);
     assert.equal((await node.ended('init')).exit?.exitCode, 143);
     const code = await node.run('initcode', 'sleep 0.01 & exit 9', { init: true });
     assert.equal(code.exitCode, 9);
   });
 
-  it('is killed at its memory limit, and that is told apart', async () => {
+  it('is killed at its memory limit, and reports that', async () => {
     const run = await node.run('oom', 'dd if=/dev/zero of=/dev/null bs=200M count=1; exit $?', {
       memoryBytes: 24 * 1024 * 1024,
     });
@@ -311,14 +311,14 @@ describe('a container', { skip: skipReason }, () => {
     assert.equal(run.state.exit?.oomKilled, true);
   });
 
-  it('cannot have more processes than its limit', async () => {
+  it('is limited in its number of processes', async () => {
     const run = await node.run('pids', 'for i in 1 2 3 4 5 6 7 8 9; do sleep 1 & done; echo all', {
       pids: 5,
     });
     assert.match(run.output, /can't fork/);
   });
 
-  it('has the processor share that it was given', async () => {
+  it('is limited in its processor time', async () => {
     await node.executor.start(node.request('cpu', ['sleep', '1000'], { nanoCpus: 250_000_000 }));
     const folder = node.cgroups('cpu').find((path) => existsSync(join(path, 'cpu.cfs_quota_us')));
     if (folder === undefined) {
@@ -330,7 +330,7 @@ describe('a container', { skip: skipReason }, () => {
     await node.executor.kill('cpu');
   });
 
-  it('changes neither its image nor another container', async () => {
+  it('changes neither its image nor other containers', async () => {
     await node.run('writer', 'echo mine > /etc/changed; rm /etc/group');
     const reader = await node.run('reader', 'ls /etc');
     assert.equal(reader.output.includes('changed'), false);
@@ -348,7 +348,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.match(run.output, /^replaced\nroot:x:0/);
   });
 
-  it('with a read-only root writes only to its own mounts', async () => {
+  it('can write only to its mounts with a read-only root', async () => {
     const run = await node.run(
       'sealed',
       'echo x > /etc/x; echo y > /scratch/y && cat /scratch/y; touch /dev/shm/z && echo shm',
@@ -361,7 +361,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.match(run.output, /y\nshm\n/);
   });
 
-  it('sees its files and binds, and cannot write to the read-only ones', async () => {
+  it('has its files and binds, and cannot write to read-only ones', async () => {
     const shared = join(node.folder, 'shared');
     mkdirSync(shared);
     writeFileSync(join(shared, 'note'), 'from the node\n');
@@ -384,7 +384,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.equal(readFileSync(join(shared, 'back'), 'utf8'), 'back\n');
   });
 
-  it('never has a mount target led out of its root by a link', async () => {
+  it('never follows links out of its root for mounts', async () => {
     const layer = join(node.folder, 'escape-layer');
     mkdirSync(layer);
     const outside = join(node.folder, 'outside');
@@ -406,7 +406,7 @@ describe('a container', { skip: skipReason }, () => {
     assert.deepEqual(readdirSync(outside), []);
   });
 
-  it('whose image has a link for /dev, /proc or /sys is refused', async () => {
+  it('is refused if its image has a link at /dev, /proc or /sys', async () => {
     for (const name of ['dev', 'proc', 'sys']) {
       const layer = join(node.folder, `linked-${name}`);
       mkdirSync(layer);

@@ -3,13 +3,13 @@ import { describe, it } from 'node:test';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 
-/** A device that a container cannot open says so in the words of EPERM, whether or not the node has it. */
+/** The error EPERM does not depend on whether the node has the device. */
 const REFUSED = /Operation not permitted/;
 
 describe('the devices of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('can be made of any kind, and used from the usual list only', async () => {
+  it('can all be created, but only the allowed ones can be used', async () => {
     const usable = ['1 3', '1 5', '1 7', '1 8', '1 9'];
     const refused = [
       'c 1 1',
@@ -42,7 +42,7 @@ describe('the devices of a container', { skip: skipReason }, () => {
     }
   });
 
-  it('are the same for a program that enters it', async () => {
+  it('have the same restrictions for exec', async () => {
     await node.executor.start(node.request('entered', ['sleep', '1000']));
     const script = 'mknod /tmp/kmsg c 1 11; (: < /tmp/kmsg) 2>&1; head -c 4 /dev/zero | wc -c';
     const entered = await node.executor.exec('entered', ['sh', '-c', script], {

@@ -11,7 +11,7 @@ describe('exec', { skip: skipReason }, () => {
     executor.start(request('target', ['sleep', '1000'], { hostname: 'target', pids: 20 })),
   );
 
-  it('runs a program inside the container and returns its exit code and output', async () => {
+  it('runs a program in the container, and returns its exit code and output', async () => {
     const result = await node.executor.exec(
       'target',
       sh(
@@ -24,7 +24,7 @@ describe('exec', { skip: skipReason }, () => {
     assert.match(result.output, /^target\n\/tmp\nhello\nbad\n/);
   });
 
-  it('joins every namespace and control group of the container', async () => {
+  it('joins all namespaces and control groups of the container', async () => {
     const own = await node.run('own', 'cat /proc/self/cgroup');
     const joined = await node.executor.exec('target', ['cat', '/proc/self/cgroup'], options);
     assert.equal(joined.output, own.output);
@@ -38,19 +38,19 @@ describe('exec', { skip: skipReason }, () => {
     assert.equal(inside.output, '');
   });
 
-  it('has the capabilities of the container, and the user asked for', async () => {
+  it('has the capabilities of the container, and the requested user', async () => {
     const root = await node.executor.exec('target', ['grep', 'CapEff', '/proc/self/status'], options);
     assert.match(root.output, /CapEff:\t00000000a80425fb/);
     const bee = await node.executor.exec('target', ['id', '-un'], { ...options, user: 'bee' });
     assert.equal(bee.output, 'bee\n');
   });
 
-  it('sees no descriptor of the node', async () => {
+  it('has no file descriptors of the node', async () => {
     const result = await node.executor.exec('target', ['ls', '/proc/self/fd'], options);
     assert.equal(result.output, '0\n1\n2\n3\n');
   });
 
-  it('is killed at its time limit', async () => {
+  it('is killed after its timeout', async () => {
     const result = await node.executor.exec('target', sh('echo begun; sleep 777 & sleep 777'), {
       ...options,
       timeoutMs: 1_000,
@@ -58,11 +58,11 @@ describe('exec', { skip: skipReason }, () => {
     assert.equal(result.timedOut, true);
     assert.equal(result.exitCode, 137);
     assert.equal(result.output, 'begun\n');
-    const left = await node.executor.exec('target', sh('ps | grep -c "sleep 77[7]"'), options);
-    assert.equal(left.output, '0\n');
+    const count = await node.executor.exec('target', sh('ps | grep -c "sleep 77[7]"'), options);
+    assert.equal(count.output, '0\n');
   });
 
-  it('captures the first 4 KiB of output and drops the rest', async () => {
+  it('returns the first 4 KiB of output', async () => {
     const result = await node.executor.exec(
       'target',
       sh('head -c 300000 /dev/zero | tr "\\0" x; exit 1'),
@@ -72,13 +72,13 @@ describe('exec', { skip: skipReason }, () => {
     assert.equal(result.output, 'x'.repeat(4096));
   });
 
-  it('says 127 for a program that is not there', async () => {
+  it('returns exit code 127 for a missing program', async () => {
     const result = await node.executor.exec('target', ['no-such-check'], options);
     assert.equal(result.exitCode, 127);
     assert.match(result.output, /executable file not found in \$PATH/);
   });
 
-  it('fails for a container that is not running', async () => {
+  it('fails if the container is not running', async () => {
     const missing = node.executor.exec('nobody', ['true'], options);
     await assert.rejects(missing, (error) => error instanceof SkepError && error.code === 'NOT_FOUND');
     await node.run('over', 'true');
@@ -86,7 +86,7 @@ describe('exec', { skip: skipReason }, () => {
     await assert.rejects(over, (error) => error instanceof SkepError && error.code === 'NOT_FOUND');
   });
 
-  it('ends with the container', async () => {
+  it('ends when the container exits', async () => {
     await node.executor.start(node.request('short', ['sleep', '1000']));
     const check = node.executor.exec('short', sh('touch /begun; sleep 1000'), options);
     await node.executor.exec('short', sh('while [ ! -e /begun ]; do sleep 0.01; done'), options);
@@ -96,7 +96,7 @@ describe('exec', { skip: skipReason }, () => {
     await node.executor.remove('short');
   });
 
-  it('runs many at a time', async () => {
+  it('can run several times in parallel', async () => {
     const results = await Promise.all(
       Array.from({ length: 10 }, (_, index) => node.executor.exec('target', sh(`exit ${index}`), options)),
     );

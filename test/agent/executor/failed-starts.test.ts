@@ -3,8 +3,8 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import {
-  additionalParentFolders,
-  cgroupParentFolders,
+  additionalCgroupFolders,
+  cgroupFolders,
   readCgroupLayout,
 } from '../../../agent/executor/core/cgroup-plan.ts';
 import type { ContainerState } from '../../../agent/executor/executor.ts';
@@ -13,19 +13,16 @@ import { duringSuite } from '../../harness/during-suite.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { skipReason, startTestNode, type TestNode } from './test-node.ts';
 
-/** The file that freezes a group, and what to write to it, in both versions of control groups. */
+/** The file that freezes a group, and its values, in both versions of control groups. */
 const FREEZERS = [
   { name: 'freezer.state', frozen: 'FROZEN', thawed: 'THAWED' },
   { name: 'cgroup.freeze', frozen: '1', thawed: '0' },
 ];
 
-/** Freezes the parent group of all containers, so that each start stops where it joins its group. Returns the thaw. */
+/** Freezes the parent group, so that starts stop when they join it. Returns a function to continue. */
 function freezeStarts({ cgroupParent }: TestNode): () => void {
   const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
-  const parents = [
-    ...cgroupParentFolders(layout, cgroupParent),
-    ...additionalParentFolders(layout, cgroupParent),
-  ];
+  const parents = [...cgroupFolders(layout, cgroupParent), ...additionalCgroupFolders(layout, cgroupParent)];
   for (const { name, frozen, thawed } of FREEZERS) {
     const path = parents.map((parent) => join(parent, name)).find((file) => existsSync(file));
     if (path === undefined) continue;
@@ -40,11 +37,11 @@ interface Client {
   readonly exits: ContainerState[];
 }
 
-describe('a start that fails while clients list its container', { skip: skipReason }, () => {
-  // A first container, which makes the parent group.
+describe('a failed start whose container clients have listed', { skip: skipReason }, () => {
+  // The first container creates the parent group.
   const node = duringSuite(startTestNode, (started) => started.run('first', 'true'));
 
-  /** Begins a start, has it listed by the client that asked for it and by another one, and then lets it go on. */
+  /** Starts a container, waits until both clients have listed it, and lets the start continue. */
   const failWhileListed = async (
     id: string,
     argv: readonly string[],
@@ -71,7 +68,7 @@ describe('a start that fails while clients list its container', { skip: skipReas
       thaw();
       await failure;
       await eventually('the exit event', () => clients[1]?.exits.length === 1);
-      // The keeper's events come in order with its answers.
+      // Events and responses of the keeper are in order.
       await clients[0]?.executor.list();
       return clients;
     } finally {
@@ -84,16 +81,16 @@ describe('a start that fails while clients list its container', { skip: skipReas
     { what: 'program is missing', argv: ['no-such-program'], exitCode: 127 },
     { what: 'program is not executable', argv: ['/etc/passwd'], exitCode: 126 },
   ]) {
-    it(`is an error for the client that asked and an exit for the other when the ${what}`, async () => {
-      const [asking, watching] = await failWhileListed(`failed-${exitCode}`, argv);
-      assert.equal(watching?.exits[0]?.exit?.exitCode, exitCode);
-      assert.deepEqual(asking?.exits, []);
+    it(`returns an error to the client that started it, and an exit event to others, when the ${what}`, async () => {
+      const [starter, observer] = await failWhileListed(`failed-${exitCode}`, argv);
+      assert.equal(observer?.exits[0]?.exit?.exitCode, exitCode);
+      assert.deepEqual(starter?.exits, []);
       assert.equal((await node.executor.list()).length, 1);
     });
   }
 
-  it('is an exit for the other client when the container is killed', async () => {
-    const [, watching] = await failWhileListed('killed', ['true'], (executor) => executor.kill('killed'));
-    assert.equal(watching?.exits[0]?.exit?.exitCode, 125);
+  it('sends an exit event to other clients when the container is killed', async () => {
+    const [, observer] = await failWhileListed('killed', ['true'], (executor) => executor.kill('killed'));
+    assert.equal(observer?.exits[0]?.exit?.exitCode, 125);
   });
 });

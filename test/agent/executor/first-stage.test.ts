@@ -9,7 +9,7 @@ import { compilerSkipReason, startNodeWithKeeper, type TestNode } from './test-n
 const LINGER_MICROSECONDS = 300_000;
 const range = [{ inside: 0, outside: 100_000, count: 65_536 }];
 
-/** A node whose keeper's first stage has told of the second, and is slow to end. */
+/** Starts a keeper whose first stage exits slowly after it has reported the second stage. */
 function startLingeringNode(): Promise<TestNode> {
   const header = join(makeFolder(), 'linger.h');
   writeFileSync(
@@ -23,12 +23,12 @@ static inline noreturn void linger(int code) { (void)usleep(${LINGER_MICROSECOND
   return startNodeWithKeeper(`-include ${header} -Wno-error`, /\b_exit\(/);
 }
 
-describe('a container with mapped users whose first stage is slow to end', {
+describe('a container with mapped users whose first stage exits slowly', {
   skip: compilerSkipReason,
 }, () => {
   const node = duringSuite(startLingeringNode);
 
-  it('has started when its program ended before that', async () => {
+  it('has started if its program exits earlier', async () => {
     for (const [id, extra] of Object.entries({ plain: {}, terminal: { tty: true } })) {
       const run = await node.run(id, 'echo hello; exit 4', {
         idMap: { users: range, groups: range },
@@ -39,7 +39,7 @@ describe('a container with mapped users whose first stage is slow to end', {
     }
   });
 
-  it('has not when there was no program', async () => {
+  it('has not started if its program is missing', async () => {
     const request = node.request('nothing', ['no-such'], { idMap: { users: range, groups: range } });
     await assert.rejects(node.executor.start(request), /"no-such": executable file not found/);
     assert.deepEqual(

@@ -15,7 +15,7 @@ function read(path: string): string {
   }
 }
 
-/** The keeper's child that clones for it; undefined when it is gone. */
+/** Returns the child process that clones for the keeper, or undefined. */
 function forkerOf(keeper: number): number | undefined {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -40,14 +40,14 @@ describe('the process that clones for the keeper', { skip: skipReason }, () => {
     await node.close();
     await eventually('the end of the forker', () => forker === undefined || !existsSync(`/proc/${forker}`));
   });
-  const gone = () => read(`${node.socketPath}.log`).includes('the forker is gone');
+  const isReportedMissing = () => read(`${node.socketPath}.log`).includes('the forker is gone');
 
-  it('holds nothing of containers, and nothing more after many programs', async () => {
+  it('keeps no file descriptors of containers', async () => {
     const forker = forkerOf(keeper);
     assert.ok(forker !== undefined);
-    const held = () => readdirSync(`/proc/${forker}/fd`).map((name) => name);
-    const before = held();
-    // Standard streams, fillers, the null device, the program, the own pid namespace, and the socket.
+    const descriptors = () => readdirSync(`/proc/${forker}/fd`).map((name) => name);
+    const before = descriptors();
+    // Standard streams, placeholders, the null device, the program, the PID namespace, and the socket.
     assert.ok(before.length <= 15, before.join());
     for (let round = 0; round < 10; round++) {
       const results = await Promise.all(
@@ -60,30 +60,30 @@ describe('the process that clones for the keeper', { skip: skipReason }, () => {
         Array.from({ length: 20 }, (_, index) => index),
       );
     }
-    assert.deepEqual(held(), before);
-    assert.equal(gone(), false);
+    assert.deepEqual(descriptors(), before);
+    assert.equal(isReportedMissing(), false);
   });
 
-  it('is not asked for what is too long for a packet', async () => {
+  it('is not used for requests above the size of a packet', async () => {
     const env = ['PATH=/bin', `LONG=${'x'.repeat(120_000)}`, `LONGER=${'y'.repeat(120_000)}`];
     const argv = ['sh', '-c', 'echo $LONG | wc -c; echo $LONGER | wc -c'];
     const { output } = await node.executor.exec('steady', argv, { ...options, env });
     assert.equal(output, '120001\n120001\n');
-    assert.equal(gone(), false);
+    assert.equal(isReportedMissing(), false);
   });
 
-  it('is not missed when it does not answer, nor when it is gone', async () => {
+  it('is replaced by the keeper if it hangs or exits', async () => {
     const forker = forkerOf(keeper);
     assert.ok(forker !== undefined);
     process.kill(forker, 'SIGSTOP');
     const first = await node.executor.exec('steady', ['sh', '-c', 'echo first | tee -a /tmp/runs'], options);
     assert.equal(first.output, 'first\n');
-    assert.ok(gone());
+    assert.ok(isReportedMissing());
     await eventually('the end of the forker', () => forkerOf(keeper) === undefined);
     const second = await node.executor.exec('steady', ['echo', 'second'], options);
     assert.equal(second.output, 'second\n');
     const runs = await node.executor.exec('steady', ['cat', '/tmp/runs'], options);
-    assert.equal(runs.output, 'first\n', 'it ran once');
+    assert.equal(runs.output, 'first\n', 'the program ran once');
     assert.equal(await keeperPid(node), keeper);
   });
 });

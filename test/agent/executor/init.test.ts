@@ -7,26 +7,26 @@ const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 }
 
 const showSignals = ['grep', '-E', '^Sig(Blk|Ign)', '/proc/self/status'];
 
-describe('the reaper as PID 1', { skip: skipReason }, () => {
+describe('the init process of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  async function printed(id: string, text: string): Promise<void> {
+  async function untilPrinted(id: string, text: string): Promise<void> {
     for (let turn = 0; turn < 2_000 && !node.output(id).includes(text); turn++) {
       await new Promise((resolve) => setTimeout(resolve, 5));
     }
     assert.ok(node.output(id).includes(text), `${text} is missing in ${node.output(id)}`);
   }
 
-  it('reaps orphans that its program never waits for', async () => {
+  it('reaps orphaned processes', async () => {
     const orphans = 'for i in 1 2 3 4 5 6 7 8 9 10; do (sleep 0.05 & exit 0); done; ';
-    const left =
+    const check =
       'sleep 0.3; echo zombies $(grep -h "^State:.Z" /proc/[0-9]*/status | wc -l); echo $$; exit 4';
-    const run = await node.run('orphans', orphans + left, { init: true });
+    const run = await node.run('orphans', orphans + check, { init: true });
     assert.equal(run.output, 'zombies 0\n2\n');
     assert.equal(run.exitCode, 4);
   });
 
-  it('hands every signal on to its program', async () => {
+  it('forwards signals to its program', async () => {
     const signals = { HUP: 1, INT: 2, QUIT: 3, USR1: 10, USR2: 12, TERM: 15, WINCH: 28 };
     const traps = Object.keys(signals).map((name) => `trap "echo got ${name}" ${name};`);
     await node.executor.start(
@@ -34,17 +34,17 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
         init: true,
       }),
     );
-    await printed('signals', 'up');
+    await untilPrinted('signals', 'up');
     for (const [name, number] of Object.entries(signals)) {
       await node.executor.signal('signals', number);
-      await printed('signals', `got ${name}`);
+      await untilPrinted('signals', `got ${name}`);
     }
     await node.executor.signal('signals', 9);
     assert.equal((await node.ended('signals')).exit?.exitCode, 137);
   });
 
-  it('does not hear what its program tells its own process group', async () => {
-    // A shell that stops its children with `kill 0` would hear its own signal again and again.
+  it('does not receive signals that its program sends to its process group', async () => {
+    // Otherwise, a shell that stops its children with `kill 0` would receive its signal endlessly.
     const run = await node.run(
       'group',
       'trap "echo heard" TERM; sleep 100 & sleep 0.2; kill -TERM 0; sleep 0.2; wait; echo end',
@@ -54,7 +54,7 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
     assert.equal(run.exitCode, 0);
   });
 
-  it('ends as its program ends, whatever still runs', async () => {
+  it('exits with its program, even if other processes are running', async () => {
     const codes = await Promise.all(
       [0, 1, 42, 255].map((code) => node.run(`code-${code}`, `sleep 1000 & exit ${code}`, { init: true })),
     );
@@ -68,9 +68,9 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
     assert.equal(aborted.exitCode, 134);
   });
 
-  it('leaves no signal ignored or blocked, nor does a start without it', async () => {
+  it('starts its program without ignored or blocked signals, as without init', async () => {
     for (const init of [true, false]) {
-      // Without a shell, which would ignore SIGQUIT itself.
+      // A shell would ignore SIGQUIT itself.
       const id = `dispositions-${init}`;
       await node.executor.start(node.request(id, showSignals, { init }));
       await node.ended(id);
@@ -83,7 +83,7 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
     await node.ended('dispositions');
   });
 
-  it('runs for a user without rights', async () => {
+  it('runs as an unprivileged user', async () => {
     const run = await node.run('bee', 'id -un; cat /proc/1/comm; exit 3', { init: true, user: 'bee' });
     assert.equal(run.output, 'bee\nskep-init\n');
     assert.equal(run.exitCode, 3);
@@ -96,12 +96,12 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
     assert.equal(bare.output, 'ran\n');
   });
 
-  it('says why it cannot start its program', async () => {
+  it('reports why it cannot start its program', async () => {
     const start = node.executor.start(node.request('crowded', ['sleep', '1'], { init: true, pids: 1 }));
     await assert.rejects(start, /exec: "sleep": Resource temporarily unavailable/);
   });
 
-  it('has the limits of its container, and so has its program', async () => {
+  it('has the limits of its container, and so does its program', async () => {
     const ulimits = [{ name: 'nofile', soft: 44, hard: 55 }];
     const run = await node.run('limits', 'grep -h "open files" /proc/1/limits /proc/self/limits', {
       init: true,
@@ -110,7 +110,7 @@ describe('the reaper as PID 1', { skip: skipReason }, () => {
     assert.match(run.output, /^(Max open files +44 +55 +files *\n){2}$/);
   });
 
-  it('cannot be stopped or traced away by its program', async () => {
+  it('cannot be killed, stopped or traced by its program', async () => {
     await node.executor.start(node.request('firm', ['sleep', '1000'], { init: true }));
     const tried = await node.executor.exec(
       'firm',

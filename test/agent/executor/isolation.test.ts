@@ -10,10 +10,10 @@ function hex(names: readonly string[]): string {
   return capabilityMask(names).toString(16).padStart(16, '0');
 }
 
-describe('isolation of a container', { skip: skipReason }, () => {
+describe('the isolation of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('gives exactly the capabilities asked for, none of them inheritable', async () => {
+  it('grants only the requested capabilities, and no inheritable ones', async () => {
     const run = await node.run('caps', 'grep Cap /proc/self/status');
     const mask = hex(DEFAULT_CAPABILITIES);
     assert.match(
@@ -26,7 +26,7 @@ describe('isolation of a container', { skip: skipReason }, () => {
     assert.match(user.output, new RegExp(`CapPrm:\\s0{16}\\nCapEff:\\s0{16}\\nCapBnd:\\s${mask}`));
   });
 
-  it('looks users and groups up in the image', async () => {
+  it('uses the users and groups of the image', async () => {
     const named = await node.run('bee', 'id; echo $HOME', { user: 'bee' });
     assert.match(
       named.output,
@@ -38,7 +38,7 @@ describe('isolation of a container', { skip: skipReason }, () => {
     assert.equal(numeric.output, '4242\n4243\n/\n');
   });
 
-  it('never follows a link of /etc/passwd out of the image', async () => {
+  it('does not follow a link at /etc/passwd out of the image', async () => {
     const layer = join(node.folder, 'linked-passwd');
     const outside = join(node.folder, 'outside-passwd');
     mkdirSync(join(layer, 'etc'), { recursive: true });
@@ -50,7 +50,7 @@ describe('isolation of a container', { skip: skipReason }, () => {
     await assert.rejects(start, /unable to find user intruder/);
   });
 
-  it('has a host name, processes, network and control groups of its own', async () => {
+  it('includes a hostname, processes, network and control groups', async () => {
     const run = await node.run(
       'names',
       'hostname; echo $$; ls /proc/self/ns -l; cat /proc/self/cgroup; ls /sys/class/net',
@@ -68,12 +68,12 @@ describe('isolation of a container', { skip: skipReason }, () => {
     assert.match(run.output, /\nlo\n/);
   });
 
-  it('shares the network of the node only when asked', async () => {
+  it('shares the network of the node only on request', async () => {
     const run = await node.run('hostnet', 'readlink /proc/self/ns/net', { network: { kind: 'host' } });
     assert.equal(run.output.trim(), readlinkSync('/proc/self/ns/net'));
   });
 
-  it('masks what tells about the node and keeps the kernel read-only', async () => {
+  it('hides information about the node, and makes kernel settings read-only', async () => {
     const run = await node.run(
       'masked',
       'wc -c < /proc/keys; ls /sys/firmware | wc -l; ls /proc/acpi | wc -l; ' +
@@ -95,7 +95,7 @@ describe('isolation of a container', { skip: skipReason }, () => {
     }
   });
 
-  it('has a private /dev', async () => {
+  it('provides a private /dev', async () => {
     const run = await node.run(
       'dev',
       'ls /dev | tr "\\n" " "; stat -c "%a %t:%T" /dev/null /dev/shm /dev/mqueue; readlink /dev/ptmx; mount | grep " /dev"',
@@ -112,7 +112,7 @@ describe('isolation of a container', { skip: skipReason }, () => {
     assert.match(run.output, /on \/dev\/shm type tmpfs \(rw,nosuid,nodev,noexec,relatime,size=65536k/);
   });
 
-  it('passes no descriptor of the node, and its own /dev/null as input', async () => {
+  it('passes no file descriptors of the node, and uses /dev/null of the container as input', async () => {
     const run = await node.run(
       'descriptors',
       'ls /proc/self/fd; stat -c %d /dev/null; stat -L -c %d /proc/self/fd/0',
@@ -120,24 +120,24 @@ describe('isolation of a container', { skip: skipReason }, () => {
         init: true,
       },
     );
-    // The fourth is the folder that ls itself reads.
+    // The fourth descriptor belongs to ls.
     assert.match(run.output, /^0\n1\n2\n3\n\d+\n\d+\n$/);
     const devices = run.output.trim().split('\n').slice(-2);
     assert.equal(devices[0], devices[1]);
   });
 
-  it('shows no mount of the node', async () => {
+  it('hides the mounts of the node', async () => {
     const run = await node.run('mounts', 'cut -d" " -f5 /proc/self/mountinfo | sort -u');
     assert.equal(run.output.includes(node.folder), false);
     assert.match(run.output, /^\/\n\/dev\n/);
   });
 
-  it("writes nothing into the keeper's program", async () => {
+  it('prevents changes to the program of the keeper', async () => {
     const run = await node.run('exe', 'ls -l /proc/1/exe; echo x > /proc/1/exe; echo done', { init: true });
     assert.match(run.output, /can't create \/proc\/1\/exe/);
   });
 
-  it('lets any user open low ports and send pings in its own network', async () => {
+  it('lets all users open low ports and send pings', async () => {
     const run = await node.run(
       'ports',
       'cat /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/sys/net/ipv4/ping_group_range; ip addr show lo | grep -c "UP,LOWER_UP"',

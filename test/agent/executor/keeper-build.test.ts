@@ -13,11 +13,11 @@ const run = promisify(execFile);
 const BUILDS = 3;
 
 describe('the build of the keeper', { skip: compilerSkipReason }, () => {
-  it('may be asked for by several at once, and gives each a whole program', async () => {
+  it('can run several times in parallel, with a complete program each time', async () => {
     const keeper = join(projectRoot(), 'agent/keeper');
     execFileSync('make', ['-s', '-C', keeper]);
     const folder = makeFolder();
-    // What is left to do is the program itself, which takes each of them equally long.
+    // Only the program remains to be built, so that the builds take equally long.
     cpSync(join(projectRoot(), 'build/keeper'), join(folder, 'keeper'), {
       recursive: true,
       preserveTimestamps: true,

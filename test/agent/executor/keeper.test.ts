@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
 import fc from 'fast-check';
-import { cgroupParentFolders, readCgroupLayout } from '../../../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../../../agent/executor/core/cgroup-plan.ts';
 import { planContainer } from '../../../agent/executor/core/container-plan.ts';
 import { encodeStart } from '../../../agent/executor/executor-factory.ts';
 import { connectKeeper } from '../../../agent/executor/keeper-client.ts';
@@ -33,24 +33,24 @@ const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_
 describe('the keeper', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('serves a socket that only its owner may use, in a session of its own, from sealed memory', async () => {
+  it('has a private socket and a separate session, and runs from sealed memory', async () => {
     assert.equal(statSync(node.socketPath).mode & 0o777, 0o600);
     const client = await connectKeeper(node.socketPath, silent);
     const { pid, instance } = await greet(client);
     client.close();
     assert.equal(instance, node.executor.keeperInstance);
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
-    assert.equal(fields[3], String(pid), 'it leads its session');
+    assert.equal(fields[3], String(pid), 'the keeper leads its session');
     assert.match(readFileSync(`/proc/${pid}/maps`, 'utf8'), /memfd:skep-keeper/);
   });
 
-  it('refuses to serve a socket that another keeper serves', async () => {
+  it('refuses a socket that another keeper uses', async () => {
     const second = promisify(execFile)(keeperBinaryPath, ['--socket', node.socketPath]);
     await assert.rejects(second, /another keeper already uses/);
     await assert.rejects(promisify(execFile)(keeperBinaryPath, ['--nonsense']), /usage: skep-keeper/);
   });
 
-  it('keeps containers and their exit statuses when every client goes', async () => {
+  it('keeps containers and exit codes while no client is connected', async () => {
     const first = await node.connect();
     const request = node.request(
       'survivor',
@@ -61,13 +61,13 @@ describe('the keeper', { skip: skipReason }, () => {
     const second = await node.connect();
     const running = (await second.list()).find((state) => state.id === 'survivor');
     assert.equal(running?.exit, null);
-    const seen = new Promise<number | undefined>((resolve) => {
+    const forkerPid = new Promise<number | undefined>((resolve) => {
       second.onExit((state) => resolve(state.exit?.exitCode));
     });
     const touched = await second.exec('survivor', ['touch', '/go'], execOptions);
-    // The container may end, and take it along, before it has ended itself.
+    // The container can exit before the file is removed.
     assert.ok([0, 137].includes(touched.exitCode), touched.output);
-    assert.equal(await seen, 5);
+    assert.equal(await forkerPid, 5);
     second.close();
     const third = await node.connect();
     const ended = (await third.list()).find((state) => state.id === 'survivor');
@@ -77,7 +77,7 @@ describe('the keeper', { skip: skipReason }, () => {
     third.close();
   });
 
-  it('starts many containers at once', async () => {
+  it('starts many containers in parallel', async () => {
     const ids = Array.from({ length: 20 }, (_, index) => `many-${index}`);
     await Promise.all(ids.map((id) => node.executor.start(node.request(id, sh(`echo ${id}`)))));
     await Promise.all(ids.map((id) => node.ended(id)));
@@ -85,7 +85,7 @@ describe('the keeper', { skip: skipReason }, () => {
     await Promise.all(ids.map((id) => node.executor.remove(id)));
   });
 
-  it('answers malformed frames with an error or closes, and lives on', async () => {
+  it('responds to malformed requests with an error or closes the connection, and continues', async () => {
     const frame = (bytes: Uint8Array): Uint8Array => {
       const length = Buffer.alloc(4);
       length.writeUInt32LE(bytes.length);
@@ -116,7 +116,7 @@ describe('the keeper', { skip: skipReason }, () => {
     assert.ok(await node.executor.list());
   });
 
-  it('survives any bytes at all', async () => {
+  it('continues after any data', async () => {
     const kinds: readonly RequestKind[] = ['start', 'exec', 'signal', 'remove', 'netlink', 'list'];
     const field = fc.oneof(
       fc.tuple(fc.nat(12), fc.uint8Array({ maxLength: 24 })).map(([tag, bytes]) => bytesField(tag, bytes)),
@@ -151,15 +151,15 @@ describe('the keeper', { skip: skipReason }, () => {
 
 const unified = '/sys/fs/cgroup/unified';
 
-describe('control groups of version 2', {
+describe('control groups version 2', {
   skip: skipReason || (existsSync(unified) ? false : `needs ${unified}`),
 }, () => {
-  it('are made, joined, shown inside, frozen and removed', async () => {
+  it('are created, joined, visible inside, frozen and removed', async () => {
     const node = await startTestNode();
     const client = await connectKeeper(node.socketPath, silent);
     try {
       const request = node.request('v2', sh('grep ^0: /proc/self/cgroup; mount | grep cgroup2; sleep 1000'));
-      // Hybrid: no controller is free for this tree, so groups only, without limits.
+      // On a hybrid host, this hierarchy has no controllers, so the groups have no limits.
       const layout = { version: 2, mountPoint: unified } as const;
       const plan = planContainer(request, {
         cgroups: layout,
@@ -172,7 +172,7 @@ describe('control groups of version 2', {
       const group = `${unified}${node.cgroupParent}/v2`;
       const state = (await node.executor.list()).find((candidate) => candidate.id === 'v2');
       assert.equal(readFileSync(join(group, 'cgroup.procs'), 'utf8').split('\n')[0], String(state?.pid));
-      await eventually('what it sees', () => node.output('v2').includes('cgroup2 on '));
+      await eventually('the output of the container', () => node.output('v2').includes('cgroup2 on '));
       const check = await node.executor.exec('v2', ['grep', '^0:', '/proc/self/cgroup'], execOptions);
       assert.equal(check.output, '0::/\n');
       const frozen = (): boolean => readFileSync(join(group, 'cgroup.events'), 'utf8').includes('frozen 1');
@@ -192,8 +192,8 @@ describe('control groups of version 2', {
   });
 });
 
-describe('a keeper that dies', { skip: skipReason }, () => {
-  it('takes its containers with it, and what they leave can be cleaned away', async () => {
+describe('a keeper that is killed', { skip: skipReason }, () => {
+  it('stops its containers, and their remains can be removed', async () => {
     const node = await startTestNode();
     try {
       const state = await node.executor.start(node.request('lost', ['sleep', '1000']));
@@ -201,11 +201,11 @@ describe('a keeper that dies', { skip: skipReason }, () => {
       const instance = node.executor.keeperInstance;
       const client = await connectKeeper(node.socketPath, silent);
       const { pid } = await greet(client);
-      const gone = [node.ended('lost'), node.ended('lost-init')];
+      const exits = [node.ended('lost'), node.ended('lost-init')];
       process.kill(pid, 'SIGKILL');
-      // The executor notices, starts another keeper and reports what was lost.
+      // The executor starts another keeper, and reports lost containers.
       assert.deepEqual(
-        (await Promise.all(gone)).map((ended) => ended.exit?.signal),
+        (await Promise.all(exits)).map((ended) => ended.exit?.signal),
         [9, 9],
       );
       client.close();
@@ -214,8 +214,8 @@ describe('a keeper that dies', { skip: skipReason }, () => {
       assert.deepEqual(await node.executor.list(), []);
       assert.ok(node.cgroups('lost').length > 0);
       mkdirSync(join(node.stateFolder, 'kept'));
-      // A group without a folder here belongs to another daemon with the same parent.
-      const parents = cgroupParentFolders(
+      // A group without a state folder belongs to another daemon with the same parent group.
+      const parents = cgroupFolders(
         readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8')),
         node.cgroupParent,
       );
@@ -230,13 +230,12 @@ describe('a keeper that dies', { skip: skipReason }, () => {
       await node.close();
     }
     const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
-    for (const parent of cgroupParentFolders(layout, node.cgroupParent))
-      assert.equal(existsSync(parent), false);
+    for (const parent of cgroupFolders(layout, node.cgroupParent)) assert.equal(existsSync(parent), false);
   });
 });
 
-describe('an executor that no longer wants a keeper', { skip: skipReason }, () => {
-  it('starts none after its connection was lost', async () => {
+describe('an executor that is closing', { skip: skipReason }, () => {
+  it('does not start a keeper after it lost its connection', async () => {
     const folder = makeFolder();
     const place = {
       binaryPath: keeperBinaryPath,
@@ -245,12 +244,12 @@ describe('an executor that no longer wants a keeper', { skip: skipReason }, () =
     };
     await assert.rejects(
       ensureKeeper(place, silent, () => false),
-      /no keeper answers/,
+      /the container keeper does not answer/,
     );
     assert.deepEqual(readdirSync(folder), []);
   });
 
-  it('starts none when the keeper ends before it answers the shutdown', async () => {
+  it('does not start a keeper if the old one exits before it answers the shutdown', async () => {
     const node = await startTestNode();
     const client = await connectKeeper(node.socketPath, silent);
     const { pid } = await greet(client);
@@ -261,7 +260,7 @@ describe('an executor that no longer wants a keeper', { skip: skipReason }, () =
     process.kill(pid, 'SIGKILL');
     await assert.rejects(shutdown, /the connection to the keeper ended/);
     await assert.rejects(leaving.list(), /the executor is closed/);
-    await eventually('the keeper that the other executor starts', () =>
+    await eventually('the keeper of the other executor', () =>
       node.executor.list().then(
         () => true,
         () => false,
@@ -274,7 +273,7 @@ describe('an executor that no longer wants a keeper', { skip: skipReason }, () =
 describe('the log of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('has a record per line with stream and time', async () => {
+  it('has one record per line with stream and time', async () => {
     const before = new Date();
     await node.run(
       'lines',
@@ -306,7 +305,7 @@ describe('the log of a container', { skip: skipReason }, () => {
     ]);
   });
 
-  it('is valid UTF-8 whatever the program writes', async () => {
+  it('is valid UTF-8 for any output', async () => {
     await node.run(
       'bytes',
       'printf "caf\\303\\251 \\377\\376 \\303( \\355\\240\\200 \\360\\237\\220\\235 \\000\\001\\177\\n"',
@@ -323,7 +322,7 @@ describe('the log of a container', { skip: skipReason }, () => {
     assert.equal(text, '€'.repeat(6000));
   });
 
-  it('has everything that was written before the end, in order', async () => {
+  it('is complete and in order when the container exits', async () => {
     await node.run('flood', 'i=0; while [ $i -lt 5000 ]; do echo line $i; i=$((i+1)); done');
     const logs = node.records('flood').map((record) => record.log);
     assert.deepEqual(
@@ -332,12 +331,12 @@ describe('the log of a container', { skip: skipReason }, () => {
     );
   });
 
-  it('is refused when it cannot be a regular file', async () => {
+  it('is refused if its path is not a regular file', async () => {
     const device = node.executor.start(node.request('device', ['true'], { logPath: '/dev/full' }));
     await assert.rejects(device, /open the log file/);
   });
 
-  it('on a full disk loses records, but never half of one, and the container goes on', async () => {
+  it('loses only complete records on a full disk, and the container continues', async () => {
     const disk = join(node.folder, 'disk');
     mkdirSync(disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'tmpfs', disk]);

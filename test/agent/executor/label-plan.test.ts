@@ -36,7 +36,7 @@ const request = containerRequest({
     bind('/plain'),
     bind('/own', { relabel: 'private' }),
     bind('/all', { relabel: 'shared' }),
-    bind('/volume', { ofNode: true }),
+    bind('/volume', { isManaged: true }),
   ],
 });
 const plan = (more: Partial<ContainerRequest> = {}) =>
@@ -46,16 +46,16 @@ const plan = (more: Partial<ContainerRequest> = {}) =>
     layer: LAYER,
   });
 
-/** What each file system or file gets, by its path. */
-function labelled(steps: readonly Step[]): Readonly<Record<string, string | undefined>> {
+/** Returns the label of each file system or file by its path. */
+function labelsOf(steps: readonly Step[]): Readonly<Record<string, string | undefined>> {
   return Object.fromEntries(
     steps.flatMap(({ kind, path, text }) => (kind === 'label' ? [[path, text]] : [])),
   );
 }
 
 describe('a plan with SELinux labels', () => {
-  it('labels what the container is given, and nothing that the user wants as it is', () => {
-    assert.deepEqual(labelled(plan().steps), {
+  it('labels the files of the container, and binds only on request', () => {
+    assert.deepEqual(labelsOf(plan().steps), {
       ...Object.fromEntries(request.layers.map((path) => [path, LAYER])),
       '/state/web/files': FILE,
       '/own': FILE,
@@ -66,7 +66,7 @@ describe('a plan with SELinux labels', () => {
     });
   });
 
-  it('mounts every file system of the container’s own with its label, also for mapped users', () => {
+  it('mounts all private file systems with a label, also with mapped users', () => {
     const ids = [{ inside: 0, outside: 100_000, count: 65_536 }];
     for (const more of [{}, { idMap: { users: ids, groups: ids } }]) {
       const { steps } = plan(more);
@@ -81,22 +81,24 @@ describe('a plan with SELinux labels', () => {
     }
   });
 
-  it('is as it was where the node has no SELinux', () => {
+  it('has no labels on a node without SELinux', () => {
     const { steps } = planContainer(request, host);
-    assert.deepEqual(labelled(steps), {});
+    assert.deepEqual(labelsOf(steps), {});
     assert.ok(!steps.some(({ text }) => text?.includes('context=')));
   });
 
-  it('labels what takes the place of a secret later', () => {
+  it('labels a file that later replaces a secret', () => {
     const { note } = plan();
-    const steps = planReplacement(decodeNote(encodeNote(note)), 'web', [bind('/secret', { ofNode: true })]);
-    assert.deepEqual(labelled(steps), { '/secret': SHARED });
+    const steps = planReplacement(decodeNote(encodeNote(note)), 'web', [
+      bind('/secret', { isManaged: true }),
+    ]);
+    assert.deepEqual(labelsOf(steps), { '/secret': SHARED });
     assert.ok(
       steps.findIndex(({ kind }) => kind === 'label') < steps.findIndex(({ kind }) => kind === 'treeOpen'),
     );
   });
 
-  it('says so when the layers leave no room for the label', () => {
+  it('is refused if too many layers leave no space for the label', () => {
     const layers = Array.from({ length: 190 }, (_, number) => `/layers/${String(number).padStart(20, '0')}`);
     planContainer({ ...request, layers }, host);
     assert.throws(

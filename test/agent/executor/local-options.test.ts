@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readFileSync, readlinkSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { groupFolders, readCgroupLayout } from '../../../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../../../agent/executor/core/cgroup-plan.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { skipReason, startTestNode } from './test-node.ts';
 
-describe('what only containers of one node are asked to be', { skip: skipReason }, () => {
+describe('the options of standalone containers', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
   const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 30_000 };
 
-  it('have a domain behind their host name, and leave that of the node', async () => {
+  it('set a domain name without changing that of the node', async () => {
     const { output } = await node.run('domain', 'cat /proc/sys/kernel/domainname', {
       domainname: 'hive.example',
     });
@@ -18,7 +18,7 @@ describe('what only containers of one node are asked to be', { skip: skipReason 
     assert.notEqual(readFileSync('/proc/sys/kernel/domainname', 'utf8').trim(), 'hive.example');
   });
 
-  it('make files with their own mask, in programs that enter them too', async () => {
+  it('set the file mode mask, also for exec', async () => {
     await node.executor.start(
       node.request('mask', ['sh', '-c', 'umask > /mask; sleep 1000'], { umask: 0o027 }),
     );
@@ -28,7 +28,7 @@ describe('what only containers of one node are asked to be', { skip: skipReason 
     assert.equal(usual.output, '0022\n');
   });
 
-  it('see the control groups of the node when they are told to', async () => {
+  it('show the control groups of the node on request', async () => {
     const { pid } = await node.executor.start(
       node.request('groups', ['sleep', '1000'], { seesAllGroups: true }),
     );
@@ -37,11 +37,11 @@ describe('what only containers of one node are asked to be', { skip: skipReason 
     assert.match(output, new RegExp(`:memory:.*${node.cgroupParent}/groups\n`));
   });
 
-  it('have their group below another one, and are found there when their keeper is lost', async () => {
+  it('set another parent group, whose remains are removed after the keeper is lost', async () => {
     const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
     const cgroupParent = `${node.cgroupParent}-web`;
-    const folders = groupFolders(layout, `${cgroupParent}/placed`);
-    const above = groupFolders(layout, cgroupParent);
+    const folders = cgroupFolders(layout, `${cgroupParent}/placed`);
+    const above = cgroupFolders(layout, cgroupParent);
     try {
       await node.executor.start(node.request('placed', ['sleep', '1000'], { cgroupParent }));
       assert.ok(folders.every((folder) => existsSync(folder)));
@@ -51,7 +51,7 @@ describe('what only containers of one node are asked to be', { skip: skipReason 
         folders.filter((folder) => existsSync(folder)),
         [],
       );
-      // As if a keeper had died with its machine.
+      // Simulates the remains of a killed keeper.
       mkdirSync(join(node.stateFolder, 'placed'));
       writeFileSync(join(node.stateFolder, 'placed', 'cgroup-parent'), cgroupParent);
       for (const folder of folders) mkdirSync(folder);

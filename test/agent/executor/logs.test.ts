@@ -20,15 +20,15 @@ const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_
 function texts(path: string): string[] {
   if (!existsSync(path)) return [];
   const content = readFileSync(path, 'utf8');
-  assert.ok(content === '' || content.endsWith('\n'), `${path} ends with half a record`);
+  assert.ok(content === '' || content.endsWith('\n'), `${path} ends with an incomplete record`);
   return content
     .split('\n')
     .filter((line) => line !== '')
     .map((line) => (JSON.parse(line) as { log: string }).log);
 }
 
-/** The lines of a log over all of its files, the oldest first. */
-function row(path: string, files: number): string[] {
+/** Returns the lines of all files of a log, starting with the oldest. */
+function allTexts(path: string, files: number): string[] {
   return Array.from({ length: files }, (_, index) => files - 1 - index).flatMap((index) =>
     texts(index === 0 ? path : `${path}.${index}`),
   );
@@ -38,25 +38,25 @@ const count = (lines: number) => `i=0; while [ $i -lt ${lines} ]; do echo line $
 const numbered = (from: number, to: number) =>
   Array.from({ length: to - from }, (_, index) => `line ${from + index}\n`);
 
-describe('the files of a log', { skip: skipReason }, () => {
+describe('the files of a container log', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
   const pathOf = (id: string) => node.request(id, ['true']).logPath;
   const rotating = (maxBytes: number, maxFiles: number) =>
     ({ log: { kind: 'json-file', maxBytes, maxFiles } }) as const;
 
-  it('hold the newest lines without a gap, each within its bound', async () => {
+  it('contain the newest lines without gaps, up to the maximum size each', async () => {
     await node.run('rotated', count(3_000), rotating(20_000, 4));
     const path = pathOf('rotated');
-    const lines = row(path, 4);
+    const lines = allTexts(path, 4);
     assert.deepEqual(lines, numbered(3_000 - lines.length, 3_000));
     assert.equal(existsSync(`${path}.4`), false);
     for (const name of [path, `${path}.1`, `${path}.2`, `${path}.3`])
       assert.ok(statSync(name).size <= 20_000, name);
-    // Full to the last record that fits, so that the bound is what the user gets.
+    // The files are full up to the last record that fits.
     for (const name of [`${path}.1`, `${path}.2`, `${path}.3`]) assert.ok(statSync(name).size > 19_900, name);
   });
 
-  it('are one when one is asked for: it begins anew', async () => {
+  it('start again when a single file is full', async () => {
     await node.run('single', count(1_000), rotating(10_000, 1));
     const lines = texts(pathOf('single'));
     assert.deepEqual(lines, numbered(1_000 - lines.length, 1_000));
@@ -64,15 +64,15 @@ describe('the files of a log', { skip: skipReason }, () => {
     assert.equal(existsSync(`${pathOf('single')}.1`), false);
   });
 
-  it('hold a record that alone is larger than a file', async () => {
+  it('can contain one record above the maximum size', async () => {
     await node.run('large', 'echo a; head -c 9000 /dev/zero | tr "\\0" x; echo; echo b', rotating(1_024, 5));
     assert.deepEqual(
-      row(pathOf('large'), 5).map((text) => text.length),
+      allTexts(pathOf('large'), 5).map((text) => text.length),
       [2, 9_001, 2],
     );
   });
 
-  it('are mended after a crash between two renames: no old file is lost to a gap', async () => {
+  it('are repaired after a crash during rotation', async () => {
     const path = pathOf('gap');
     mkdirSync(dirname(path), { recursive: true });
     const record = (text: string) =>
@@ -80,7 +80,7 @@ describe('the files of a log', { skip: skipReason }, () => {
     writeFileSync(`${path}.1`, record('b\n'));
     writeFileSync(`${path}.3`, record('a\n'));
     writeFileSync(`${path}.next`, 'left by a crash');
-    // More than are asked for now.
+    // The new limit allows fewer files.
     writeFileSync(`${path}.5`, record('gone\n'));
     writeFileSync(`${path}.6`, record('gone\n'));
     await node.run(
@@ -89,7 +89,7 @@ describe('the files of a log', { skip: skipReason }, () => {
       rotating(1_024, 5),
     );
     assert.deepEqual(
-      row(path, 7).map((text) => text.slice(0, 1)),
+      allTexts(path, 7).map((text) => text.slice(0, 1)),
       ['a', 'b', 'x', 'y'],
     );
     assert.deepEqual(texts(`${path}.3`), ['a\n']);
@@ -97,7 +97,7 @@ describe('the files of a log', { skip: skipReason }, () => {
     assert.equal(existsSync(`${path}.next`), false);
   });
 
-  it('begin behind the last whole record that an earlier run left', async () => {
+  it('continue after the last complete record of an earlier run', async () => {
     const path = pathOf('torn');
     mkdirSync(dirname(path), { recursive: true });
     await node.run('torn', 'echo one');
@@ -107,14 +107,14 @@ describe('the files of a log', { skip: skipReason }, () => {
     assert.deepEqual(texts(path), ['one\n', 'two\n']);
   });
 
-  it('are none when none is asked for, and the container is not held up', async () => {
+  it('do not exist if the log is disabled, and the container does not block', async () => {
     const run = 'head -c 3000000 /dev/zero | tr "\\0" x; echo done >&2; exit 7';
     await node.executor.start(node.request('quiet', ['sh', '-c', run], { log: { kind: 'none' } }));
     assert.equal((await node.ended('quiet')).exit?.exitCode, 7);
     assert.equal(existsSync(pathOf('quiet')), false);
   });
 
-  it('stay within what the keeper can do', () => {
+  it('have valid limits', () => {
     assert.deepEqual(encodeLogSettings(undefined), []);
     for (const bad of [0, 1_023, 1.5, Number.NaN])
       assert.throws(
@@ -124,11 +124,11 @@ describe('the files of a log', { skip: skipReason }, () => {
     for (const bad of [0, 1_001, 1.5])
       assert.throws(
         () => encodeLogSettings({ kind: 'json-file', maxBytes: null, maxFiles: bad }),
-        /kept in .* files/,
+        /invalid log settings/,
       );
   });
 
-  it('go on after a full disk, with a record that says how much is missing', async () => {
+  it('continue after a full disk, with a record of the missing size', async () => {
     const disk = join(node.folder, 'disk');
     mkdirSync(disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=512k', 'tmpfs', disk]);
@@ -159,18 +159,18 @@ describe('the files of a log', { skip: skipReason }, () => {
     }
   });
 
-  it('rotate on a full disk too, and lose only what does not fit', async () => {
+  it('are rotated on a full disk, and lose only records that do not fit', async () => {
     const disk = join(node.folder, 'small');
     mkdirSync(disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=128k', 'tmpfs', disk]);
     try {
       const logPath = join(disk, 'log.json');
-      // Four files of 40 kB do not fit; when the oldest goes there is room again.
+      // Four files of 40 kB do not fit, but there is space again after the oldest one is removed.
       await node.executor.start(
         node.request('cramped', ['sh', '-c', count(6_000)], { logPath, ...rotating(40_000, 4) }),
       );
       await node.ended('cramped');
-      const lines = row(logPath, 4).filter((line) => !line.startsWith('skep: '));
+      const lines = allTexts(logPath, 4).filter((line) => !line.startsWith('skep: '));
       assert.ok(lines.length > 500);
       const numbers = lines.map((line) => Number(/^line (\d+)\n$/.exec(line)?.[1]));
       for (const [index, number] of numbers.entries())
@@ -180,17 +180,17 @@ describe('the files of a log', { skip: skipReason }, () => {
     }
   });
 
-  it('of twenty quiet containers miss nothing beside one that prints as fast as it can, and the keeper answers', async () => {
+  it('are complete for twenty containers next to one with maximum output, and the keeper responds', async () => {
     await node.executor.start(node.request('loud', ['yes'], rotating(4_000_000, 2)));
     const ids = Array.from({ length: 20 }, (_, index) => `calm-${index}`);
     const slowly = 'i=0; while [ $i -lt 60 ]; do echo line $i; i=$((i+1)); sleep 0.01; done';
     await Promise.all(ids.map((id) => node.executor.start(node.request(id, ['sh', '-c', slowly]))));
-    let goingOn = true;
+    let running = true;
     const allEnded = Promise.all(ids.map((id) => node.ended(id))).then(() => {
-      goingOn = false;
+      running = false;
     });
     let answers = 0;
-    for (; goingOn || answers < 5; answers++) {
+    for (; running || answers < 5; answers++) {
       const echoed = await node.executor.exec('loud', ['echo', 'here'], execOptions);
       assert.equal(echoed.output, 'here\n');
       assert.equal((await node.run(`passer-${answers}`, 'echo by')).output, 'by\n');
@@ -198,9 +198,9 @@ describe('the files of a log', { skip: skipReason }, () => {
     }
     await allEnded;
     for (const id of ids) assert.deepEqual(texts(pathOf(id)), numbered(0, 60), id);
-    const loud = (await node.executor.list()).find(({ id }) => id === 'loud');
-    assert.equal(loud?.exit, null);
-    assert.ok(existsSync(`${pathOf('loud')}.1`), 'the loud one has filled more than a file meanwhile');
+    const busy = (await node.executor.list()).find(({ id }) => id === 'loud');
+    assert.equal(busy?.exit, null);
+    assert.ok(existsSync(`${pathOf('loud')}.1`), 'the other log was rotated meanwhile');
     await node.executor.kill('loud');
     await node.ended('loud');
   });

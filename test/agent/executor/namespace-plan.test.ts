@@ -7,7 +7,7 @@ import {
   planContainer,
   planExec,
 } from '../../../agent/executor/core/container-plan.ts';
-import { type NamespaceNote, withJoined } from '../../../agent/executor/core/namespace-plan.ts';
+import { type NamespaceNote, withJoinedNamespaces } from '../../../agent/executor/core/namespace-plan.ts';
 import { type AccountFiles, remapOf, rootIdMap } from '../../../agent/executor/core/subordinate-ids.ts';
 import { checkIdMap, MAX_ID_RANGES, outsideId } from '../../../agent/executor/core/user-namespace-plan.ts';
 import type { ContainerRequest, IdMap } from '../../../agent/executor/executor.ts';
@@ -36,8 +36,8 @@ function kindsOf(steps: readonly Step[]): readonly string[] {
   return steps.map(({ kind }) => kind);
 }
 
-describe('the plan of namespaces', () => {
-  it('makes what is its own and nothing else', () => {
+describe('the planned namespaces of a container', () => {
+  it('include only private ones', () => {
     const flags = (changes: Partial<ContainerRequest>) =>
       planContainer({ ...base, ...changes }, host).namespaces;
     const all = NEW.pid + NEW.ipc + NEW.uts + NEW.net + NEW.mnt;
@@ -57,7 +57,7 @@ describe('the plan of namespaces', () => {
     assert.deepEqual(joins, { pid: 'other', net: 'other' });
   });
 
-  it('never sets the name of the node, nor the settings of another network', () => {
+  it('do not change the hostname of the node or settings of another network', () => {
     const uts = planContainer({ ...base, utsNamespace: { kind: 'host' } }, host).steps;
     assert.equal(kindsOf(uts).includes('hostname'), false);
     const joined = planContainer({ ...base, network: { kind: 'container', id: 'other' } }, host).steps;
@@ -67,7 +67,7 @@ describe('the plan of namespaces', () => {
     );
   });
 
-  it('keeps a note of what others may join', () => {
+  it('record what other containers can join', () => {
     const plan = planContainer({ ...base, ipcSharing: 'shareable', idMap }, host);
     const note = decodeNote(encodeNote(plan.note));
     assert.deepEqual(note, plan.note);
@@ -77,7 +77,7 @@ describe('the plan of namespaces', () => {
   });
 });
 
-describe('a request that joins another container', () => {
+describe('a container that joins another one', () => {
   const note: NamespaceNote = {
     ipcShareable: true,
     hostname: 'giver',
@@ -86,25 +86,28 @@ describe('a request that joins another container', () => {
   };
   const net: ContainerRequest = { ...base, network: { kind: 'container', id: 'giver' } };
 
-  it('has its names, the same files, and a variable that says so', () => {
-    const joined = withJoined(net, new Map([['giver', note]]));
+  it('has its hostname and files, and the HOSTNAME variable', () => {
+    const joined = withJoinedNamespaces(net, new Map([['giver', note]]));
     assert.deepEqual([joined.hostname, joined.env, joined.files], ['giver', ['HOSTNAME=giver'], []]);
     assert.deepEqual(joined.binds[0], {
       source: '/state/giver/files/0',
       target: '/etc/hosts',
       readOnly: false,
       propagation: 'rprivate',
-      ofNode: true,
+      isManaged: true,
     });
     const chained = planContainer(joined, host).note;
     assert.deepEqual(chained.files, note.files);
   });
 
-  it('lives in its user namespace', () => {
+  it('uses its user namespace', () => {
     const mapped = { ...note, idMap, usersOf: 'first' };
-    assert.equal(withJoined({ ...net, idMap }, new Map([['giver', mapped]])).usersOf, 'first');
-    assert.throws(() => withJoined(net, new Map([['giver', mapped]])), /which has mapped users/);
-    assert.throws(() => withJoined({ ...net, idMap }, new Map([['giver', note]])), /uses the node's users/);
+    assert.equal(withJoinedNamespaces({ ...net, idMap }, new Map([['giver', mapped]])).usersOf, 'first');
+    assert.throws(() => withJoinedNamespaces(net, new Map([['giver', mapped]])), /which has mapped users/);
+    assert.throws(
+      () => withJoinedNamespaces({ ...net, idMap }, new Map([['giver', note]])),
+      /uses the node's users/,
+    );
   });
 });
 
@@ -114,7 +117,7 @@ describe('the plan of a container with mapped users', () => {
   const kinds = kindsOf(mapped.steps);
   const at = (kind: string) => kinds.indexOf(kind);
 
-  it('does by the rights of the node only what needs them, and the rest inside', () => {
+  it('runs only necessary steps with the privileges of the node, and the others inside', () => {
     assert.equal(mapped.namespaces, NEW.mnt);
     const enter = mapped.steps.find(({ kind }) => kind === 'enterUsers');
     assert.equal(enter?.flags, BigInt(plain.namespaces));
@@ -138,7 +141,7 @@ describe('the plan of a container with mapped users', () => {
       assert.ok(at(kind) > at('enterUsers'), kind);
   });
 
-  it('has every step of a container without, each device as a node that is bound in', () => {
+  it('has the same steps as without mapped users, except that devices are bound', () => {
     const counted = (steps: readonly Step[], kind: string) =>
       kindsOf(steps).filter((each) => each === kind).length;
     const devices = counted(plain.steps, 'device');
@@ -165,7 +168,7 @@ describe('the plan of a container with mapped users', () => {
     assert.deepEqual([...opened].sort(), [...slots].sort());
   });
 
-  it('gives the root the writable layer, and maps what the node made but no other folder', () => {
+  it('gives the writable layer to root of the container, and maps only files of the node', () => {
     const owned = mapped.steps.find(({ path, flags }) => path === '/state/web/upper' && flags === 1n);
     assert.equal(owned?.number, (100_000n << 32n) | 200_000n);
     const opened = mapped.steps.filter(({ kind }) => kind === 'treeOpen');
@@ -174,7 +177,7 @@ describe('the plan of a container with mapped users', () => {
     assert.deepEqual(mappedPaths, ['/state/web/files/0']);
   });
 
-  it('joins users first, limits before that, in a program that enters', () => {
+  it('sets limits before it joins the user namespace for exec', () => {
     const options = { env: [], workdir: '', user: '' };
     const steps = planExec(mapped.note, ['true'], options, null);
     const entered = kindsOf(steps);
@@ -184,7 +187,7 @@ describe('the plan of a container with mapped users', () => {
     assert.deepEqual([join?.flags, join?.number, join?.mode], [1n, 100_000n, 200_000n]);
   });
 
-  it('refuses maps that give the node’s root, or have none', () => {
+  it('refuses ID maps that include root of the node, or no root inside', () => {
     const refused = (users: IdMap['users'], reason: RegExp) =>
       assert.throws(() => checkIdMap({ ...idMap, users }), { code: 'INVALID_ARGUMENT', message: reason });
     refused([], /has no root/);
@@ -201,7 +204,7 @@ describe('the plan of a container with mapped users', () => {
     checkIdMap({ ...idMap, users: many.slice(0, -1) });
   });
 
-  it('finds an id inside again that it was given outside', () => {
+  it('converts an ID back to the one inside', () => {
     const gaps = fc.array(fc.tuple(fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: 50 })), {
       minLength: 1,
     });
@@ -226,7 +229,7 @@ describe('the plan of a container with mapped users', () => {
   });
 });
 
-describe('subordinate ids', () => {
+describe('subordinate IDs', () => {
   const files: AccountFiles = {
     subuid: '# ids\nskepmap:300000:1000\nother:1:5\nskepmap:500000:65536\n',
     subgid: 'skepmap:300000:65536\n900:700000:10\n',
@@ -234,7 +237,7 @@ describe('subordinate ids', () => {
     group: 'root:x:0:\nskepmap:x:901:\nothers:x:900:\n',
   };
 
-  it('follow each other inside, in the order of the file', () => {
+  it('are mapped in the order of the file', () => {
     const expected = {
       users: [
         { inside: 0, outside: 300_000, count: 1_000 },
@@ -248,7 +251,7 @@ describe('subordinate ids', () => {
     checkIdMap(expected);
   });
 
-  it('are missed with what to add', () => {
+  it('are refused with a solution if they are missing', () => {
     const refused = (option: string, message: RegExp, help: RegExp, changed: Partial<AccountFiles> = {}) =>
       assert.throws(() => remapOf(option, { ...files, ...changed }), {
         code: 'FAILED_PRECONDITION',
@@ -263,7 +266,7 @@ describe('subordinate ids', () => {
     refused('skepmap:nobody', /no group nobody/, /^$/);
   });
 
-  it("are root's own where the daemon names nobody, if root has some", () => {
+  it('are those of root if the daemon configures no user', () => {
     assert.equal(rootIdMap(files), undefined);
     const own = { ...files, subuid: 'root:100000:65536\n', subgid: '0:100000:65536\n' };
     const range = [{ inside: 0, outside: 100_000, count: 65_536 }];

@@ -15,7 +15,7 @@ function ofNode(name: string): string {
   return readlinkSync(`/proc/self/ns/${name}`);
 }
 
-/** A zombie, which the node's own first process has yet to reap, is not. */
+/** Returns whether a process runs. Zombies that nobody has reaped yet do not count. */
 function isAlive(pid: string | number): boolean {
   try {
     return !/^State:\s+[ZX]/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -39,7 +39,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     return readlinkSync(`/proc/${pid}/ns/${name}`);
   }
 
-  it('are its own unless it is asked otherwise', async () => {
+  it('are private by default', async () => {
     const { pid } = await start('own');
     for (const name of ['pid', 'ipc', 'uts', 'net', 'mnt', 'cgroup'])
       assert.notEqual(namespaceOf(pid, name), ofNode(name), name);
@@ -47,10 +47,10 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.end('own');
   });
 
-  describe('with the processes of the node', () => {
+  describe('with the host PID namespace', () => {
     const host: Partial<ContainerRequest> = { pidNamespace: { kind: 'host' } };
 
-    it('sees them, and keeps what is masked and read-only', async () => {
+    it('include the processes of the node, but hide and protect the same files', async () => {
       const { pid } = await start('sees', host);
       assert.equal(namespaceOf(pid, 'pid'), ofNode('pid'));
       const comm = await inside('sees', `cat /proc/${process.pid}/comm`);
@@ -76,7 +76,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     }
 
     for (const init of [false, true]) {
-      it(`leaves none of its own behind when it is killed${init ? ', with a reaper too' : ''}`, async () => {
+      it(`leave no processes behind when the container is killed${init ? ' with an init process' : ''}`, async () => {
         const id = `family-${init}`;
         await start(id, { ...host, init }, sh(family));
         await eventually('its processes', () => new Set(membersOf(id)).size >= 7);
@@ -90,7 +90,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
       });
     }
 
-    it('leaves none behind when its first process ends by itself, and its output is whole', async () => {
+    it('leave no processes behind when the first process exits, and its output is complete', async () => {
       const run = await node.run('first', '(sleep 1000; echo late) & (sleep 1000) & echo done; exit 3', host);
       assert.equal(run.exitCode, 3);
       assert.equal(run.output, 'done\n');
@@ -99,7 +99,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     });
   });
 
-  it('can hold the processes of another container, which signal each other and end with it', async () => {
+  it('can include the processes of another container, which can signal each other and exit with it', async () => {
     const donor = await start(
       'donor',
       {},
@@ -121,7 +121,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.executor.remove('donor');
   });
 
-  it('share memory with another container that is shareable, and go on when it ends', async () => {
+  it('can share the memory of another shareable container, also after its exit', async () => {
     const donor = await start('memory', { ipcSharing: 'shareable', shmSizeBytes: 1024 * 1024 });
     await inside('memory', 'echo shared > /dev/shm/a');
     const guest = await start('reader', { ipcNamespace: { kind: 'container', id: 'memory' } });
@@ -137,7 +137,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.end('reader', 'third');
   });
 
-  it('keep the shared memory of a private one to itself', async () => {
+  it('do not share the memory of a private container', async () => {
     await start('private');
     const join: Partial<ContainerRequest> = { ipcNamespace: { kind: 'container', id: 'private' } };
     await assert.rejects(start('intruder', join), {
@@ -148,7 +148,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.end('private');
   });
 
-  it('have no /dev/shm where it was asked to have none', async () => {
+  it('have no /dev/shm with the IPC mode none', async () => {
     const run = await node.run('none', 'ls /dev; grep -c /dev/shm /proc/mounts', { ipcSharing: 'none' });
     assert.doesNotMatch(run.output, /shm/);
     assert.match(run.output, /mqueue/);
@@ -156,7 +156,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.executor.remove('none');
   });
 
-  it("can be the node's for IPC and name, which the container does not change", async () => {
+  it('can share IPC and hostname with the node, without changing them', async () => {
     const name = `/dev/shm/skep-${process.pid}`;
     writeFileSync(name, 'of the node\n');
     const request: Partial<ContainerRequest> = {
@@ -173,7 +173,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     rmSync(name);
   });
 
-  it('can be the network of another container, with its names', async () => {
+  it('can share the network of another container, with its hostname', async () => {
     const file = (content: string) => ({ target: '/etc/hosts', content });
     const donor = await start('net', { hostname: 'giver', files: [file('127.0.0.1 giver\n')] });
     const guest = await start('net-guest', {
@@ -198,7 +198,7 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     await node.end('net-guest');
   });
 
-  it('cannot be those of a container that does not run, is unknown, or is itself', async () => {
+  it('cannot be those of a stopped or unknown container, or its own ones', async () => {
     await node.run('over', 'true');
     for (const id of ['over', 'nobody', 'circle']) {
       const choice = { kind: 'container', id } as const;
@@ -213,16 +213,25 @@ describe('the namespaces of a container', { skip: skipReason }, () => {
     assert.equal(readdirSync(node.stateFolder).includes('circle'), false);
   });
 
-  it('of the node and of others are not changed by a sysctl', async () => {
+  it('are not changed by sysctls if they belong to the node or another container', async () => {
     await start('giver');
     const giver = { kind: 'container', id: 'giver' } as const;
     const host = { kind: 'host' } as const;
     const memory = { 'kernel.msgmax': '9000' };
     const network = { 'net.core.somaxconn': '77' };
     for (const [extra, what] of [
-      [{ ipcNamespace: host, sysctls: memory }, /sysctl kernel.msgmax would change the node/],
-      [{ network: host, sysctls: network }, /sysctl net.core.somaxconn would change the node/],
-      [{ network: giver, sysctls: network }, /sysctl net.core.somaxconn would change another container/],
+      [
+        { ipcNamespace: host, sysctls: memory },
+        /sysctl kernel.msgmax: the container shares the IPC namespace of the node/,
+      ],
+      [
+        { network: host, sysctls: network },
+        /sysctl net.core.somaxconn: the container shares the network of the node/,
+      ],
+      [
+        { network: giver, sysctls: network },
+        /sysctl net.core.somaxconn: the container shares the network of another container/,
+      ],
     ] as const) {
       await assert.rejects(start('sysctl', extra), what);
     }

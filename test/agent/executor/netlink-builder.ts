@@ -1,6 +1,6 @@
 import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
 
-/** Just enough of rtnetlink(7) to build a link by hand. */
+/** Creates simple rtnetlink(7) messages. */
 
 export const EEXIST = 17;
 const AF_INET = 2;
@@ -38,37 +38,35 @@ function linkHeader(index: number, flags = 0, change = 0): Buffer {
   return header;
 }
 
-/** A veth pair; the peer goes into the namespace whose descriptor the keeper fills in. */
+/** Creates a veth pair, whose peer goes to the namespace whose descriptor the keeper adds. */
 export function createVeth(name: string, peerName: string): NetlinkMessage {
   const namespace = attribute(LINK.namespace, Buffer.alloc(4));
   const peer = Buffer.concat([linkHeader(0), attribute(LINK.name, text(peerName)), namespace]);
   const info = Buffer.concat([attribute(1, text('veth')), attribute(2, attribute(1, peer))]);
   const body = Buffer.concat([linkHeader(0), attribute(LINK.name, text(name)), attribute(LINK.info, info)]);
   const built = message(TYPES.newLink, FLAGS.acknowledge | FLAGS.create, body, `create veth ${name}`);
-  // The descriptor is the last attribute of all.
+  // The descriptor is the last attribute.
   return { ...built, namespaceOffset: built.bytes.length - 4 };
 }
 
-/** Sets a link up by its name, and its hardware address when given. */
+/** Brings a link up. */
 export function linkUp(name: string): NetlinkMessage {
   const body = Buffer.concat([linkHeader(0, 1, 1), attribute(LINK.name, text(name))]);
   return message(TYPES.newLink, FLAGS.acknowledge, body, `bring ${name} up`);
 }
 
-/** Deletes a link by its name. */
 export function deleteLink(name: string): NetlinkMessage {
   const body = Buffer.concat([linkHeader(0), attribute(LINK.name, text(name))]);
   return message(TYPES.deleteLink, FLAGS.acknowledge, body, `delete ${name}`);
 }
 
-/** Asks for one link by its name, or for all. */
+/** Requests one link by name, or all. */
 export function getLink(name: string | null): NetlinkMessage {
   if (name === null) return message(TYPES.getLink, FLAGS.dump, linkHeader(0), 'list links');
   const body = Buffer.concat([linkHeader(0), attribute(LINK.name, text(name))]);
   return message(TYPES.getLink, FLAGS.acknowledge, body, `get ${name}`);
 }
 
-/** Adds an IPv4 address to the link of this index. */
 export function addAddress(index: number, address: readonly number[], prefix: number): NetlinkMessage {
   const header = Buffer.from([AF_INET, prefix, 0, 0, 0, 0, 0, 0]);
   header.writeUInt32LE(index, 4);
@@ -82,7 +80,6 @@ export function addAddress(index: number, address: readonly number[], prefix: nu
   );
 }
 
-/** Adds an IPv4 route to one host over the link of this index. */
 export function addRoute(index: number, address: readonly number[]): NetlinkMessage {
   const RT_TABLE_MAIN = 254;
   const RTPROT_STATIC = 4;

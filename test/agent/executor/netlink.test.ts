@@ -10,7 +10,7 @@ const RTM_NEWLINK = 16;
 
 describe('netlink through the keeper', { skip: skipReason }, () => {
   let node: TestNode;
-  // Interface names have 15 characters at most.
+  // Interface names have at most 15 characters.
   const link = `skt${process.pid}`;
   before(async () => {
     node = await startTestNode();
@@ -31,7 +31,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
     await node.ended(id);
   };
 
-  it('gives a container a link with an address and a route', async () => {
+  it('creates the link, address and route of a container', async () => {
     const run = await node.run('linked', 'ip addr show; ip route; cat /sys/class/net/eth0/operstate', {
       network,
     });
@@ -42,7 +42,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
     await node.executor.remove('linked');
   });
 
-  it('that fails names the message, and the kernel says why', async () => {
+  it('reports the failed message and the error of the kernel', async () => {
     const twice: ContainerNetwork = {
       kind: 'link',
       hostMessages: [],
@@ -67,7 +67,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
     assert.equal(run.exitCode, 8);
   });
 
-  it('answers each request with its errno and the messages of a dump', async () => {
+  it('returns the errno for each request, and the messages of a dump', async () => {
     const answers = await node.executor.netlink([getLink('lo'), getLink('nolink0'), getLink(null)]);
     assert.deepEqual(
       answers.map((answer) => answer.errno),
@@ -83,7 +83,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
     }
   });
 
-  it('reaches the network of a running container, and comes back from it', async () => {
+  it('works in the network of a running container', async () => {
     await node.executor.start(node.request('inside', ['sleep', '60'], { network }));
     const answers = await node.executor.netlink(
       [getLink('eth0'), addAddress(2, [192, 0, 2, 8], 32)],
@@ -100,12 +100,12 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
       timeoutMs: 10_000,
     });
     assert.match(found.output, /192\.0\.2\.8\/32/);
-    // The host's side of the link is seen from the node only.
+    // The other end of the link is visible only on the node.
     const [here] = await node.executor.netlink([getLink(link)]);
     assert.equal(here?.errno, 0);
     const [there] = await node.executor.netlink([getLink(link)], 'inside');
     assert.equal(there?.errno, ENODEV);
-    // A pair made inside, whose other end is the node's.
+    // Creates a pair inside, whose other end is on the node.
     const [made] = await node.executor.netlink([createVeth('inner0', `${link}d`)], 'inside');
     assert.equal(made?.errno, 0);
     const ends = [getLink(`${link}d`), getLink('inner0')];
@@ -122,14 +122,14 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
     await node.executor.remove('inside');
   });
 
-  it("refuses to reach into a container that uses the node's network", async () => {
+  it('refuses the network of a container that uses that of the node', async () => {
     await node.executor.start(node.request('ofnode', ['sleep', '60'], { network: { kind: 'host' } }));
     await assert.rejects(node.executor.netlink([getLink('lo')], 'ofnode'), /no network of its own/);
     await kill('ofnode');
     await node.executor.remove('ofnode');
   });
 
-  it('takes more messages than fit into one request', async () => {
+  it('accepts more messages than fit into one request', async () => {
     const many = Array.from({ length: 20_000 }, () => getLink('nolink0'));
     const answers = await node.executor.netlink(many);
     assert.equal(answers.length, many.length);
@@ -139,7 +139,7 @@ describe('netlink through the keeper', { skip: skipReason }, () => {
   it('creates and deletes links of the node', async () => {
     const name = `${link}b`;
     const pair = { ...createVeth(name, `${link}c`), namespaceOffset: null };
-    // Without a namespace the descriptor stays 0, which is none: the kernel refuses and nothing is made.
+    // Without a namespace, the descriptor remains 0, so the kernel refuses the message.
     const [refused] = await node.executor.netlink([pair]);
     assert.notEqual(refused?.errno, 0);
     assert.notEqual(refused?.errno, EEXIST);

@@ -25,20 +25,20 @@ const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 60_000 }
 
 const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
 const notVersion1 = layout.version === 1 ? false : 'control groups are of version 2';
-/** A whole disk of the node, as the kernel limits no parts of one. */
+/** A complete disk of the node, because the kernel has no limits for partitions. */
 const disk = existsSync('/sys/block')
   ? readdirSync('/sys/block').find(
       (name) => !/^(?:loop|ram|zram|sr)/.test(name) && existsSync(`/dev/${name}`),
     )
   : undefined;
 
-/** What the node itself reads in the files of a container's groups. */
+/** Reads a file in the control groups of a container. */
 function read(node: TestNode, id: string, file: string): string | undefined {
   const folder = node.cgroups(id).find((path) => existsSync(join(path, file)));
   return folder === undefined ? undefined : readFileSync(join(folder, file), 'utf8').trim();
 }
 
-describe('a container’s control group', { skip: skipReason || notVersion1 }, () => {
+describe('the control group of a container', { skip: skipReason || notVersion1 }, () => {
   const node = duringSuite(startTestNode);
 
   async function hold(
@@ -46,12 +46,12 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
     settings: Partial<ControlGroupSettings>,
     more: Partial<ContainerRequest> = {},
   ): Promise<(file: string) => string | undefined> {
-    const asked = { controlGroup: controlGroup(settings), ...more };
-    await node.executor.start(node.request(id, ['sleep', '1000'], asked));
+    const options = { controlGroup: controlGroup(settings), ...more };
+    await node.executor.start(node.request(id, ['sleep', '1000'], options));
     return (file) => read(node, id, file);
   }
 
-  it('holds shares, quota and sets of processors', async () => {
+  it('has processor shares, quotas and sets', async () => {
     const file = await hold('cpus', {
       cpuShares: 512,
       cpuPeriodUs: 50_000,
@@ -72,26 +72,26 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
     assert.match(status.output, /Cpus_allowed_list:\s0\n/);
   });
 
-  it('leaves the groups above it as narrow as they are', {
+  it('does not change the processor sets of its parent groups', {
     skip: cpus().length < 2 && 'needs two processors',
   }, async () => {
     const above = join('/sys/fs/cgroup/cpuset', node.cgroupParent, 'cpuset.cpus');
     await hold('wide', { cpusetMems: '0' });
-    const whole = readFileSync('/sys/fs/cgroup/cpuset/cpuset.cpus', 'utf8');
-    assert.equal(readFileSync(above, 'utf8'), whole);
+    const allCpus = readFileSync('/sys/fs/cgroup/cpuset/cpuset.cpus', 'utf8');
+    assert.equal(readFileSync(above, 'utf8'), allCpus);
     await node.end('wide');
     writeFileSync(above, '0');
     const file = await hold('narrow', { cpusetMems: '0' });
     assert.deepEqual([readFileSync(above, 'utf8').trim(), file('cpuset.cpus')], ['0', '0']);
   });
 
-  it('enters no hierarchy that it does not need', async () => {
+  it('uses only required hierarchies', async () => {
     await node.executor.start(node.request('plain', ['sleep', '1000']));
     assert.equal(read(node, 'plain', 'cpuset.cpus'), undefined);
     assert.equal(read(node, 'plain', 'cpu.shares'), '1024');
   });
 
-  it('holds memory with as much swap again unless told otherwise, and a reservation', async () => {
+  it('has a memory limit and reservation, and by default the same amount of swap', async () => {
     const memoryBytes = 64 * MEBIBYTE;
     const swapOf = async (id: string, settings: Partial<ControlGroupSettings>) =>
       (await hold(id, settings, { memoryBytes }))('memory.memsw.limit_in_bytes');
@@ -109,7 +109,7 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
     assert.match(file('memory.oom_control') ?? '', /oom_kill_disable 1/);
   });
 
-  it('holds the rates of block devices', {
+  it('has rate limits for block devices', {
     skip: disk === undefined ? 'the node has no disk' : false,
   }, async () => {
     const path = `/dev/${disk}`;
@@ -127,7 +127,7 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
     assert.equal(file('blkio.throttle.write_iops_device'), `${number} 200`);
   });
 
-  it('says which limit the node cannot hold, and leaves nothing behind', async () => {
+  it('reports limits that the node does not support, and is removed', async () => {
     const start = (id: string, settings: Partial<ControlGroupSettings>) => hold(id, settings);
     await assert.rejects(
       start('nocpu', { cpusetCpus: '4000' }),
@@ -143,7 +143,7 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
     for (const id of ['nocpu', 'nodisk', 'missing']) assert.deepEqual(node.cgroups(id), []);
   });
 
-  it('holds a weight of block devices, or says that this kernel has none', async () => {
+  it('has a weight for block devices, or reports that the kernel does not support it', async () => {
     const weighed = await hold('weight', { blockWeight: 300 }).catch((error: unknown) => String(error));
     if (typeof weighed === 'string') {
       assert.match(
@@ -156,7 +156,7 @@ describe('a container’s control group', { skip: skipReason || notVersion1 }, (
   });
 });
 
-describe('devices of the node', { skip: skipReason }, () => {
+describe('the devices of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
   const device = (pathOnHost: string, pathInContainer = pathOnHost, permissions = 'rwm') => ({
@@ -165,7 +165,7 @@ describe('devices of the node', { skip: skipReason }, () => {
     permissions,
   });
 
-  /** The kernel's log under another name: every machine has it, and no container may use it unasked. */
+  /** Creates another device file for the kernel log, which containers cannot use by default. */
   function kernelLog(name: string): string {
     const path = join(node.folder, name);
     execFileSync('mknod', [path, 'c', '1', '11']);
@@ -174,7 +174,7 @@ describe('devices of the node', { skip: skipReason }, () => {
     return path;
   }
 
-  it('are made with their numbers, owners and modes, and may be used as allowed', async () => {
+  it('have their numbers, owners and modes, and the requested permissions', async () => {
     const path = kernelLog('log');
     const run = await node.run(
       'log',
@@ -184,21 +184,21 @@ describe('devices of the node', { skip: skipReason }, () => {
     assert.equal(run.output, '1:b 620 7:8\n1:b 620 7:8\nopened\ntoo\n');
   });
 
-  it('may only be written where only that is allowed', async () => {
+  it('can be write-only', async () => {
     const run = await node.run('written', '(: >> /dev/log0) && echo opened; (: < /dev/log0) 2>&1', {
       devices: [device(kernelLog('written'), '/dev/log0', 'w')],
     });
     assert.match(run.output, /^opened\n[^\n]*can't open \/dev\/log0: Operation not permitted\n$/);
   });
 
-  it('take the place of one that every container has', async () => {
+  it('can replace a default device', async () => {
     const run = await node.run('instead', 'stat -c %t:%T /dev/full /dev/zero', {
       devices: [device('/dev/zero', '/dev/full')],
     });
     assert.equal(run.output, '1:5\n1:5\n');
   });
 
-  it('come with a folder of them, and behind a link', async () => {
+  it('can be a folder of devices, or a link', async () => {
     const folder = join(node.folder, 'set');
     mkdirSync(join(folder, 'deep'), { recursive: true });
     execFileSync('mknod', [join(folder, 'one'), 'c', '10', '229']);
@@ -212,14 +212,14 @@ describe('devices of the node', { skip: skipReason }, () => {
     assert.equal(run.output, `.\n./deep\n./deep/two\n./one\n${types}`);
   });
 
-  it('are all of them with /dev, but for what a container has of its own', async () => {
+  it('can be the complete /dev, except for private parts', async () => {
     const run = await node.run('whole', 'readlink /dev/ptmx; ls /dev/pts /dev/shm; stat -c %t:%T /dev/kmsg', {
       devices: [device('/dev')],
     });
     assert.equal(run.output, 'pts/ptmx\n/dev/pts:\nptmx\n\n/dev/shm:\n1:b\n');
   });
 
-  it('are allowed by rules without being made', async () => {
+  it('can be allowed by rules without creating them', async () => {
     const script = 'mknod /tmp/log c 1 11 && (: >> /tmp/log) 2>&1 && echo opened';
     const allowed = await node.run('ruled', script, { deviceRules: ['c 1:11 w'] });
     assert.equal(allowed.output, 'opened\n');
@@ -230,7 +230,7 @@ describe('devices of the node', { skip: skipReason }, () => {
     assert.match(refused.output, /Operation not permitted/);
   });
 
-  it('are refused by name when they are none', async () => {
+  it('are refused if the path is not a device', async () => {
     const start = (id: string, path: string) =>
       node.executor.start(node.request(id, ['true'], { devices: [device(path)] }));
     writeFileSync(join(node.folder, 'file'), '');
@@ -240,7 +240,7 @@ describe('devices of the node', { skip: skipReason }, () => {
     await assert.rejects(start('empty', join(node.folder, 'empty')), /is a folder without devices/);
   });
 
-  it('take no place of something else in the image', async () => {
+  it('do not replace other files of the image', async () => {
     const layer = join(node.folder, 'taken');
     mkdirSync(join(layer, 'opt'), { recursive: true });
     writeFileSync(join(layer, 'opt/null'), 'a file');
@@ -261,7 +261,7 @@ describe('a privileged container', { skip: skipReason }, () => {
     `0x${/CapPrm:\s(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0'}`,
   ).toString(16);
 
-  it('has every capability of the node and no filter, also in programs that enter', async () => {
+  it('has all capabilities of the node and no seccomp filter, also for exec', async () => {
     const show = 'grep -E "CapEff|CapBnd|^Seccomp:" /proc/self/status';
     await node.executor.start(node.request('all', ['sleep', '1000'], { privileged: true, capabilities: [] }));
     const entered = await node.executor.exec('all', ['sh', '-c', show], inside);
@@ -277,7 +277,7 @@ describe('a privileged container', { skip: skipReason }, () => {
     assert.match(filtered.output, /Seccomp:\s2\n/);
   });
 
-  it('sees /proc and /sys as they are, and may write there', async () => {
+  it('has the complete /proc and /sys, and can write to them', async () => {
     const script =
       'mount | grep -E " (/proc|/sys)[ /]"; cat /proc/keys > /tmp/keys; stat -c %s /tmp/keys; ' +
       'cd /sys/fs/cgroup/; test -d memory && cd memory; mkdir inner inner/deep && echo made';
@@ -293,7 +293,7 @@ describe('a privileged container', { skip: skipReason }, () => {
     assert.doesNotMatch(closed.output, /\n[1-9]\d*\n|made/);
   });
 
-  it('has the devices of the node, and may use all', async () => {
+  it('has all devices of the node, and can use any other', async () => {
     const names = readdirSync('/dev', { withFileTypes: true })
       .filter((entry) => entry.isBlockDevice() || entry.isCharacterDevice())
       .map(({ name }) => name)

@@ -9,7 +9,7 @@ import {
 } from '../../../agent/executor/core/capabilities.ts';
 import {
   type CgroupLayout,
-  cgroupParentFolders,
+  cgroupFolders,
   normalizeCgroupParent,
   planCgroups,
   readCgroupLayout,
@@ -42,32 +42,32 @@ const request = containerRequest({ id: 'web.1.x', capabilities: DEFAULT_CAPABILI
 const filter = new Uint8Array(8);
 const host = { cgroups: v2, cgroupParent: '/skep', stateFolder: '/state' };
 
-describe('capabilities', () => {
-  it("are Docker's 14 by default", () => {
+describe('the capabilities of a container', () => {
+  it('are the same as in Docker by default', () => {
     assert.equal(applyCapabilities([], []).length, 14);
     assert.equal(capabilityMask(DEFAULT_CAPABILITIES), 0xa80425fbn);
   });
 
-  it('can be added and dropped by name with or without CAP_', () => {
+  it('can be added and dropped with or without the prefix CAP_', () => {
     const result = applyCapabilities(['net_admin'], ['CAP_MKNOD', 'net_raw']);
     assert.ok(result.includes('CAP_NET_ADMIN'));
     assert.equal(result.includes('CAP_MKNOD') || result.includes('CAP_NET_RAW'), false);
   });
 
-  it('know ALL on both sides', () => {
+  it('accept ALL in both options', () => {
     assert.deepEqual(applyCapabilities(['ALL'], []), CAPABILITY_NAMES);
     assert.equal(applyCapabilities(['all'], ['SYS_ADMIN']).length, CAPABILITY_NAMES.length - 1);
     assert.deepEqual(applyCapabilities(['NET_ADMIN'], ['ALL']), ['CAP_NET_ADMIN']);
     assert.deepEqual(applyCapabilities([], ['ALL']), []);
   });
 
-  it('that the kernel does not know are refused', () => {
+  it('are refused if the kernel does not know them', () => {
     assert.throws(() => applyCapabilities(['CAP_FLY'], []), /unknown capability: CAP_FLY/);
   });
 });
 
-describe('control groups', () => {
-  it('are version 1 on a hybrid host, each hierarchy once', () => {
+describe('the control groups of a host', () => {
+  it('use version 1 on a hybrid host, and each hierarchy once', () => {
     const layout = readCgroupLayout(
       [
         '31 23 0:28 / /sys/fs/cgroup rw - tmpfs tmpfs rw',
@@ -79,14 +79,14 @@ describe('control groups', () => {
         '37 99 0:30 / /other/memory rw - cgroup cgroup rw,memory',
       ].join('\n'),
     );
-    assert.deepEqual(cgroupParentFolders(layout, 'skep/a'), [
+    assert.deepEqual(cgroupFolders(layout, 'skep/a'), [
       '/sys/fs/cgroup/cpu,cpuacct/skep/a',
       '/sys/fs/cgroup/memory/skep/a',
       '/sys/fs/cgroup/pids/skep/a',
     ]);
   });
 
-  it('are version 2 where only that is mounted, and missed where nothing is', () => {
+  it('use version 2 if only that is mounted, and are refused if none is', () => {
     assert.deepEqual(readCgroupLayout('31 23 0:28 / /sys/fs/cg\\040roup rw - cgroup2 cgroup2 rw'), {
       version: 2,
       mountPoint: '/sys/fs/cg roup',
@@ -97,7 +97,7 @@ describe('control groups', () => {
     );
   });
 
-  it('of version 2 hand controllers down and set the limits', () => {
+  it('of version 2 enable controllers and set limits', () => {
     const plan = planCgroups(v2, '/skep/node', 'c1', limits);
     const writes = plan.keeperSteps
       .filter((step) => step.kind === 'hostWrite')
@@ -110,7 +110,7 @@ describe('control groups', () => {
     assert.equal(plan.oomPath, '/sys/fs/cgroup/skep/node/c1/memory.events');
   });
 
-  it('of version 2 limit the devices by the same rules as version 1', () => {
+  it('of version 2 have the same device rules as version 1', () => {
     const plan = planCgroups(v2, '/skep', 'c1', limits);
     const kinds = plan.keeperSteps.map((step) => step.kind);
     assert.ok(kinds.indexOf('filterDevices') > kinds.indexOf('cgroup'));
@@ -140,14 +140,14 @@ describe('control groups', () => {
     );
   });
 
-  it('refuse a parent that climbs or has no name', () => {
+  it('refuse an invalid parent group', () => {
     for (const parent of ['', '/', '/a/../b', './a'])
       assert.throws(() => normalizeCgroupParent(parent), /cgroup parent/);
   });
 });
 
-describe('a container plan', () => {
-  it('goes from groups over mounts and pivot to identity and exec', () => {
+describe('the plan of a container', () => {
+  it('has its steps in a valid order, from control groups to exec', () => {
     const kinds = planContainer(request, host).steps.map((step) => step.kind);
     const order = [
       'cgroup',
@@ -170,7 +170,7 @@ describe('a container plan', () => {
     assert.equal(kinds.at(-1), 'exec');
   });
 
-  it('mounts outer targets before inner ones', () => {
+  it('mounts parent folders before their subfolders', () => {
     const bind = (target: string) => ({
       source: '/src',
       target,
@@ -189,7 +189,7 @@ describe('a container plan', () => {
     assert.deepEqual(targets, ['/a', '/a/b', '/a/b/c']);
   });
 
-  it('refuses requests that cannot be right', () => {
+  it('refuses invalid requests', () => {
     const bad = (extra: Partial<ContainerRequest>, message: RegExp): void => {
       assert.throws(() => planContainer({ ...request, ...extra }, host), message);
     };
@@ -210,14 +210,14 @@ describe('a container plan', () => {
     bad(bind('x'), /absolute/);
   });
 
-  it('refuses more layers than one mount can name, and uses a folder twice only once', () => {
+  it('refuses too many layers for one mount, and removes duplicate layers', () => {
     const many = Array.from({ length: 100 }, (_, index) => `/layers/${'f'.repeat(64)}${index}`);
     assert.throws(() => planOverlay(many, '/state/x'), /too many for one overlay mount/);
     const plan = planOverlay(['/l/a', '/l/b', '/l/a'], '/state/x');
     assert.match(plan.mountStep.text ?? '', /^lowerdir=a:b,upperdir=\/state\/x\/upper/);
   });
 
-  it('keeps changes where they outlive the container, flushed to disk unless they need not be', () => {
+  it('stores changes in the requested folder, and writes them to disk unless the folder is volatile', () => {
     const planOf = (more: Partial<ContainerRequest>) =>
       planContainer({ ...request, writableFolder: '/kept/x', ...more }, host).steps;
     const options = (steps: readonly Step[]) => steps.find(({ kind }) => kind === 'overlay')?.text ?? '';
@@ -227,10 +227,10 @@ describe('a container plan', () => {
     assert.ok(['/kept/x', '/kept/x/upper', '/kept/x/work'].every((path) => folders.includes(path)));
   });
 
-  it('leaves a note that a later agent can read', () => {
+  it('contains notes that a later agent can read', () => {
     const { note } = planContainer(request, host);
     assert.deepEqual(decodeNote(encodeNote(note)), note);
-    assert.throws(() => decodeNote(new Uint8Array([1])), /unreadable/);
+    assert.throws(() => decodeNote(new Uint8Array([1])), /cannot read/);
     assert.throws(() => decodeNote(new TextEncoder().encode('{}')), /incomplete/);
     const confined = planContainer({ ...request, noNewPrivileges: true, seccompProfile: '{}' }, host, filter);
     assert.deepEqual(decodeNote(encodeNote(confined.note)), confined.note);
@@ -238,7 +238,7 @@ describe('a container plan', () => {
     assert.equal(decodeNote(new TextEncoder().encode(JSON.stringify(old))).umask, 0o022);
   });
 
-  it('asks for its AppArmor profile where /proc is still the node’s, and again for later programs', () => {
+  it('sets the AppArmor profile through /proc of the node, also for exec', () => {
     const ids = [{ inside: 0, outside: 100_000, count: 65_536 }];
     const idMap = { users: ids, groups: ids };
     const entered = { env: [], workdir: '/', user: '' };
@@ -257,7 +257,7 @@ describe('a container plan', () => {
     assert.ok(!planContainer(request, host).steps.some(({ path }) => path?.includes('/attr/')));
   });
 
-  it('loads a filter while it still may, and last of all under no-new-privileges', () => {
+  it('loads the seccomp filter before privileges are dropped, or last with no-new-privileges', () => {
     const lastKinds = (more: Partial<ContainerRequest>): string =>
       planContainer({ ...request, ...more }, host, filter)
         .steps.map((step) => step.kind)
@@ -270,7 +270,7 @@ describe('a container plan', () => {
     );
   });
 
-  it('keeps the filter of an own profile for later programs of the container, and no other', () => {
+  it('stores the filter of a custom profile for exec', () => {
     const kept = (seccompProfile?: string): number =>
       planContainer(
         { ...request, ...(seccompProfile === undefined ? {} : { seccompProfile }) },
@@ -281,8 +281,8 @@ describe('a container plan', () => {
   });
 });
 
-describe('the protocol', () => {
-  it('gives back the fields that were written', () => {
+describe('the protocol of the keeper', () => {
+  it('parses the fields that it writes', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(65_535), fc.uint8Array())), (list) => {
         const bytes = Buffer.concat(list.map(([tag, value]) => bytesField(tag, value)));
@@ -297,7 +297,7 @@ describe('the protocol', () => {
     assert.equal(fieldNumber(decodeFields(numberField(5, max)), 5), max);
   });
 
-  it('splits frames wherever the bytes are cut', () => {
+  it('splits messages for any chunk sizes', () => {
     const frames = Buffer.concat([
       encodeRequest('list', 1, []),
       encodeRequest('signal', 2, [stringField(1, 'x')]),
@@ -310,7 +310,7 @@ describe('the protocol', () => {
     }
   });
 
-  it('throws on bytes that make no sense, and on nothing else', () => {
+  it('throws only its own error for invalid data', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
@@ -323,7 +323,7 @@ describe('the protocol', () => {
     );
   });
 
-  it('refuses text with a NUL and requests that are too long', () => {
+  it('refuses text with a zero byte, and requests that are too long', () => {
     assert.throws(() => stringField(1, 'a\0b'), /NUL/);
     assert.throws(() => encodeSteps([{ kind: 'exec', name: 'x', argv: ['a\0'], env: [] }]), /NUL/);
     assert.throws(() => encodeRequest('list', 1, [new Uint8Array(2 << 20)]), /the limit is 1048576/);

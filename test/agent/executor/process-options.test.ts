@@ -10,7 +10,7 @@ const inside = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 }
 
 const CAP_SYS_RESOURCE = 24n;
 
-/** Why limits and scores cannot go beyond the test's own; false when they can. */
+/** Returns why the tests cannot raise limits and scores, or false. */
 const mayNotRaise: string | false =
   (BigInt(`0x${/CapEff:\s(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0'}`) >>
     CAP_SYS_RESOURCE) &
@@ -18,10 +18,10 @@ const mayNotRaise: string | false =
     ? false
     : 'needs CAP_SYS_RESOURCE';
 
-describe('what a container asks of the kernel', { skip: skipReason }, () => {
+describe('the process options of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('gives further groups by name and number, each once', async () => {
+  it('add groups by name and number, without duplicates', async () => {
     const groups = ['wax', '4711', 'hive', '1600', '4711'];
     const bee = await node.run('bee', 'id -G', { user: 'bee', groups });
     assert.equal(bee.output, '1001 1500 1600 4711\n');
@@ -31,7 +31,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(grouped.output, '1001\n1001 1600\n');
   });
 
-  it('takes a group whose name is a number by its name', async () => {
+  it('prefer the name of a group to its number', async () => {
     const layer = join(node.folder, 'numbered');
     mkdirSync(join(layer, 'etc'), { recursive: true });
     writeFileSync(join(layer, 'etc/group'), 'root:x:0:\n77:x:1234:\n');
@@ -39,12 +39,12 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(run.output, '0 78 1234\n');
   });
 
-  it('does not start with a group that the image does not have', async () => {
+  it('are refused for a group that is not in the image', async () => {
     const start = node.executor.start(node.request('nogroup', ['true'], { groups: ['drones'] }));
     await assert.rejects(start, /unable to find group drones: no matching entries in group file/);
   });
 
-  it('never follows a link of /etc/group out of the image', async () => {
+  it('do not follow a link at /etc/group out of the image', async () => {
     const layer = join(node.folder, 'linked-group');
     const outside = join(node.folder, 'outside-group');
     mkdirSync(join(layer, 'etc'), { recursive: true });
@@ -56,7 +56,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     await assert.rejects(start, /unable to find group intruders/);
   });
 
-  it('sets resource limits, also for a user without rights, and -1 is unlimited', async () => {
+  it('set resource limits, also for unprivileged users, with -1 for unlimited', async () => {
     const run = await node.run('limits', 'ulimit -Sn; ulimit -Hn; ulimit -Sc; ulimit -Hc; ulimit -u', {
       user: 'bee',
       ulimits: [
@@ -68,7 +68,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(run.output, '1024\n2048\n0\nunlimited\n77\n');
   });
 
-  it('raises a limit above the keeper’s own for a user without rights', { skip: mayNotRaise }, async () => {
+  it('can raise limits above those of the keeper for unprivileged users', { skip: mayNotRaise }, async () => {
     const run = await node.run('raised', 'ulimit -Hn; ulimit -Hl', {
       user: 'bee',
       ulimits: [
@@ -79,7 +79,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(run.output, '100001\nunlimited\n');
   });
 
-  it('sets each limit that has a name', async () => {
+  it('support all limit names', async () => {
     const rows: readonly (readonly [name: string, title: string])[] = [
       ['core', 'Max core file size'],
       ['cpu', 'Max cpu time'],
@@ -99,7 +99,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     ];
     const large = ['data', 'stack', 'rss', 'fsize', 'core'];
     const ulimits = rows.map(([name], index) => {
-      // Whoever may not raise a limit can set those to 0 that are 0 already.
+      // These two limits are already 0, which needs no privileges.
       if (name === 'nice' || name === 'rtprio') return { name, soft: 0, hard: 0 };
       const soft = large.includes(name) ? 6 * MEBIBYTE : 500;
       return { name, soft: soft + 4_096 * index, hard: soft + 4_096 * (index + 1) };
@@ -114,14 +114,14 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     }
   });
 
-  it('says why the node cannot give a limit', async () => {
+  it('are refused with the reason if the node does not allow the limit', async () => {
     const start = node.executor.start(
       node.request('toomany', ['true'], { ulimits: [{ name: 'nofile', soft: 1, hard: 2 ** 40 }] }),
     );
     await assert.rejects(start, /is not allowed to raise its hard limit.*fs\.nr_open.*set ulimit nofile/);
   });
 
-  it('writes settings of its own namespaces, and the node keeps its own', async () => {
+  it('set sysctls in the namespaces of the container, and do not change the node', async () => {
     const files = [
       '/proc/sys/net/core/somaxconn',
       '/proc/sys/net/ipv4/ip_local_port_range',
@@ -148,7 +148,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(read(), before);
   });
 
-  it('says which setting the kernel has not, or refuses', async () => {
+  it('are refused for unknown sysctls and invalid values', async () => {
     const start = (id: string, name: string, value: string) =>
       node.executor.start(node.request(id, ['true'], { sysctls: { [name]: value } }));
     await assert.rejects(
@@ -160,14 +160,14 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     await assert.rejects(start('climb', 'net/../../../etc/passwd', '1'), /set sysctl/);
   });
 
-  it('refuses settings of the network that it shares with the node', async () => {
+  it('do not include network sysctls on the host network', async () => {
     const start = node.executor.start(
       node.request('hostnet', ['true'], {
         network: { kind: 'host' },
         sysctls: { 'kernel.msgmax': '65536', 'net.core.somaxconn': '1' },
       }),
     );
-    await assert.rejects(start, /sysctl net\.core\.somaxconn would change the node/);
+    await assert.rejects(start, /sysctl net\.core\.somaxconn: the container shares the network of the node/);
     const run = await node.run('hostipc', 'cat /proc/sys/kernel/msgmax', {
       network: { kind: 'host' },
       sysctls: { 'kernel.msgmax': '65536' },
@@ -175,7 +175,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.equal(run.output, '65536\n');
   });
 
-  it('lets nothing cover /proc/sys, where its settings would seem to land', async () => {
+  it('do not allow mounts over /proc/sys', async () => {
     const request = node.request('covered', ['true'], {
       sysctls: { 'net.core.somaxconn': '1023' },
       tmpfs: [{ target: '/proc/sys/net', readOnly: false, sizeBytes: null, mode: 0o777 }],
@@ -183,21 +183,21 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     await assert.rejects(node.executor.start(request), /is in \/proc, which cannot be changed/);
   });
 
-  it('has the OOM score asked for, and 0 unless asked', async () => {
+  it('set the OOM score, which is 0 by default', async () => {
     const score = 'cat /proc/self/oom_score_adj';
     assert.equal((await node.run('scored', score, { oomScoreAdj: 321, user: 'bee' })).output, '321\n');
     assert.equal((await node.run('unscored', score)).output, '0\n');
   });
 
-  it('has a score below the keeper’s own when asked', { skip: mayNotRaise }, async () => {
+  it('can set an OOM score below that of the keeper', { skip: mayNotRaise }, async () => {
     const run = await node.run('spared', 'cat /proc/self/oom_score_adj', { oomScoreAdj: -400 });
     assert.equal(run.output, '-400\n');
   });
 
-  it('has the size of /dev/shm asked for, and 64 MiB unless asked', async () => {
+  it('set the size of /dev/shm, which is 64 MiB by default', async () => {
     const size = 'df -k /dev/shm | tail -1 | awk "{print \\$2}"; mount | grep " /dev/shm "';
-    const asked = await node.run('shm', size, { shmSizeBytes: 3 * MEBIBYTE });
-    assert.match(asked.output, /^3072\n.*\(rw,nosuid,nodev,noexec,relatime,size=3072k/);
+    const custom = await node.run('shm', size, { shmSizeBytes: 3 * MEBIBYTE });
+    assert.match(custom.output, /^3072\n.*\(rw,nosuid,nodev,noexec,relatime,size=3072k/);
     const plain = await node.run('plainshm', size);
     assert.match(plain.output, /^65536\n/);
     const full = await node.run('fullshm', 'head -c 4000000 /dev/zero > /dev/shm/x; stat -c %s /dev/shm/x', {
@@ -206,7 +206,7 @@ describe('what a container asks of the kernel', { skip: skipReason }, () => {
     assert.match(full.output, /3145728\n/);
   });
 
-  it('gives programs that enter later the same groups, limits and OOM score', async () => {
+  it('apply to exec too', async () => {
     await node.executor.start(
       node.request('entered', ['sleep', '1000'], {
         groups: ['wax'],

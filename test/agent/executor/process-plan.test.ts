@@ -27,8 +27,8 @@ const note: ContainerNote = {
 };
 const programOptions = { env: [], workdir: '/', user: '' };
 
-describe('the plan of process options', () => {
-  it('writes both limits as the kernel reads them', () => {
+describe('the planned process options of a container', () => {
+  it('encode limits for the kernel', () => {
     const limit = fc.oneof(fc.constant(-1), fc.nat({ max: Number.MAX_SAFE_INTEGER }));
     fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
@@ -44,13 +44,13 @@ describe('the plan of process options', () => {
     assert.throws(() => planUlimits([{ name: 'as', soft: 1, hard: 1 }]), SkepError);
   });
 
-  it('names settings by their paths below /proc/sys', () => {
+  it('convert sysctl names to paths in /proc/sys', () => {
     const [step] = planSysctls({ 'net.ipv4.conf.all.rp_filter': '2' });
     assert.equal(step?.path, 'net/ipv4/conf/all/rp_filter');
     assert.equal(new TextDecoder().decode(step?.bytes), '2');
   });
 
-  it('puts the score before the container is entered, and limits before rights are dropped', () => {
+  it('set the OOM score before the container is joined, and limits before privileges are dropped', () => {
     const kinds = planExec(note, ['true'], programOptions, null).map(({ kind, path }) => path ?? kind);
     const order = ['/proc/self/oom_score_adj', 'joinNamespaces', 'rlimit', 'bounding', 'user'];
     assert.deepEqual(
@@ -59,7 +59,7 @@ describe('the plan of process options', () => {
     );
   });
 
-  it('keeps the options in the note for later programs', () => {
+  it('are stored for exec', () => {
     assert.deepEqual(decodeNote(encodeNote(note)), note);
     const user = planExec(note, ['true'], programOptions, null).find(({ kind }) => kind === 'user');
     assert.deepEqual(user?.argv, ['wax', '5']);

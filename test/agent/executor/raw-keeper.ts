@@ -1,18 +1,17 @@
 import { openKeeperSocket } from '../../../agent/executor/keeper-client.ts';
 
-/** A bare connection to the keeper, for frames that no client would send. */
+/** A connection to the keeper for invalid requests. */
 export interface RawKeeper {
   send(bytes: Uint8Array): void;
-  /** All bytes until the keeper closes, or until it is quiet for `quietMs`. */
+  /** Returns all data until the keeper closes the connection, or sends nothing for `quietMs`. */
   receive(quietMs: number): Promise<{ readonly bytes: Buffer; readonly closed: boolean }>;
-  /** What comes first, waited for as long as a slow machine may take; empty when the keeper closes before. */
+  /** Returns the first data, or an empty buffer if the keeper closes the connection. */
   receiveSomething(): Promise<Buffer>;
   destroy(): void;
 }
 
 const LONGEST_WAIT_MS = 10_000;
 
-/** Connects to the keeper's socket. */
 export async function connectRaw(path: string): Promise<RawKeeper> {
   const socket = await openKeeperSocket(path);
   const chunks: Buffer[] = [];
@@ -27,7 +26,7 @@ export async function connectRaw(path: string): Promise<RawKeeper> {
     wake();
   });
   socket.on('error', () => {});
-  /** True when nothing came for that long. */
+  /** Returns true if nothing was received for that time. */
   const isQuiet = (quietMs: number): Promise<boolean> =>
     new Promise((done) => {
       const timer = setTimeout(done, quietMs, true);

@@ -10,36 +10,36 @@ import { sh, skipReason, startTestNode } from './test-node.ts';
 const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 10_000 };
 const TARGET = '/run/secrets/key';
 const ROUNDS = 20;
-/** Longer than what a read takes at a time. */
+/** The text is longer than the buffer of a read. */
 const textOf = (round: number): string => `${String.fromCharCode(97 + (round % 26)).repeat(100_000)}\n`;
 const idMap: IdMap = {
   users: [{ inside: 0, outside: 100_000, count: 65_536 }],
   groups: [{ inside: 0, outside: 200_000, count: 65_536 }],
 };
 
-describe('a file that is replaced in a running container', { skip: skipReason }, () => {
+describe('replacing a file in a running container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
   function fileWith(name: string, content: string): ContainerBind {
     const source = join(node.folder, name);
     writeFileSync(source, content);
-    return { source, target: TARGET, readOnly: true, propagation: 'rprivate', ofNode: true };
+    return { source, target: TARGET, readOnly: true, propagation: 'rprivate', isManaged: true };
   }
 
-  /** A file of its own each time: what is written into one that a container has changes under its reader. */
-  const anotherWith = (round: number): ContainerBind => fileWith(`key-${round}`, textOf(round));
+  /** Returns a new file each time, because changes to the current file would be visible. */
+  const newFile = (round: number): ContainerBind => fileWith(`key-${round}`, textOf(round));
 
   const start = (id: string, argv: readonly string[], extra: Partial<ContainerRequest> = {}) =>
     node.executor.start(node.request(id, argv, { binds: [fileWith(`key-of-${id}`, textOf(0))], ...extra }));
   const ask = async (id: string, command: string) =>
     (await node.executor.exec(id, sh(command), execOptions)).output;
 
-  it('is the old or the new one at every moment, and leaves no mount behind', async () => {
-    // Whoever reads parts of two contents, or finds none, says so.
-    const look = `while :; do tr -d '\\n' < ${TARGET} | fold -w 1000 | sort -u | wc -l | grep -vx 1; done`;
-    await start('whole', sh(look), { readOnlyRoot: true });
+  it('is atomic, and leaves no mounts behind', async () => {
+    // This loop prints something if it reads mixed or no content.
+    const readLoop = `while :; do tr -d '\\n' < ${TARGET} | fold -w 1000 | sort -u | wc -l | grep -vx 1; done`;
+    await start('whole', sh(readLoop), { readOnlyRoot: true });
     for (let round = 1; round <= ROUNDS; round++) {
-      await node.executor.replaceFiles('whole', [anotherWith(round)]);
+      await node.executor.replaceFiles('whole', [newFile(round)]);
       assert.equal(await ask('whole', `head -c 3 ${TARGET}`), textOf(round).slice(0, 3));
     }
     assert.equal(node.output('whole'), '');
@@ -48,20 +48,20 @@ describe('a file that is replaced in a running container', { skip: skipReason },
     await node.end('whole');
   });
 
-  it('has the owner that it is given, also where users are mapped', async () => {
+  it('sets the owner, also with mapped users', async () => {
     await start('mapped', ['sleep', '1000'], { idMap });
-    await node.executor.replaceFiles('mapped', [anotherWith(3)]);
+    await node.executor.replaceFiles('mapped', [newFile(3)]);
     assert.equal(await ask('mapped', `stat -c %u:%g ${TARGET}; head -c 1 ${TARGET}`), '0:0\nd');
     await node.end('mapped');
   });
 
-  it('is refused where no container runs', async () => {
-    await assert.rejects(node.executor.replaceFiles('nobody', [anotherWith(1)]), { code: 'NOT_FOUND' });
+  it('fails if the container is not running', async () => {
+    await assert.rejects(node.executor.replaceFiles('nobody', [newFile(1)]), { code: 'NOT_FOUND' });
     await start('short', ['true']);
     await eventually('its end', async () =>
       (await node.executor.list()).some(({ id, exit }) => id === 'short' && exit !== null),
     );
-    await assert.rejects(node.executor.replaceFiles('short', [anotherWith(1)]), { code: 'NOT_FOUND' });
+    await assert.rejects(node.executor.replaceFiles('short', [newFile(1)]), { code: 'NOT_FOUND' });
     await node.end('short');
   });
 });

@@ -4,7 +4,7 @@ import { projectRoot } from '../../../cli/project.ts';
 
 export const sanitizedBinaryPath = join(projectRoot(), 'build/skep-keeper-sanitized');
 
-/** Null when it is built, else why the sanitized keeper cannot be. Several test files do this at the same time. */
+/** Builds the keeper with sanitizers. Returns null, or why that is impossible. Tests can call this in parallel. */
 export function buildSanitized(): string | null {
   const lock = join(projectRoot(), 'build');
   const make = ['make', '-s', '-C', join(projectRoot(), 'agent/keeper'), 'sanitized'];

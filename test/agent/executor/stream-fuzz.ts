@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { DEFAULT_CAPABILITIES } from '../../../agent/executor/core/capabilities.ts';
-import { type ContainerNote, planStreamedExec } from '../../../agent/executor/core/container-plan.ts';
+import { type ContainerNote, planExec } from '../../../agent/executor/core/container-plan.ts';
 import { encodeEndOfInput, encodeInput, encodeResize } from '../../../agent/executor/core/stream-frames.ts';
 import {
   encodeRequest,
@@ -39,9 +39,9 @@ function attachFrame(id: string, input: boolean, output: boolean): Uint8Array {
   return encodeRequest('attach', 1, fields);
 }
 
-/** A request to run a program with input on a stream, outside the container's control groups. */
+/** Encodes a request to run a program with input on a stream, outside of the control groups of the container. */
 export function execFrame(id: string, tty: boolean, argv: readonly string[]): Uint8Array {
-  const steps = planStreamedExec(NOTE, argv, { ...plainExec, tty, stdin: true }, null).map((step) =>
+  const steps = planExec(NOTE, argv, { ...plainExec, tty, stdin: true }, null).map((step) =>
     encodeSteps([step]),
   );
   return encodeRequest('execStream', 1, [stringField(FIELDS.id, id), numberField(FIELDS.input, 1), ...steps]);
@@ -55,7 +55,7 @@ function rawFrame(kind: number, body: Uint8Array): Uint8Array {
   return frame;
 }
 
-/** What opens a stream on the container, or means to. */
+/** Valid and invalid requests to open a stream. */
 function anyOpening(id: string): fc.Arbitrary<Uint8Array> {
   return fc.oneof(
     fc.tuple(fc.boolean(), fc.boolean()).map(([input, output]) => attachFrame(id, input, output)),
@@ -100,7 +100,7 @@ function anyStreamFrame(id: string): fc.Arbitrary<Uint8Array> {
     });
 }
 
-/** Streams on the running container `id` whose clients send anything and go at any moment. The keeper must live on. */
+/** Opens streams to a running container, sends random data and disconnects at any time. The keeper must continue. */
 export async function fuzzStreams(node: TestNode, id: string, runs: number): Promise<void> {
   const round = fc.record({
     opening: anyOpening(id),

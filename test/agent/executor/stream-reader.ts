@@ -1,6 +1,6 @@
 import type { ContainerStream, StreamedExec } from '../../../agent/executor/executor.ts';
 
-/** What a streamed exec is asked for when a test does not care. */
+/** The default options of a streamed exec. */
 export const plainExec: StreamedExec = {
   env: ['PATH=/bin'],
   workdir: '/',
@@ -16,7 +16,7 @@ export interface ReadStream {
   readonly exitCode: number | null;
 }
 
-/** Everything until the stream ends. */
+/** Reads until the end of the stream. */
 export async function readAll(stream: ContainerStream): Promise<ReadStream> {
   const parts = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   for await (const { stream: name, data } of stream.output) parts[name].push(data);
@@ -27,7 +27,7 @@ export async function readAll(stream: ContainerStream): Promise<ReadStream> {
   };
 }
 
-/** Takes pieces until their text holds `wanted`; returns the text. The rest can be read afterwards. */
+/** Reads until the text contains `wanted`, and returns it. The rest remains in the stream. */
 export async function readUntil(stream: ContainerStream, wanted: string): Promise<string> {
   let text = '';
   const pieces = stream.output[Symbol.asyncIterator]();
@@ -39,7 +39,6 @@ export async function readUntil(stream: ContainerStream, wanted: string): Promis
   return text;
 }
 
-/** Writes text as input. */
 export function writeText(stream: ContainerStream, text: string): Promise<void> {
   return stream.write(new TextEncoder().encode(text));
 }

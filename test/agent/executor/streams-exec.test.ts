@@ -24,7 +24,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     readAll(await node.executor.execStream('target', sh(command), { ...plainExec, ...extra }));
   const changed = (name: string): string => join(node.stateFolder, 'target/upper', name);
 
-  it('has both outputs, and its exit code comes last', async () => {
+  it('returns both outputs, and then the exit code', async () => {
     assert.deepEqual(
       await run('hostname; pwd; echo $A; echo bad >&2; exit 4', {
         workdir: '/tmp',
@@ -39,7 +39,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.equal((await run('kill -9 $$')).exitCode, 137);
   });
 
-  it('joins the groups, has the capabilities and the filter of the container, and no descriptor of the node', async () => {
+  it('has the control groups, capabilities and filter of the container, and no descriptors of the node', async () => {
     const own = await node.run('own', 'grep -E "Cap|Seccomp:" /proc/self/status; cat /proc/self/cgroup');
     const command = 'grep -E "Cap|Seccomp:" /proc/self/status; cat /proc/self/cgroup';
     assert.equal((await run(command)).stdout, own.output);
@@ -47,13 +47,13 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.equal((await run('ls /proc/self/fd', { tty: true, stdin: true })).stdout, '0  1  2  3\r\n');
   });
 
-  it('has all capabilities and no filter when it is privileged', async () => {
+  it('has all capabilities and no filter if it is privileged', async () => {
     const { stdout } = await run('grep -E "CapEff|CapBnd|Seccomp:" /proc/self/status', { privileged: true });
     const all = /CapBnd:\t(\w+)/.exec(readFileSync('/proc/1/status', 'utf8'))?.[1];
     assert.equal(stdout, `CapEff:\t${all}\nCapBnd:\t${all}\nSeccomp:\t0\n`);
   });
 
-  it('takes input until its end, and none unless it was asked for', async () => {
+  it('reads input until its end, and has none by default', async () => {
     const stream = await node.executor.execStream('target', ['wc', '-c'], { ...plainExec, stdin: true });
     await stream.write(Buffer.alloc(300_000));
     stream.endInput();
@@ -61,7 +61,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.equal((await run('cat; readlink /proc/self/fd/0')).stdout, '/dev/null\n');
   });
 
-  it('has a terminal of its own, which can be resized', async () => {
+  it('can have a terminal, which can be resized', async () => {
     const stream = await node.executor.execStream(
       'target',
       sh(
@@ -76,14 +76,14 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.deepEqual(await readAll(stream), { stdout: 'end\r\n', stderr: '', exitCode: 3 });
   });
 
-  it('gives everything that was written to a terminal right before the end', async () => {
+  it('returns all output to a terminal, even from immediately before the exit', async () => {
     for (let round = 0; round < 20; round++) {
       const { stdout } = await run('seq 1 700; exit 0', { tty: true });
       assert.ok(stdout.endsWith('699\r\n700\r\n'), stdout.slice(-40));
     }
   });
 
-  it('takes a long paste into a terminal, whole', async () => {
+  it('accepts a long paste into a terminal', async () => {
     const stream = await node.executor.execStream(
       'target',
       sh('stty raw -echo; echo ready; head -c 1000000 | md5sum'),
@@ -96,7 +96,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.ok((await readAll(stream)).stdout.includes(expected));
   });
 
-  it('says how a program fails that cannot be run: 127 missing, 126 not executable', async () => {
+  it('fails with exit code 127 for a missing program, and 126 for one that is not executable', async () => {
     for (const [program, exitCode] of [
       ['no-such-program', 127],
       ['/etc/passwd', 126],
@@ -114,7 +114,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     await assert.rejects(nobody, (error) => error instanceof SkepError && error.code === 'NOT_FOUND');
   });
 
-  it('goes on without its client when it has neither terminal nor input', async () => {
+  it('continues after its client disconnects if it has neither terminal nor input', async () => {
     const command = 'sleep 0.2; echo ignored; touch /detached';
     const stream = await node.executor.execStream('target', sh(command), plainExec);
     stream.close();
@@ -123,12 +123,12 @@ describe('a streamed exec', { skip: skipReason }, () => {
     await eventually('the program', () => existsSync(changed('detached')));
   });
 
-  it('loses its terminal or its input with its client', async () => {
+  it('receives a hang-up or end of input when its client disconnects', async () => {
     const hung = sh('trap "touch /hung-up; exit" HUP; echo ready; while :; do sleep 0.02; done');
     const terminal = await node.executor.execStream('target', hung, { ...plainExec, tty: true });
     await readUntil(terminal, 'ready');
     terminal.close();
-    await eventually('the hang-up', () => existsSync(changed('hung-up')));
+    await eventually('the hang-up signal', () => existsSync(changed('hung-up')));
     const reader = sh('echo ready; cat > /kept; touch /end-of-input');
     const input = await node.executor.execStream('target', reader, { ...plainExec, stdin: true });
     await readUntil(input, 'ready');
@@ -138,7 +138,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.equal(readFileSync(changed('kept'), 'utf8'), 'kept');
   });
 
-  it('waits for a slow reader, who gets 50 MB of lines whole and in order', async () => {
+  it('blocks for a slow reader, which receives 50 MB completely and in order', async () => {
     const command = `seq 1000000 ${1_000_000 + LINES - 1}; touch /all-written`;
     const stream = await node.executor.execStream('target', sh(command), plainExec);
     await sleep(300);
@@ -161,7 +161,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.equal(await stream.ended, 0);
   });
 
-  it('waits for a reader that takes nothing yet', async () => {
+  it('blocks while its output is not read', async () => {
     const command = 'head -c 30000000 /dev/zero; touch /zeros-written';
     const stream = await node.executor.execStream('target', sh(command), plainExec);
     await sleep(500);
@@ -170,7 +170,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     assert.ok(existsSync(changed('zeros-written')));
   });
 
-  it('ends with the container', async () => {
+  it('ends when the container exits', async () => {
     await node.executor.start(node.request('short', ['sleep', '1000']));
     const stream = await node.executor.execStream('short', sh('echo ready; sleep 1000'), plainExec);
     await readUntil(stream, 'ready');
@@ -180,7 +180,7 @@ describe('a streamed exec', { skip: skipReason }, () => {
     await node.executor.remove('short');
   });
 
-  it('runs many at a time', async () => {
+  it('can run a hundred times in parallel', async () => {
     const codes = await Promise.all(
       Array.from({ length: 100 }, async (_, index) => {
         const { exitCode, stdout } = await run(`echo ${index}; exit ${index}`);
@@ -212,24 +212,24 @@ describe('a paused container', { skip: skipReason }, () => {
     node.request(id, sh('i=0; while :; do i=$((i+1)); echo $i > /count; done'));
   const read = (id: string): number =>
     Number(readFileSync(join(node.stateFolder, id, 'upper/count'), 'utf8'));
-  const moves = async (id: string): Promise<void> => {
+  const untilCounting = async (id: string): Promise<void> => {
     const path = join(node.stateFolder, id, 'upper/count');
     while (!existsSync(path)) await sleep(5);
     const before = readFileSync(path, 'utf8');
     while (readFileSync(path, 'utf8') === before) await sleep(5);
   };
 
-  it('stands still until it goes on, and says so', async () => {
+  it('makes no progress until it is unpaused, and is listed as paused', async () => {
     await node.executor.start(counter('counter'));
-    await moves('counter');
+    await untilCounting('counter');
     await node.executor.pause('counter');
     await node.executor.pause('counter');
-    const still = read('counter');
+    const paused = read('counter');
     await sleep(100);
-    assert.equal(read('counter'), still);
+    assert.equal(read('counter'), paused);
     assert.equal((await node.executor.list())[0]?.paused, true);
     await node.executor.unpause('counter');
-    await moves('counter');
+    await untilCounting('counter');
     assert.equal((await node.executor.list())[0]?.paused, undefined);
   });
 
@@ -241,7 +241,7 @@ describe('a paused container', { skip: skipReason }, () => {
     assert.deepEqual(node.cgroups('counter'), []);
   });
 
-  it('can be neither when it does not run', async () => {
+  it('cannot be paused or unpaused if it is not running', async () => {
     await node.run('over', 'true');
     for (const id of ['over', 'nobody']) {
       for (const attempt of [node.executor.pause(id), node.executor.unpause(id)]) {
@@ -250,7 +250,7 @@ describe('a paused container', { skip: skipReason }, () => {
     }
   });
 
-  it('ends with its keeper', async () => {
+  it('exits with its keeper', async () => {
     const { pid } = await node.executor.start(counter('left'));
     await node.executor.pause('left');
     const ended = node.ended('left');
@@ -259,7 +259,7 @@ describe('a paused container', { skip: skipReason }, () => {
     process.kill(keeper.pid, 'SIGKILL');
     client.close();
     assert.equal((await ended).exit?.signal, 9);
-    // It stands still, in version 1, until what the keeper left is cleared away.
+    // With control groups version 1, the process remains frozen until the remains of the keeper are removed.
     await node.executor.cleanLeftovers([]);
     assert.equal(existsSync(`/proc/${pid}/exe`), false);
     assert.deepEqual(node.cgroups('left'), []);

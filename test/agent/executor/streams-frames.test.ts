@@ -35,14 +35,14 @@ async function keeperPid(node: TestNode): Promise<number> {
   return pid;
 }
 
-/** Processor time of a process, in clock ticks. */
+/** Returns the processor time of a process in clock ticks. */
 function ticksOf(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]?.split(' ') ?? [];
   return Number(fields[11]) + Number(fields[12]);
 }
 
-describe('frames of a stream', () => {
-  it('hold no more input than the keeper takes', () => {
+describe('the messages of a stream', () => {
+  it('contain no more input than the keeper accepts', () => {
     const frames = encodeInput(new Uint8Array(MAX_INPUT_FRAME_BYTES * 2 + 1));
     assert.deepEqual(
       frames.map((frame) => frame.length - 10),
@@ -51,14 +51,14 @@ describe('frames of a stream', () => {
     assert.deepEqual(encodeInput(new Uint8Array()), []);
   });
 
-  it('hold a size that the kernel can take', () => {
+  it('contain a valid terminal size', () => {
     for (const cells of [-1, 0.5, Number.NaN, 1e9]) {
       const [message] = splitFrames(encodeResize({ columns: cells, rows: cells })).messages;
       assert.equal(message?.length, 6 + 2 * 14);
     }
   });
 
-  it('of an unknown kind, or cut short, are refused', () => {
+  it('are refused if they are unknown or truncated', () => {
     assert.throws(() => decodeStreamMessage(new Uint8Array([103])), /without a header/);
     assert.throws(() => decodeStreamMessage(new Uint8Array([109, 0, 0, 0, 0, 0])), /unknown kind/);
   });
@@ -67,18 +67,18 @@ describe('frames of a stream', () => {
 describe('stream connections', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('may break at any moment and carry anything, and the keeper keeps nothing of it', async () => {
+  it('can be interrupted at any time and contain any data, without leaks in the keeper', async () => {
     const pid = await keeperPid(node);
     await node.executor.start(node.request('steady', ['sleep', '1000'], { openStdin: true, tty: true }));
     const count = (): number => readdirSync(`/proc/${pid}/fd`).length;
     const before = count();
     await fuzzStreams(node, 'steady', FUZZ_RUNS);
-    await eventually('the keeper to let go', () => count() === before);
+    await eventually('the end of all streams', () => count() === before);
     assert.equal(await keeperPid(node), pid);
     await node.end('steady');
   });
 
-  it('end with a word when a removed or killed container had them, and are refused beyond a bound', async () => {
+  it('end with a message when their container is removed or killed, and are limited in number', async () => {
     await node.executor.start(node.request('popular', ['sleep', '1000']));
     const request = encodeRequest('attach', 1, [stringField(FIELDS.id, 'popular')]);
     const clients: RawKeeper[] = [];
@@ -109,7 +109,7 @@ describe('stream connections', { skip: skipReason }, () => {
     }
   });
 
-  it('that cannot be accepted for want of descriptors cost the keeper no time', async () => {
+  it('wait without processor load while the keeper has no free descriptors', async () => {
     const pid = await keeperPid(node);
     const open = readdirSync(`/proc/${pid}/fd`).length;
     const limits = execFileSync('prlimit', [
@@ -137,7 +137,7 @@ describe('stream connections', { skip: skipReason }, () => {
       for (const raw of clients) raw.send(greeting);
       const answers = await Promise.all(clients.map((raw) => raw.receive(300)));
       for (const raw of clients) raw.destroy();
-      for (const { bytes } of answers) assert.ok(bytes.length > 0, 'everybody was let in at last');
+      for (const { bytes } of answers) assert.ok(bytes.length > 0, 'all clients were accepted in the end');
     }
   });
 });

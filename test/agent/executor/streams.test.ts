@@ -22,7 +22,7 @@ function changesOf(node: TestNode, id: string): string {
 describe('the standard streams of a container', { skip: skipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('carry input in and output out, and into the log', async () => {
+  it('transfer input and output, which is also logged', async () => {
     await node.executor.start(node.request('echo', ['cat'], { openStdin: true, stdinOnce: true }));
     const stream = await node.executor.attach('echo', both);
     await writeText(stream, 'one\n');
@@ -34,7 +34,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.equal(node.output('echo'), 'one\ntwo\n');
   });
 
-  it('are told apart, and the exit code comes after the last output', async () => {
+  it('are separate, and the exit code comes after the output', async () => {
     const command = 'read x; echo to-out; echo to-err >&2; exit 7';
     await node.executor.start(node.request('apart', ['sh', '-c', command], { openStdin: true }));
     const stream = await node.executor.attach('apart', both);
@@ -42,7 +42,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.deepEqual(await readAll(stream), { stdout: 'to-out\n', stderr: 'to-err\n', exitCode: 7 });
   });
 
-  it('stay open for input when one client goes, unless they are for one only', async () => {
+  it('stay open for input when a client disconnects, unless `stdinOnce` is set', async () => {
     const request = { openStdin: true, stdinOnce: false };
     await node.executor.start(node.request('many', ['cat'], request));
     const first = await node.executor.attach('many', both);
@@ -66,7 +66,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.deepEqual(await readAll(watcher), { stdout: '', stderr: '', exitCode: 0 });
   });
 
-  it('end at once where nobody asked for input, as the null device of the container', async () => {
+  it('are the null device of the container without input', async () => {
     const command = 'cat; exec 3< /dev/null; readlink /proc/self/fd/0; grep -h mnt_id /proc/self/fdinfo/[03]';
     const { output } = await node.run('closed', command);
     const stream = await node.executor.execStream(
@@ -82,7 +82,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     }
   });
 
-  it('tell a client that the program takes nothing any more', async () => {
+  it('report that the program has closed its input', async () => {
     const argv = ['sh', '-c', 'read x; exec <&-; echo closed; sleep 1000'];
     await node.executor.start(node.request('deaf', argv, { openStdin: true }));
     const stream = await node.executor.attach('deaf', both);
@@ -99,7 +99,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     await node.executor.kill('deaf');
   });
 
-  it('give 8 MiB of input to a program that takes its time, whole', async () => {
+  it('transfer 8 MiB of input to a slow program', async () => {
     const argv = ['sh', '-c', 'sleep 0.2; md5sum'];
     await node.executor.start(node.request('large', argv, { openStdin: true, stdinOnce: true }));
     const stream = await node.executor.attach('large', both);
@@ -113,10 +113,10 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.equal((await readAll(stream)).stdout, `${hash.digest('hex')}  -\n`);
   });
 
-  it('lose no byte of a program that ends before the first attach, if that was asked for', async () => {
+  it('keep the output of a program that exits before the first client attaches, if requested', async () => {
     const argv = ['sh', '-c', 'echo quick; exit 3'];
     const { pid } = await node.executor.start(node.request('held', argv, { holdOutput: true }));
-    // It counts as running until somebody took its output, so that its end cannot be missed.
+    // The container remains running until a client has read its output, so that its exit cannot be missed.
     await eventually('the end', () => !existsSync(`/proc/${pid}`));
     const stream = await node.executor.attach('held', { stdin: false, output: true });
     assert.deepEqual(await readAll(stream), { stdout: 'quick\n', stderr: '', exitCode: 3 });
@@ -124,7 +124,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.equal(node.output('held'), 'quick\n');
   });
 
-  it('are let out when a container that holds them is killed', async () => {
+  it('release held output when the container is killed', async () => {
     const argv = ['sh', '-c', 'echo begun; touch /begun; sleep 1000'];
     await node.executor.start(node.request('held-killed', argv, { holdOutput: true }));
     await eventually('the program', () => existsSync(join(changesOf(node, 'held-killed'), 'begun')));
@@ -137,13 +137,13 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     const { pid } = await node.executor.start(quick);
     await eventually('the end', () => !existsSync(`/proc/${pid}`));
     await node.executor.kill('held-over');
-    // Long before the keeper would let its output out by itself.
+    // This is much earlier than the timeout after which the keeper releases the output.
     const state = await Promise.race([node.ended('held-over'), sleep(5000, null, { ref: false })]);
     assert.equal(state?.exit?.exitCode, 3);
     assert.equal(node.output('held-over'), 'over\n');
   });
 
-  it('cannot be attached to once the container has ended', async () => {
+  it('refuse to attach after the container has exited', async () => {
     await node.run('over', 'true');
     for (const id of ['over', 'nobody']) {
       const attach = node.executor.attach(id, both);
@@ -151,7 +151,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     }
   });
 
-  it('are a terminal of the container itself, of the size that was asked for', async () => {
+  it('can be a terminal with the requested size', async () => {
     const command = [
       'tty; stty size; readlink /proc/self/fd/2; stat -c %t:%T /dev/console /dev/pts/0; mount | grep -c /dev/console',
       'read x; stty size; echo "got $x"; exit 4',
@@ -175,7 +175,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.equal(node.output('terminal'), first + rest.stdout);
   });
 
-  it('as a terminal end a program by its keys, and belong to the user', async () => {
+  it('handle control keys as a terminal, which belongs to the user', async () => {
     for (const init of [false, true]) {
       const id = `keys-${init}`;
       const command =
@@ -196,7 +196,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     }
   });
 
-  it('slow a container down to its slowest reader, which misses nothing', async () => {
+  it('slow down a container to the speed of its slowest reader, which receives everything', async () => {
     const lines = 20_000;
     const argv = ['sh', '-c', `read x; yes ${'y'.repeat(999)} | head -n ${lines}; touch /written`];
     await node.executor.start(node.request('slow', argv, { openStdin: true }));
@@ -211,7 +211,7 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     assert.equal(node.records('slow').length, lines);
   });
 
-  it('leave nothing open in the keeper', async () => {
+  it('leave no descriptors open in the keeper', async () => {
     const client = await connectKeeper(node.socketPath, { onExit: () => {}, onLost: () => {} });
     const { pid } = await greet(client);
     await node.executor.start(node.request('steady', ['cat'], { openStdin: true, tty: true }));
@@ -226,15 +226,15 @@ describe('the standard streams of a container', { skip: skipReason }, () => {
     };
     const before = count();
     for (let number = 0; number < 20; number++) await round();
-    await eventually('the keeper to let go', () => count() === before);
-    const left = await node.executor.exec('steady', ['sh', '-c', 'ps | grep -c "[c]at"'], checkOptions);
-    assert.equal(left.output, '1\n');
+    await eventually('the end of all streams', () => count() === before);
+    const running = await node.executor.exec('steady', ['sh', '-c', 'ps | grep -c "[c]at"'], checkOptions);
+    assert.equal(running.output, '1\n');
     client.close();
     await node.executor.kill('steady');
   });
 });
 
-describe('streams of a keeper that dies', { skip: skipReason }, () => {
+describe('the streams of a keeper that is killed', { skip: skipReason }, () => {
   it('end without an exit code', async () => {
     const node = await startTestNode();
     try {

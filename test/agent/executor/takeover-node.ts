@@ -11,14 +11,14 @@ import { eventually } from '../../harness/eventually.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { keeperBinaryPath, startTestNode, type TestNode } from './test-node.ts';
 
-/** A node whose keeper program is a file of its own, which tests replace as an upgrade does. */
+/** A node whose keeper program can be replaced like in an upgrade. */
 export interface UpgradeableNode {
   readonly node: TestNode;
-  /** Where its agents find their keeper. */
+  /** The path of the keeper program. */
   readonly programPath: string;
-  /** Puts another program there: a copy of `source`, and then `tail` behind its last byte, for a build of its own. */
+  /** Installs a copy of `source`. `tail` is added to it, so that it counts as another build. */
   install(source: string, tail?: string): Promise<void>;
-  /** Asks the keeper to be replaced by the program at `path`; null once another one answers. */
+  /** Requests an upgrade of the keeper to the program at `path`. Returns null after it has succeeded. */
   takeOver(path?: string, force?: boolean): Promise<KeeperFailure | null>;
   greet(): Promise<KeeperGreeting>;
   close(): Promise<void>;
@@ -27,17 +27,17 @@ export interface UpgradeableNode {
 const silent = { onExit: () => {}, onLost: () => {} };
 const TIMEOUT_MS = 60_000;
 
-/** What `--build` prints. */
+/** Returns the output of `--build`. */
 export function buildOf(path: string): string {
   return execFileSync(path, ['--build'], { encoding: 'utf8' }).trim();
 }
 
-/** How many descriptors a process has. */
+/** Returns the number of file descriptors of a process. */
 export function descriptorsOf(pid: number): number {
   return readdirSync(`/proc/${pid}/fd`).length;
 }
 
-/** Null when the process has closed the descriptor since it was listed. */
+/** Returns null if the process has closed the descriptor meanwhile. */
 function factsOf(path: string): string | null {
   try {
     return readFileSync(path, 'utf8');
@@ -47,7 +47,7 @@ function factsOf(path: string): string | null {
   }
 }
 
-/** The flags of a process's descriptors but its standard streams. */
+/** Returns the flags of all descriptors except the standard streams. */
 export function descriptorFlagsOf(pid: number): number[] {
   return readdirSync(`/proc/${pid}/fd`)
     .filter((name) => Number(name) > 2)
@@ -57,7 +57,7 @@ export function descriptorFlagsOf(pid: number): number[] {
     });
 }
 
-/** Memory of its own that a process has touched. */
+/** Returns the size of the modified private memory of a process. */
 export function privateBytesOf(pid: number): number {
   const rollup = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8');
   return Number(/^Private_Dirty:\s+(\d+) kB$/m.exec(rollup)?.[1]) * 1024;
@@ -68,14 +68,14 @@ async function ask(client: KeeperClient, path: string, force: boolean): Promise<
   try {
     const reply = await client.request('takeOver', fields, TIMEOUT_MS);
     if ('refused' in reply) return reply.refused;
-    throw new Error('a takeover has no good answer');
+    throw new Error('a successful upgrade sends no response');
   } catch (error) {
     if (error instanceof SkepError && error.code === 'UNAVAILABLE') return null;
     throw error;
   }
 }
 
-/** A test node of the keeper `source`. */
+/** Starts a test node with the keeper `source`. */
 export async function startUpgradeableNode(source: string = keeperBinaryPath): Promise<UpgradeableNode> {
   const folder = makeFolder();
   const programPath = join(folder, 'skep-keeper');
@@ -94,7 +94,7 @@ export async function startUpgradeableNode(source: string = keeperBinaryPath): P
       client.close();
     }
   };
-  // The node's own agent did not ask for it, and may write into the old connection once more.
+  // The agent of the node did not request the upgrade, and may use the old connection once more.
   const reconnected = () =>
     eventually('an answer of the keeper', () =>
       node.executor.list().then(
@@ -109,7 +109,7 @@ export async function startUpgradeableNode(source: string = keeperBinaryPath): P
     takeOver: async (path = programPath, force = false) => {
       for (;;) {
         const refused = await withClient((client) => ask(client, path, force));
-        // The node's own agent, connected again, sees the new file too.
+        // The agent of the node also detects the new program.
         if (refused === null) await reconnected();
         if (refused?.text !== 'another takeover is in progress') return refused;
         await sleep(10);

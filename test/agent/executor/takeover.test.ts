@@ -38,7 +38,7 @@ const range = [{ inside: 0, outside: 100_000, count: 65_536 }];
 const counting = 'i=0; while [ ! -e /stop ]; do echo line $i; i=$((i+1)); done; echo over; exit 9';
 const rotation = { log: { kind: 'json-file', maxBytes: 300_000, maxFiles: 1000 } } as const;
 
-/** The files of a container's log, the newest first. */
+/** Returns the log files of a container, starting with the newest. */
 function logFiles(u: UpgradeableNode, id: string): string[] {
   const path = join(u.node.folder, 'logs', `${id}.json`);
   const files = [path];
@@ -46,7 +46,7 @@ function logFiles(u: UpgradeableNode, id: string): string[] {
   return files;
 }
 
-/** The numbers that a counting container printed, in the order of its log. */
+/** Returns the numbers in the log of a counting container. */
 function countedIn(u: UpgradeableNode, id: string): string[] {
   return logFiles(u, id)
     .reverse()
@@ -64,7 +64,7 @@ function assertNoneMissing(u: UpgradeableNode, id: string): void {
   assert.equal(wrong, -1, `line ${wrong} of ${id}: ${lines.slice(wrong - 1, wrong + 2).join('')}`);
 }
 
-/** Makes a file that the program waits for. The container may end before this program does. */
+/** Creates a file for which the program waits. The container can exit before this command does. */
 async function touch(u: UpgradeableNode, id: string, path: string): Promise<void> {
   const { exitCode, output } = await u.node.executor.exec(id, ['touch', path], execOptions);
   assert.ok(exitCode === 0 || exitCode === 137, output);
@@ -78,7 +78,7 @@ async function stopCounting(u: UpgradeableNode, id: string): Promise<void> {
 
 type Kind = readonly [id: string, command: string, extra?: Partial<ContainerRequest>];
 
-/** Containers of every kind that a keeper has state for. */
+/** Containers with every kind of state in the keeper. */
 const kinds: readonly Kind[] = [
   ['plain', 'printf begun; while [ ! -e /go ]; do sleep 0.01; done; echo " ended"; exit 5'],
   ['with-terminal', 'read x; echo "got $x"; stty size; exit 6', { tty: true, openStdin: true }],
@@ -122,9 +122,9 @@ async function checkKinds(u: UpgradeableNode, before: readonly ContainerState[])
   const terminal = await executor.attach('with-terminal', { stdin: true, output: true });
   terminal.resize({ columns: 91, rows: 17 });
   await writeText(terminal, 'word\n');
-  const said = await readAll(terminal);
-  assert.match(said.stdout, /got word\r\n17 91\r\n$/);
-  assert.equal(said.exitCode, 6);
+  const terminalOutput = await readAll(terminal);
+  assert.match(terminalOutput.stdout, /got word\r\n17 91\r\n$/);
+  assert.equal(terminalOutput.exitCode, 6);
 
   const input = await executor.attach('with-input', { stdin: true, output: true });
   await writeText(input, 'passed on\n');
@@ -133,12 +133,12 @@ async function checkKinds(u: UpgradeableNode, before: readonly ContainerState[])
 
   const length = node.records('paused').length;
   await executor.unpause('paused');
-  await eventually('the paused one to go on', () => node.records('paused').length > length);
+  await eventually('the unpaused container', () => node.records('paused').length > length);
   for (const [index, record] of node.records('paused').entries()) assert.equal(record.log, `${index}\n`);
 
-  const held = await executor.attach('held', { stdin: false, output: true });
-  assert.equal(await readUntil(held, 'first\n'), 'first\n');
-  held.close();
+  const heldStream = await executor.attach('held', { stdin: false, output: true });
+  assert.equal(await readUntil(heldStream, 'first\n'), 'first\n');
+  heldStream.close();
   for (const id of ['quiet', 'mapped', 'with-init']) {
     const result = await executor.exec(id, ['id', '-u'], execOptions);
     assert.deepEqual([result.exitCode, result.output], [0, '0\n'], id);
@@ -159,10 +159,10 @@ async function endKinds(u: UpgradeableNode): Promise<void> {
   }
 }
 
-describe('a new version of the keeper', { skip: skipReason }, () => {
+describe('an upgrade of the keeper', { skip: skipReason }, () => {
   const u = duringSuite(startUpgradeableNode);
 
-  it('takes over from the running one: containers of every kind go on as they were', async () => {
+  it('continues with all kinds of containers', async () => {
     await startKinds(u);
     const before = await u.node.executor.list();
     const first = await u.greet();
@@ -177,11 +177,11 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     assert.notDeepEqual(readFileSync(`/proc/${first.pid}/exe`), oldProgram);
     assert.match(readFileSync(`/proc/${first.pid}/maps`, 'utf8'), /memfd:skep-keeper/);
     for (const flags of descriptorFlagsOf(first.pid))
-      assert.equal(flags & CLOSE_ON_EXEC, CLOSE_ON_EXEC, 'containers get none of its descriptors');
+      assert.equal(flags & CLOSE_ON_EXEC, CLOSE_ON_EXEC, 'containers inherit no descriptors of the keeper');
     assert.deepEqual(await u.node.executor.list(), before);
     assert.equal(await settledDescriptors(first.pid), descriptors);
     await checkKinds(u, before);
-    // And on it goes, with new containers too.
+    // New containers can start too.
     const run = await u.node.run('new-one', 'echo made; ulimit -n; exit 3');
     assert.equal(run.exitCode, 3);
     const soft = /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
@@ -190,7 +190,7 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     assert.deepEqual(await u.node.executor.list(), []);
   });
 
-  it('takes over twenty times in a row, without losing a line or gaining a descriptor', async () => {
+  it('can run twenty times without losing log lines or leaking descriptors', async () => {
     const { executor } = u.node;
     await executor.start(u.node.request('lines', sh(counting), rotation));
     await executor.start(u.node.request('shell', ['sh'], { tty: true, openStdin: true }));
@@ -201,7 +201,7 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     let bytes = 0;
     for (let turn = 0; turn < 20; turn++) {
       const id = `brief-${turn}`;
-      // Ends at some moment around the takeover.
+      // This container exits during the upgrade.
       await executor.start(u.node.request(id, sh(`sleep 0.0${turn % 10}; exit ${turn}`)));
       await u.install(keeperBinaryPath, `turn ${turn}`);
       const refused = await u.takeOver();
@@ -233,7 +233,7 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     );
   });
 
-  it('does not when the file is none that can: the old one goes on, and tells why', async () => {
+  it('is refused with the reason for an unusable program, and the old keeper continues', async () => {
     const { executor } = u.node;
     const container = await executor.start(u.node.request('unharmed', sh(counting)));
     const before = await u.greet();
@@ -262,9 +262,9 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     await stopCounting(u, 'unharmed');
   });
 
-  it('that cannot read the state gives the containers back to the old one', async () => {
+  it('returns to the old keeper if the new one cannot read its state', async () => {
     const folder = makeFolder();
-    // To this program the ids of our containers, in small letters, are none.
+    // This program refuses lowercase letters in container IDs.
     const letters = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.';
     const program = readFileSync(keeperBinaryPath);
     program.write(letters.toUpperCase(), program.indexOf(letters), 'latin1');
@@ -280,13 +280,13 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
       container,
     );
     await stopCounting(u, 'given-back');
-    // And it can still be replaced by one that can.
+    // A later upgrade can still succeed.
     await u.install(keeperBinaryPath, 'after all');
     assert.equal(await u.takeOver(), null);
     assert.equal((await u.greet()).build, buildOf(u.programPath));
   });
 
-  it('waits for what is under way, and says what that is', async () => {
+  it('waits for running operations, and reports them', async () => {
     const { executor } = u.node;
     await executor.start(u.node.request('busy', ['cat'], { openStdin: true }));
     const expectBusy = async (what: RegExp): Promise<void> => {
@@ -302,12 +302,12 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
     entered.close();
     attached.close();
     const check = executor.exec('busy', sh('while [ ! -e /go ]; do sleep 0.01; done'), execOptions);
-    await eventually('the check to run', () => readChildren(before.pid) > 1);
+    await eventually('the health check', () => readChildren(before.pid) > 1);
     await expectBusy(/0 streams, 1 health checks/);
     const touched = await executor.exec('busy', ['touch', '/go'], execOptions);
     assert.equal(touched.exitCode, 0);
     assert.equal((await check).exitCode, 0);
-    // What begins while the new program is asked counts too.
+    // Operations that start during the upgrade count too.
     const raw = await connectRaw(u.node.socketPath);
     const takeover = protocol.encodeRequest('takeOver', 1, [
       protocol.stringField(protocol.FIELDS.program, u.programPath),
@@ -330,7 +330,7 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
       assert.equal(refusal.kind, 'busy', refusal.text);
   });
 
-  it('that is forced ends streams with a reason, and loses no program', async () => {
+  it('closes streams with a reason if it is forced, but stops no programs', async () => {
     const { executor } = u.node;
     await executor.start(u.node.request('forced', ['cat'], { openStdin: true }));
     const attached = await executor.attach('forced', { stdin: true, output: true });
@@ -365,8 +365,8 @@ describe('a new version of the keeper', { skip: skipReason }, () => {
   });
 });
 
-describe('a takeover under the address and undefined behaviour sanitizers', { skip: skipReason }, () => {
-  it('finds no fault, there and back', async (context) => {
+describe('an upgrade of the keeper with sanitizers', { skip: skipReason }, () => {
+  it('has no errors in either direction', async (context) => {
     const missing = buildSanitized();
     if (missing !== null) return context.skip(missing);
     const u = await startUpgradeableNode();
@@ -392,10 +392,10 @@ describe('a takeover under the address and undefined behaviour sanitizers', { sk
   });
 });
 
-/** The first release, whose keepers run where nobody has upgraded yet. */
+/** The first release, whose keepers can still be running. */
 const FIRST_RELEASE = 'f74e792';
 
-/** Its keeper, kept between runs, or null where the history does not reach back to it. */
+/** Builds and caches the keeper of the first release. Returns null if the Git history does not contain it. */
 function buildFirstRelease(): string | null {
   const kept = join(projectRoot(), 'build', 'released-keepers', FIRST_RELEASE);
   if (existsSync(kept)) return kept;
@@ -405,14 +405,14 @@ function buildFirstRelease(): string | null {
   execFileSync('tar', ['-x', '-C', folder], { input: sources.stdout });
   execFileSync('make', ['-s', '-j2', '-C', join(folder, 'agent/keeper'), 'CFLAGS=-O0'], { stdio: 'pipe' });
   mkdirSync(dirname(kept), { recursive: true });
-  const whole = `${kept}.${process.pid}`;
-  copyFileSync(join(folder, 'build/skep-keeper'), whole);
-  renameSync(whole, kept);
+  const temporary = `${kept}.${process.pid}`;
+  copyFileSync(join(folder, 'build/skep-keeper'), temporary);
+  renameSync(temporary, kept);
   return kept;
 }
 
 describe('the keeper of the first release', { skip: compilerSkipReason }, () => {
-  it('leaves its containers to this one, whole', async (context) => {
+  it('can be upgraded with all its containers', async (context) => {
     const released = buildFirstRelease();
     if (released === null) return context.skip('the first release is not in the history of this checkout');
     const u = await startUpgradeableNode(released);
@@ -430,7 +430,7 @@ describe('the keeper of the first release', { skip: compilerSkipReason }, () => 
   });
 });
 
-/** How many descriptors the keeper has once it saw that clients are gone. */
+/** Returns the number of descriptors after the keeper has closed old connections. */
 async function settledDescriptors(pid: number): Promise<number> {
   let count = descriptorsOf(pid);
   for (let same = 0; same < 5; ) {
@@ -442,7 +442,6 @@ async function settledDescriptors(pid: number): Promise<number> {
   return count;
 }
 
-/** Children of a process. */
 function readChildren(pid: number): number {
   return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').length;
 }

@@ -15,8 +15,8 @@ import {
 import { dirname, join } from 'node:path';
 import { DEFAULT_CAPABILITIES } from '../../../agent/executor/core/capabilities.ts';
 import {
-  additionalParentFolders,
-  cgroupParentFolders,
+  additionalCgroupFolders,
+  cgroupFolders,
   readCgroupLayout,
 } from '../../../agent/executor/core/cgroup-plan.ts';
 import type { ContainerRequest, ContainerState } from '../../../agent/executor/executor.ts';
@@ -28,10 +28,10 @@ import { eventually } from '../../harness/eventually.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { containerRequest } from '../../samples/container.ts';
 
-/** SKEP_TEST_KEEPER names another build of the keeper for every test, as the one under the sanitizers. */
+/** SKEP_TEST_KEEPER can contain the path of another keeper for all tests, such as one with sanitizers. */
 export const keeperBinaryPath = process.env.SKEP_TEST_KEEPER ?? join(projectRoot(), 'build/skep-keeper');
 
-/** Why tests against the kernel cannot run here; false when they can. */
+/** Returns why tests with the kernel cannot run on this machine, or false. */
 export const skipReason: string | false =
   process.getuid?.() !== 0
     ? 'needs root'
@@ -39,11 +39,11 @@ export const skipReason: string | false =
       ? false
       : 'needs busybox-static';
 
-/** Why tests that build a keeper of their own cannot run here; false when they can. */
+/** Returns why tests that compile a keeper cannot run on this machine, or false. */
 export const compilerSkipReason: string | false =
   skipReason !== false ? skipReason : spawnSync('gcc', ['-dumpversion']).status === 0 ? false : 'needs gcc';
 
-/** A command line that the container's shell runs. */
+/** Returns the arguments for a shell command. */
 export const sh = (command: string): readonly string[] => ['sh', '-c', command];
 
 export interface TestNode {
@@ -53,18 +53,18 @@ export interface TestNode {
   readonly socketPath: string;
   readonly stateFolder: string;
   readonly executor: NodeExecutor;
-  /** Another client of the same keeper. */
+  /** Connects another client to the same keeper. */
   connect(): Promise<NodeExecutor>;
   request(id: string, argv: readonly string[], extra?: Partial<ContainerRequest>): ContainerRequest;
-  /** Starts and waits for the end. */
+  /** Runs a command until it exits. */
   run(id: string, command: string, extra?: Partial<ContainerRequest>): Promise<FinishedRun>;
   ended(id: string): Promise<ContainerState>;
-  /** Ends containers that go on by themselves, and removes them. */
+  /** Kills and removes running containers. */
   end(...ids: readonly string[]): Promise<void>;
   records(id: string): LogRecord[];
-  /** What stdout was given, then what stderr was: two pipes have no order between them. */
+  /** The complete standard output, followed by standard error, as their order is unknown. */
   output(id: string): string;
-  /** The container's folders in every control group hierarchy that exist. */
+  /** Returns the existing control group folders of a container. */
   cgroups(id: string): string[];
   close(): Promise<void>;
 }
@@ -83,32 +83,29 @@ export interface FinishedRun {
 
 let isBuilt = false;
 
-/** Builds the keeper if it is not there, or older than its sources. */
+/** Builds the keeper if it is missing or outdated. */
 function buildKeeper(): void {
   if (isBuilt) return;
   execFileSync('make', ['-s', '-C', join(projectRoot(), 'agent/keeper')]);
   isBuilt = true;
 }
 
-/**
- * Another build of the keeper, and the start of a node that has it. The flags are for the sources that match; the
- * others are compiled already.
- */
-export async function startNodeWithKeeper(flags: string, concerned: RegExp): Promise<TestNode> {
+/** Starts a node whose keeper is compiled with additional flags, which apply only to sources that match `concerned`. */
+export async function startNodeWithKeeper(flags: string, affected: RegExp): Promise<TestNode> {
   const folder = makeFolder();
   const source = join(projectRoot(), 'agent/keeper');
   buildKeeper();
   const objects = join(folder, 'keeper');
   cpSync(join(projectRoot(), 'build/keeper'), objects, { recursive: true, preserveTimestamps: true });
   for (const file of readdirSync(source, { recursive: true, encoding: 'utf8' })) {
-    if (file.endsWith('.c') && concerned.test(readFileSync(join(source, file), 'utf8')))
+    if (file.endsWith('.c') && affected.test(readFileSync(join(source, file), 'utf8')))
       rmSync(join(objects, file.replace(/c$/, 'o')), { force: true });
   }
   execFileSync('make', ['-s', '-C', source, `BUILD=${folder}`, `CFLAGS=-O0 ${flags}`], { stdio: 'pipe' });
   return startTestNode(join(folder, 'skep-keeper'));
 }
 
-/** A root file system of one layer: busybox, its commands, and two users. */
+/** Creates a layer with busybox, its commands, and two users. */
 export function buildLayer(layer: string): void {
   mkdirSync(join(layer, 'bin'), { recursive: true });
   mkdirSync(join(layer, 'etc'));
@@ -127,7 +124,7 @@ export function buildLayer(layer: string): void {
   writeFileSync(join(layer, 'etc/group'), 'root:x:0:\nbees:x:1001:\nhive:x:1500:bee,other\nwax:x:1600:\n');
 }
 
-/** A keeper that is not static can be the reaper of a container only where its libraries are. */
+/** A dynamically linked keeper needs its libraries in the container to run as init process. */
 function addLibraries(layer: string): void {
   const libraries = execFileSync('ldd', [keeperBinaryPath], { encoding: 'utf8' });
   for (const [, path] of libraries.matchAll(/(?:=> |^\s*)(\/\S+) \(0x/gm)) {
@@ -144,8 +141,8 @@ async function isRunning(executor: NodeExecutor, id: string): Promise<boolean> {
 let lastNode = 0;
 
 /**
- * A keeper of its own with an executor, in a temporary folder and its own control groups. `keeperBinary` is another
- * build of the keeper.
+ * Starts a keeper with an executor in a temporary folder and separate control groups. `keeperBinary` can be another
+ * build.
  */
 export async function startTestNode(keeperBinary: string = keeperBinaryPath): Promise<TestNode> {
   buildKeeper();
@@ -158,10 +155,7 @@ export async function startTestNode(keeperBinary: string = keeperBinaryPath): Pr
   const socketPath = join(folder, 'keeper.sock');
   const stateFolder = join(folder, 'state');
   const layout = readCgroupLayout(readFileSync('/proc/self/mountinfo', 'utf8'));
-  const parents = [
-    ...cgroupParentFolders(layout, cgroupParent),
-    ...additionalParentFolders(layout, cgroupParent),
-  ];
+  const parents = [...cgroupFolders(layout, cgroupParent), ...additionalCgroupFolders(layout, cgroupParent)];
   const clients: NodeExecutor[] = [];
   const connect = async (): Promise<NodeExecutor> => {
     const client = await createExecutor({
@@ -225,7 +219,7 @@ export async function startTestNode(keeperBinary: string = keeperBinaryPath): Pr
     },
     cgroups: (id) => parents.map((parent) => join(parent, id)).filter((path) => existsSync(path)),
     close: closeInAnyCase(async () => {
-      // A client that is still open would start another keeper.
+      // A client that is still connected would start another keeper.
       for (const client of clients) if (client !== executor) client.close();
       try {
         for (const { id, exit } of await executor.list()) {

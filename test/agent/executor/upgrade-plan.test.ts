@@ -1,32 +1,32 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planUpgrade, stepAfter } from '../../../agent/executor/keeper-link.ts';
+import { nextUpgradeStep, planUpgrade } from '../../../agent/executor/keeper-link.ts';
 
-const patience = { retryMs: 10_000, forceAfterMs: 600_000 };
+const timing = { retryMs: 10_000, forceAfterMs: 600_000 };
 const failure = (kind: 'busy' | 'system') => ({ kind, errno: 16, text: 'why', stepName: '', stepIndex: 0 });
 const refused = (kind: 'busy' | 'system') => ({ kind: 'refused', failure: failure(kind) }) as const;
 
-describe('a keeper of another build', () => {
-  it('is replaced, one of the same build is not', () => {
+describe('the upgrade of a running keeper', () => {
+  it('starts only for another build', () => {
     assert.equal(planUpgrade('a', 'b', false), 'take-over');
-    assert.equal(planUpgrade('a', 'a', false), 'same');
-    assert.equal(planUpgrade('a', 'a', true), 'same');
+    assert.equal(planUpgrade('a', 'a', false), 'current');
+    assert.equal(planUpgrade('a', 'a', true), 'current');
   });
 
-  it('is not replaced a second time when its successor gave up', () => {
-    assert.equal(planUpgrade('a', 'b', true), 'came-back');
+  it('does not start again after it failed', () => {
+    assert.equal(planUpgrade('a', 'b', true), 'failed');
   });
 
-  it('is asked again while it is busy, and made to after the tenth minute', () => {
-    const ask = (waitedMs: number) => stepAfter(refused('busy'), waitedMs, patience);
-    assert.deepEqual(ask(5), { kind: 'again', afterMs: 10_000, force: false });
-    assert.deepEqual(ask(589_999), { kind: 'again', afterMs: 10_000, force: false });
-    assert.deepEqual(ask(590_000), { kind: 'again', afterMs: 10_000, force: true });
-    assert.deepEqual(ask(3_600_000), { kind: 'again', afterMs: 10_000, force: true });
+  it('is retried while the keeper is busy, and is forced after ten minutes', () => {
+    const ask = (waitedMs: number) => nextUpgradeStep(refused('busy'), waitedMs, timing);
+    assert.deepEqual(ask(5), { kind: 'retry', afterMs: 10_000, force: false });
+    assert.deepEqual(ask(589_999), { kind: 'retry', afterMs: 10_000, force: false });
+    assert.deepEqual(ask(590_000), { kind: 'retry', afterMs: 10_000, force: true });
+    assert.deepEqual(ask(3_600_000), { kind: 'retry', afterMs: 10_000, force: true });
   });
 
-  it('is left alone when it refuses, and done with when the connection ends', () => {
-    assert.deepEqual(stepAfter(refused('system'), 0, patience), { kind: 'give-up', reason: 'why' });
-    assert.deepEqual(stepAfter({ kind: 'connection-ended' }, 0, patience), { kind: 'done' });
+  it('stops if the keeper refuses it, and is complete when the connection closes', () => {
+    assert.deepEqual(nextUpgradeStep(refused('system'), 0, timing), { kind: 'give-up', reason: 'why' });
+    assert.deepEqual(nextUpgradeStep({ kind: 'connection-ended' }, 0, timing), { kind: 'done' });
   });
 });

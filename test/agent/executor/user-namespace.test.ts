@@ -28,11 +28,11 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     return [uid, gid];
   }
 
-  it('is root inside and nobody of the node outside', async () => {
+  it('has root inside, which is an unprivileged user on the node', async () => {
     const { pid } = await start('root');
     const command = 'id -u; id -g; touch /mine; stat -c %u:%g / /bin /etc/passwd /mine';
-    const seen = await node.executor.exec('root', sh(command), execOptions);
-    assert.equal(seen.output, '0\n0\n0:0\n0:0\n0:0\n0:0\n');
+    const owners = await node.executor.exec('root', sh(command), execOptions);
+    assert.equal(owners.output, '0\n0\n0:0\n0:0\n0:0\n0:0\n');
     assert.notEqual(readlinkSync(`/proc/${pid}/ns/user`), readlinkSync('/proc/self/ns/user'));
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     assert.match(status, /^Uid:\t100000\t100000\t100000\t100000$/m);
@@ -41,7 +41,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await node.end('root');
   });
 
-  it('has every kind of namespace below its own users, and its network, files and devices work', async () => {
+  it('has all namespaces below its user namespace, with working network, files and devices', async () => {
     const command = [
       'for n in net pid uts ipc mnt cgroup; do readlink /proc/self/ns/$n > /dev/null || echo no $n; done',
       'hostname',
@@ -72,7 +72,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await node.executor.remove('works');
   });
 
-  it('runs as other users, whose output is their own, with init and by exec', async () => {
+  it('can run as other users, also with init and exec', async () => {
     await start(
       'users',
       { user: 'bee', groups: ['wax'], init: true },
@@ -104,7 +104,13 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await node.end('users');
   });
 
-  it('cannot write the folders of the node that are bound into it, and owns its volumes', async () => {
+  it('can use the cgroup namespace of the node', async () => {
+    const { pid } = await start('groups', { seesAllGroups: true });
+    assert.equal(readlinkSync(`/proc/${pid}/ns/cgroup`), readlinkSync('/proc/self/ns/cgroup'));
+    await node.end('groups');
+  });
+
+  it('cannot change bound folders of the node, but owns its volumes', async () => {
     const folder = join(node.folder, 'of-the-node');
     const volume = join(node.folder, 'volume');
     for (const path of [folder, volume]) {
@@ -121,7 +127,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
         idMap,
         binds: [
           { ...bind, source: folder, target: '/host' },
-          { ...bind, source: volume, target: '/volume', ofNode: true },
+          { ...bind, source: volume, target: '/volume', isManaged: true },
         ],
       },
     );
@@ -132,7 +138,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await node.executor.remove('binds');
   });
 
-  it('shares namespaces only with one that has the same users, and then those too', async () => {
+  it('shares namespaces only with containers that have the same mapped users', async () => {
     const donor = await start('giver', { ipcSharing: 'shareable', hostname: 'giver' });
     const choice = { kind: 'container', id: 'giver' } as const;
     const all: Partial<ContainerRequest> = { network: choice, pidNamespace: choice, ipcNamespace: choice };
@@ -172,7 +178,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await node.executor.remove('guest');
   });
 
-  it("is refused what is the node's", async () => {
+  it('is refused with namespaces or privileges of the node', async () => {
     const host = { kind: 'host' } as const;
     for (const [extra, what] of [
       [{ privileged: true }, /privileged container cannot have mapped users/],
@@ -184,7 +190,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     }
   });
 
-  it('tells why a start failed, before and behind its user namespace, and leaves nothing', async () => {
+  it('reports why a start failed, before and after the user namespace was joined, and leaves nothing behind', async () => {
     await assert.rejects(start('missing', {}, ['no-such-program']), /executable file not found in \$PATH/);
     await assert.rejects(start('user', { user: 'nobody-here' }), /unable to find user nobody-here/);
     const wrong: IdMap = { ...idMap, users: [...idMap.users, { inside: 0, outside: 1, count: 5 }] };

@@ -26,19 +26,19 @@ function removed(images: readonly CollectionCandidate[], freeBytes: number): rea
 }
 
 describe('a collection of unused images', () => {
-  it('removes nothing below the high mark', () => {
+  it('removes nothing below the upper disk usage limit', () => {
     assert.deepEqual(removed([image('a')], 16), []);
     assert.deepEqual(removed([image('a')], 15), ['a']);
   });
 
-  it('takes the longest unused first, and stops at the low mark', () => {
+  it('removes the least recently used image first, and stops at the lower limit', () => {
     const images = ['a', 'b', 'c'].map((id, place) => image(id, { lastUsedAtMs: 300 - place * 100 }));
     assert.deepEqual(removed(images, 15), ['c']);
     assert.deepEqual(removed(images, 10), ['c', 'b']);
     assert.deepEqual(removed(images, 0), ['c', 'b', 'a']);
   });
 
-  it('never takes what is in use, kept, or used lately', () => {
+  it('never removes images that are in use, kept, or recently used', () => {
     const images = [
       image('used', { isUsed: true }),
       image('kept', { isKept: true }),
@@ -48,7 +48,7 @@ describe('a collection of unused images', () => {
     assert.deepEqual(removed(images, 0), ['old']);
   });
 
-  it('spares an image whose layers others keep, and takes two that share theirs with each other alone', () => {
+  it('keeps images whose layers others need, but removes unused images that share layers only with each other', () => {
     const base = { base: 20 };
     const others = [image('used', { isUsed: true, sizes: base }), image('shared', { sizes: base })];
     assert.deepEqual(removed(others, 0), []);
@@ -56,7 +56,7 @@ describe('a collection of unused images', () => {
     assert.deepEqual(removed(pair, 0), ['a', 'b']);
   });
 
-  it('tells how much is wanted, and how much it can give', () => {
+  it('returns the wanted and the freed number of bytes', () => {
     const disk = { totalBytes: 100, freeBytes: 5 };
     assert.deepEqual(planCollection([image('a')], disk, POLICY, NOW_MS), {
       usedPercent: 95,
@@ -66,7 +66,7 @@ describe('a collection of unused images', () => {
     });
   });
 
-  it('says nothing of a disk whose size is not known', () => {
+  it('removes nothing if the size of the disk is unknown', () => {
     assert.deepEqual(
       planCollection([image('a')], { totalBytes: 0, freeBytes: 0 }, POLICY, NOW_MS).remove,
       [],
@@ -92,22 +92,22 @@ const candidates = fc
     })),
   );
 
-/** Bytes of the layers that only removed images have. */
-function freedBy(images: readonly CollectionCandidate[], gone: readonly string[]): number {
-  const left = new Set(
-    images.filter(({ id }) => !gone.includes(id)).flatMap(({ layers }) => layers.map(({ digest }) => digest)),
+/** Returns the total size of the layers that only removed images have. */
+function freedBy(images: readonly CollectionCandidate[], ids: readonly string[]): number {
+  const remaining = new Set(
+    images.filter(({ id }) => !ids.includes(id)).flatMap(({ layers }) => layers.map(({ digest }) => digest)),
   );
-  const lost = new Map(
+  const freed = new Map(
     images
-      .filter(({ id }) => gone.includes(id))
-      .flatMap(({ layers }) => layers.filter(({ digest }) => !left.has(digest)))
+      .filter(({ id }) => ids.includes(id))
+      .flatMap(({ layers }) => layers.filter(({ digest }) => !remaining.has(digest)))
       .map(({ digest, sizeBytes }) => [digest, sizeBytes]),
   );
-  return [...lost.values()].reduce((sum, bytes) => sum + bytes, 0);
+  return [...freed.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-describe('for any images and any disk, a collection', () => {
-  it('spares the used, frees what it says, by age, and no more than it must', () => {
+describe('a collection for any images and disk size', () => {
+  it('keeps used images, frees the returned number of bytes, removes the oldest first, and not more than required', () => {
     fc.assert(
       fc.property(candidates, fc.integer({ min: 0, max: 300 }), (images, freeBytes) => {
         const plan = planCollection(images, { totalBytes: 300, freeBytes }, POLICY, NOW_MS);
@@ -123,9 +123,9 @@ describe('for any images and any disk, a collection', () => {
           times,
           [...times].sort((a, b) => a - b),
         );
-        // Without the last one it would not be enough.
+        // One image fewer would not be enough.
         if (plan.remove.length > 0) assert.ok(freedBy(images, plan.remove.slice(0, -1)) < plan.wantedBytes);
-        // Too little only when there is nothing more to take.
+        // It frees too little only if no other image can be removed.
         if (plan.freedBytes < plan.wantedBytes) {
           const free = images.filter(
             ({ isUsed, isKept, lastUsedAtMs }) =>

@@ -16,16 +16,16 @@ const NOTHING: Collection = {
   reclaimedBytes: 0,
 };
 
-/** A collector over a store that answers with `collection`; `tick` makes the next look happen. */
+/** Starts a collector whose store returns `collection`. `tick` runs the next check. */
 function collectorOf(collection: () => Collection) {
-  const seen: DiskSpace[] = [];
+  const disks: DiskSpace[] = [];
   const lines: string[] = [];
   let next: (() => void) | null = null;
-  let looked: () => void = () => undefined;
+  let checked: () => void = () => undefined;
   const collector = startCollector({
     images: {
       collect: async (disk) => {
-        seen.push(disk);
+        disks.push(disk);
         return collection();
       },
       cleanDownloads: async () => undefined,
@@ -37,7 +37,7 @@ function collectorOf(collection: () => Collection) {
       nowMs: () => 0,
       schedule: (_, callback) => {
         next = callback;
-        looked();
+        checked();
         return () => {
           next = null;
         };
@@ -46,27 +46,27 @@ function collectorOf(collection: () => Collection) {
     log: (level, message, fields) => lines.push(`${level} ${message} ${JSON.stringify(fields)}`),
   });
   const tick = (): Promise<void> => {
-    const again = new Promise<void>((resolve) => {
-      looked = resolve;
+    const nextCheck = new Promise<void>((resolve) => {
+      checked = resolve;
     });
     next?.();
-    return again;
+    return nextCheck;
   };
-  return { collector, tick, seen, lines, isScheduled: () => next !== null };
+  return { collector, tick, disks, lines, isScheduled: () => next !== null };
 }
 
-describe('the collector of a node', () => {
-  it('looks again and again, at the disk as it is, also after a failure, until it is closed', async () => {
+describe('the image collector of a node', () => {
+  it('checks the disk repeatedly, also after a failure, until it is closed', async () => {
     let count = 0;
-    const { collector, tick, seen, lines, isScheduled } = collectorOf(() => {
+    const { collector, tick, disks, lines, isScheduled } = collectorOf(() => {
       if (count++ === 0) throw new Error('no disk');
       return NOTHING;
     });
     await tick();
     await tick();
-    assert.equal(seen.length, 2);
+    assert.equal(disks.length, 2);
     assert.ok(
-      seen.every(({ totalBytes, freeBytes }) => totalBytes > 0 && freeBytes > 0 && freeBytes <= totalBytes),
+      disks.every(({ totalBytes, freeBytes }) => totalBytes > 0 && freeBytes > 0 && freeBytes <= totalBytes),
     );
     assert.equal(lines.length, 1);
     assert.match(lines[0] ?? '', /^warn .*no disk/);
@@ -74,13 +74,13 @@ describe('the collector of a node', () => {
     assert.equal(isScheduled(), false);
   });
 
-  it('tells what went, and when that is too little', async () => {
+  it('logs removed images, and warns if they did not free enough space', async () => {
     const given = { ...NOTHING, wantedBytes: 10, remove: ['a'], deleted: ['a', 'layer'] };
-    const enough = collectorOf(() => ({ ...given, reclaimedBytes: 10 }));
-    await enough.collector.collect();
-    assert.match(enough.lines.join(), /^info Removed unused images.*"removed":"a","reclaimedBytes":10/);
-    const little = collectorOf(() => ({ ...given, reclaimedBytes: 9 }));
-    await little.collector.collect();
-    assert.match(little.lines.join(), /^warn .*not enough/);
+    const sufficient = collectorOf(() => ({ ...given, reclaimedBytes: 10 }));
+    await sufficient.collector.collect();
+    assert.match(sufficient.lines.join(), /^info Removed unused images.*"removed":"a","reclaimedBytes":10/);
+    const insufficient = collectorOf(() => ({ ...given, reclaimedBytes: 9 }));
+    await insufficient.collector.collect();
+    assert.match(insufficient.lines.join(), /^warn .*not enough/);
   });
 });

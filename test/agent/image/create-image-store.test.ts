@@ -30,8 +30,8 @@ function importTar(
   return store.importRootfs(inPieces(tar, 100), { reference, changes, message: '' });
 }
 
-describe('the image store imports a root file system', { skip }, () => {
-  it('and finds it by reference, id and prefix, also after it was opened again', async (test) => {
+describe('the import of a root file system', { skip }, () => {
+  it('creates an image that can be found by name, ID and ID prefix, also after a restart', async (test) => {
     const folder = makeFolder(test);
     const image = await importTar(await openStore(folder), ROOTFS, 'web', ['CMD ["/bin/web"]', 'EXPOSE 80']);
     const store = await openStore(folder);
@@ -50,7 +50,7 @@ describe('the image store imports a root file system', { skip }, () => {
     assert.equal(statSync(join(folder, 'images')).mode & 0o777, 0o700);
   });
 
-  it('compressed in any way or plain, to the same image with one layer on disk', async (test) => {
+  it('accepts all compressions, and creates the same image with one layer on disk', async (test) => {
     const store = await openStore(makeFolder(test));
     const plain = await importTar(store, ROOTFS, 'plain');
     const zipped = await importTar(store, gzipSync(ROOTFS), 'zipped');
@@ -65,19 +65,19 @@ describe('the image store imports a root file system', { skip }, () => {
     assert.deepEqual(store.resolve('other').layerFolders, store.resolve('plain').layerFolders);
   });
 
-  it('many at once, and keeps them all', async (test) => {
+  it('can run several times in parallel', async (test) => {
     const { folder, store } = await newStore(test);
     await Promise.all(
       Array.from({ length: 6 }, (_, index) =>
         importTar(store, ROOTFS, `web:${index}`, [`ENV N=${index % 3}`]),
       ),
     );
-    const again = await openStore(folder);
-    assert.equal(again.list().length, 3);
-    assert.deepEqual(again.list(), store.list());
+    const reopened = await openStore(folder);
+    assert.equal(reopened.list().length, 3);
+    assert.deepEqual(reopened.list(), store.list());
   });
 
-  it('as a stream: 64 MiB arrive whole', async (test) => {
+  it('accepts a stream of 64 MiB', async (test) => {
     const store = await openStore(makeFolder(test));
     const piece = Buffer.alloc(1 << 20, 'x');
     async function* bigTar(): AsyncGenerator<Uint8Array> {
@@ -91,34 +91,34 @@ describe('the image store imports a root file system', { skip }, () => {
     assert.equal(statSync(join(layer, 'big')).size, 64 << 20);
   });
 
-  it('and tells its listeners until they leave', async (test) => {
+  it('notifies listeners until they unsubscribe', async (test) => {
     const store = await openStore(makeFolder(test));
     let calls = 0;
-    const leave = store.onChange(() => calls++);
+    const unsubscribe = store.onChange(() => calls++);
     await importTar(store, ROOTFS, 'web');
-    leave();
+    unsubscribe();
     await store.remove('web', { force: false, inUse: () => false });
     assert.equal(calls, 1);
   });
 });
 
-describe('the image store after a failed import is as it was', { skip }, () => {
-  const evil = (entries: readonly TarEntry[]): Uint8Array => tarOf([{ name: 'ok', data: 'x' }, ...entries]);
+describe('the image store does not change after a failed import', { skip }, () => {
+  const unsafe = (entries: readonly TarEntry[]): Uint8Array => tarOf([{ name: 'ok', data: 'x' }, ...entries]);
   async function* broken(): AsyncGenerator<Uint8Array> {
     yield ROOTFS.subarray(0, 1000);
-    throw new SkepError('CANCELLED', 'the client went away');
+    throw new SkepError('CANCELLED', 'the client disconnected');
   }
   const failures: readonly (readonly [string, () => AsyncIterable<Uint8Array>, ErrorCode, RegExp])[] = [
-    ['a name with ".."', () => inPieces(evil([{ name: '../x' }])), 'INVALID_ARGUMENT', /entry "\.\.\/x"/],
+    ['a name with ".."', () => inPieces(unsafe([{ name: '../x' }])), 'INVALID_ARGUMENT', /entry "\.\.\/x"/],
     [
       'a name through a link',
-      () => inPieces(evil([{ name: 'l', type: '2', link: '/' }, { name: 'l/x' }])),
+      () => inPieces(unsafe([{ name: 'l', type: '2', link: '/' }, { name: 'l/x' }])),
       'INVALID_ARGUMENT',
       /entry "l\/x".*symbolic link/,
     ],
     [
-      'a hard link out',
-      () => inPieces(evil([{ name: 'h', type: '1', link: '../x' }])),
+      'a hard link to a file outside',
+      () => inPieces(unsafe([{ name: 'h', type: '1', link: '../x' }])),
       'INVALID_ARGUMENT',
       /entry "h"/,
     ],
@@ -130,19 +130,19 @@ describe('the image store after a failed import is as it was', { skip }, () => {
       'INVALID_ARGUMENT',
       /gzip/,
     ],
-    ['garbage', () => inPieces(Buffer.alloc(5000, 'no tar ')), 'INVALID_ARGUMENT', /not a tar/],
-    ['nothing', () => inPieces(Buffer.alloc(0)), 'INVALID_ARGUMENT', /empty/],
-    ['no entries', () => inPieces(Buffer.alloc(10_240)), 'INVALID_ARGUMENT', /archive is empty/],
+    ['not an archive', () => inPieces(Buffer.alloc(5000, 'no tar ')), 'INVALID_ARGUMENT', /not a tar/],
+    ['an empty file', () => inPieces(Buffer.alloc(0)), 'INVALID_ARGUMENT', /empty/],
+    ['no entries', () => inPieces(Buffer.alloc(10_240)), 'INVALID_ARGUMENT', /archive contains no files/],
     [
       'bzip2',
       () => inPieces(Buffer.from('BZh91AY&SY'.padEnd(600, 'x'))),
       'INVALID_ARGUMENT',
       /not a tar|bzip2/,
     ],
-    ['a source that breaks off', broken, 'CANCELLED', /client went away/],
+    ['an interrupted stream', broken, 'CANCELLED', /client disconnected/],
   ];
   for (const [title, source, code, message] of failures) {
-    it(`when it was ${title}`, async (test) => {
+    it(`of ${title}`, async (test) => {
       const { folder, store } = await newStore(test);
       await importTar(store, ROOTFS, 'web');
       const before = listAll(folder);
@@ -154,7 +154,7 @@ describe('the image store after a failed import is as it was', { skip }, () => {
     });
   }
 
-  it('when the reference or a change is wrong, without reading the tar', async (test) => {
+  it('with an invalid reference or change, and does not read the tar', async (test) => {
     const store = await openStore(makeFolder(test));
     async function* unread(): AsyncGenerator<Uint8Array> {
       yield Buffer.alloc(0);
@@ -163,14 +163,14 @@ describe('the image store after a failed import is as it was', { skip }, () => {
     const attempt = (reference: string, change: string) =>
       store.importRootfs(unread(), { reference, changes: [change], message: '' });
     await assert.rejects(attempt('Web', 'CMD x'), refusal('INVALID_ARGUMENT', /lowercase/));
-    await assert.rejects(attempt('web', 'RUN x'), refusal('INVALID_ARGUMENT', /unknown instruction "RUN"/));
+    await assert.rejects(attempt('web', 'RUN x'), refusal('INVALID_ARGUMENT', /RUN is not supported here/));
   });
 });
 
-describe('the image store removes', { skip }, () => {
+describe('the removal of an image', { skip }, () => {
   const removeOptions = { force: false, inUse: () => false };
 
-  it('one name among several without touching the image, and the image with its last name', async (test) => {
+  it('removes only the given name if there are others, and the image with its last name', async (test) => {
     const { folder, store } = await newStore(test);
     const { id, layers } = await importTar(store, ROOTFS, 'web:1');
     await importTar(store, ROOTFS, 'web:2');
@@ -189,7 +189,7 @@ describe('the image store removes', { skip }, () => {
     assert.deepEqual((await openStore(folder)).list(), []);
   });
 
-  it('no layer that another image has', async (test) => {
+  it('keeps layers that another image uses', async (test) => {
     const store = await openStore(makeFolder(test));
     const first = await importTar(store, ROOTFS, 'a');
     await importTar(store, ROOTFS, 'b', ['ENV A=1']);
@@ -198,7 +198,7 @@ describe('the image store removes', { skip }, () => {
     assert.ok(existsSync(join(layer, 'bin/web')));
   });
 
-  it('no image that a task uses, forced or not', async (test) => {
+  it('is refused while a task uses the image, also with force', async (test) => {
     const store = await openStore(makeFolder(test));
     const { id } = await importTar(store, ROOTFS, 'web');
     const inUse = (imageId: string): boolean => imageId === id;
@@ -210,7 +210,7 @@ describe('the image store removes', { skip }, () => {
     assert.equal(store.inspect('web').id, id);
   });
 
-  it('nothing when there is no such image', async (test) => {
+  it('fails if the image does not exist', async (test) => {
     const store = await openStore(makeFolder(test));
     await assert.rejects(
       store.remove('nothing', removeOptions),
@@ -220,9 +220,9 @@ describe('the image store removes', { skip }, () => {
   });
 });
 
-async function killedMidway(folder: string): Promise<ChildProcess> {
+async function startInterruptedImport(folder: string): Promise<ChildProcess> {
   const script = join(folder, 'import.mjs');
-  // The sources run under tsx, the build as it is.
+  // The source files need tsx, the built files do not.
   const suffix = extname(import.meta.filename);
   const modulePath = join(import.meta.dirname, `../../../agent/image/create-image-store${suffix}`);
   writeFileSync(
@@ -238,23 +238,23 @@ async function killedMidway(folder: string): Promise<ChildProcess> {
   });
   child.stdin?.on('error', () => undefined);
   child.stdin?.write(tarEntry({ name: 'half/file', data: 'x'.repeat(100_000) }));
-  // What the program has read ahead must not be all there is.
+  // More data than the program reads ahead, so that it waits in the middle of the archive.
   child.stdin?.write(tarEntry({ name: 'half/more', data: 'x'.repeat(4 << 20) }));
   return child;
 }
 
 describe('the image store after a crash', { skip }, () => {
-  it('in the midst of an import has no trace of it', async (test) => {
+  it('has no files of an interrupted import', async (test) => {
     const folder = makeFolder(test);
     await importTar(await openStore(folder), ROOTFS, 'web');
     const before = listAll(join(folder, 'images'));
-    const child = await killedMidway(folder);
+    const child = await startInterruptedImport(folder);
     const exit = once(child, 'exit');
     const isUnpacked = (): boolean => {
       try {
         return listAll(join(folder, 'images')).some((name) => name.endsWith('tree/half/file'));
       } catch {
-        // The starting store replaces its folder for temporary files.
+        // The image store is replacing its folder for temporary files.
         return false;
       }
     };
@@ -272,7 +272,7 @@ describe('the image store after a crash', { skip }, () => {
     );
   });
 
-  it('between taking a layer in and naming the image drops the layer', async (test) => {
+  it('removes a layer that no image uses yet', async (test) => {
     const folder = makeFolder(test);
     await importTar(await openStore(folder), ROOTFS, 'web');
     writeFileSync(join(folder, 'images/references.json'), '{"version":2,"images":{},"references":{}}');
@@ -283,7 +283,7 @@ describe('the image store after a crash', { skip }, () => {
     assert.equal(store.list().length, 1);
   });
 
-  it('refuses to open with a damaged list, and leaves out an image whose document was changed', async (test) => {
+  it('does not open with a damaged list, and ignores an image with a changed configuration', async (test) => {
     const folder = makeFolder(test);
     const { id } = await importTar(await openStore(folder), ROOTFS, 'web');
     const document = join(folder, 'images/images/sha256', `${id.slice(7)}.json`);

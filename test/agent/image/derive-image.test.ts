@@ -26,8 +26,8 @@ function base(layers: number): Uint8Array {
   );
 }
 
-describe('an image made on top of another', () => {
-  it('has one layer and one line of history more, another configuration, and all else as before', () => {
+describe('a derived image', () => {
+  it('has one additional layer and history entry, a new configuration, and all other fields of its base', () => {
     const bytes = deriveDocument(base(2), DERIVATION);
     const { config, layers, createdAtMs } = parseImageDocument(bytes);
     assert.deepEqual([config, layers], [DERIVATION.config, [digest(0), digest(1), digest(999)]]);
@@ -47,7 +47,7 @@ describe('an image made on top of another', () => {
     ]);
   });
 
-  it('is refused when the other has as many layers as an image may have', () => {
+  it('is refused if its base already has the maximum number of layers', () => {
     assert.ok(deriveDocument(base(126), DERIVATION).length > 0);
     assert.throws(() => deriveDocument(base(127), DERIVATION), { code: 'FAILED_PRECONDITION' });
   });

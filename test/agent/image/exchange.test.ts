@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { gunzipSync } from 'node:zlib';
@@ -10,7 +10,7 @@ import type { Image, ImageStore } from '../../../agent/image/image-store.ts';
 import type { VerifyImagesMessage } from '../../../proto/messages.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { inPieces, sha256, type TarEntry, tarOf } from './tar-writer.ts';
-import { newStore, openStore, reasonToSkip } from './workspace.ts';
+import { layerTar, newStore, openStore, reasonToSkip } from './workspace.ts';
 
 const skip = reasonToSkip();
 const NEVER = new AbortController().signal;
@@ -35,7 +35,7 @@ async function bytesOf(source: AsyncIterable<Uint8Array>): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-/** `base:1`, and `web:1` with one layer more. */
+/** Creates `base:1`, and `web:1` with an additional layer. */
 async function twoImages(store: Store): Promise<readonly [Image, Image]> {
   const changes = ['CMD ["/bin/web"]', 'LABEL a=b'];
   const base = await store.importRootfs(inPieces(ROOTFS), { reference: 'base:1', changes, message: 'root' });
@@ -65,12 +65,12 @@ const entries: fc.Arbitrary<readonly TarEntry[]> = fc
   )
   .map((files) => [
     { name: 'd/', type: '5', mode: 0o700 },
-    // A file in the place of a folder is a case of its own.
+    // Another test covers files that replace folders.
     ...files.filter(({ name }) => name !== 'a' || !files.some((other) => other.name === 'a/c')),
   ]);
 
 describe('a layer in the store', { skip }, () => {
-  it('gives its tar back byte for byte, whatever it was', async (test) => {
+  it('returns its original tar for any entries', async (test) => {
     const store = await openStore(makeFolder(test));
     let count = 0;
     await fc.assert(
@@ -78,65 +78,19 @@ describe('a layer in the store', { skip }, () => {
         const tar = tarOf(files);
         const reference = `layer:${count++}`;
         await store.importRootfs(inPieces(tar), { reference, changes: [], message: '' });
-        const part = { fromByte: 0, toByte: tar.length, compression: 'none' } as const;
-        assert.deepEqual(await bytesOf(store.readLayer(sha256(tar), part, NEVER)), tar);
+        assert.deepEqual(await layerTar(store, sha256(tar)), tar);
       }),
       { numRuns: 25 },
     );
   });
 
-  it('can be read in parts, each compressed or not, and not beyond its end', async (test) => {
-    const store = await openStore(makeFolder(test));
-    await twoImages(store);
-    const diffId = sha256(MORE);
-    assert.equal(store.layer(diffId)?.tarBytes, MORE.length);
-    const parts: Buffer[] = [];
-    for (let fromByte = 0; fromByte < MORE.length; fromByte += 30_000) {
-      const toByte = Math.min(fromByte + 30_000, MORE.length);
-      const compression = fromByte === 0 ? 'none' : 'gzip';
-      const bytes = await bytesOf(store.readLayer(diffId, { fromByte, toByte, compression }, NEVER));
-      parts.push(compression === 'gzip' ? gunzipSync(bytes) : bytes);
-    }
-    assert.deepEqual(Buffer.concat(parts), MORE);
-    for (const [fromByte, toByte] of [
-      [0, MORE.length + 1],
-      [-1, 5],
-      [6, 5],
-      [0.5, 5],
-    ] as const) {
-      const part = { fromByte, toByte, compression: 'none' } as const;
-      await assert.rejects(bytesOf(store.readLayer(diffId, part, NEVER)), { code: 'INVALID_ARGUMENT' });
-    }
-    const part = { fromByte: 0, toByte: 1, compression: 'none' } as const;
-    await assert.rejects(bytesOf(store.readLayer(sha256(parts[0] ?? MORE), part, NEVER)), {
-      code: 'NOT_FOUND',
-    });
-  });
-
-  it('is read to its end though its image is removed meanwhile, and then goes', async (test) => {
-    const { folder, store } = await newStore(test);
-    const tar = tarOf([
-      { name: 'large', data: Buffer.alloc(8 << 20, 'x') },
-      { name: 'last', data: 'end' },
-    ]);
-    await store.importRootfs(inPieces(tar), { reference: 'large:1', changes: [], message: '' });
-    const part = { fromByte: 0, toByte: tar.length, compression: 'none' } as const;
-    const chunks: Uint8Array[] = [];
-    for await (const chunk of store.readLayer(sha256(tar), part, NEVER)) {
-      if (chunks.length === 0) await store.remove('large:1', { force: false, inUse: () => false });
-      chunks.push(chunk);
-    }
-    assert.deepEqual(Buffer.concat(chunks), tar);
-    assert.deepEqual(readdirSync(join(folder, 'images/layers/sha256')), []);
-  });
-
-  it('is written to a file with the same bytes each time', async (test) => {
+  it('is always written to a file with the same bytes', async (test) => {
     const { folder, store } = await newStore(test);
     await twoImages(store);
     const written: Buffer[] = [];
     for (const name of ['one', 'two']) {
       const path = join(folder, name);
-      const { digest, sizeBytes } = await store.writeLayer(sha256(MORE), path, 'gzip', NEVER);
+      const { digest, sizeBytes } = await store.writeLayer(sha256(MORE), path, NEVER);
       const bytes = readFileSync(path);
       assert.deepEqual([sha256(bytes), bytes.length], [digest, sizeBytes]);
       written.push(bytes);
@@ -147,7 +101,7 @@ describe('a layer in the store', { skip }, () => {
 });
 
 describe('a saved archive', { skip }, () => {
-  it('is the same for the same images, and loads into another store as they were', async (test) => {
+  it('contains the same bytes for the same images, and restores them in another store', async (test) => {
     const { store } = await newStore(test);
     const [base, web] = await twoImages(store);
     await store.tag('web:1', 'registry.example:5000/team/web:2');
@@ -164,7 +118,7 @@ describe('a saved archive', { skip }, () => {
     await assert.rejects(bytesOf(store.save([], NEVER)), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('is read by skopeo as a docker-archive and as an OCI layout, and what skopeo makes of it loads', async (test) => {
+  it('is compatible with skopeo as docker-archive and OCI layout, in both directions', async (test) => {
     const { folder, store } = await newStore(test);
     const [, web] = await twoImages(store);
     const path = join(folder, 'web.tar');
@@ -172,9 +126,9 @@ describe('a saved archive', { skip }, () => {
     const skopeo = (...words: string[]): string =>
       execFileSync('skopeo', ['--insecure-policy', ...words], { encoding: 'utf8', cwd: folder });
     for (const source of [`docker-archive:${path}`, `oci-archive:${path}`]) {
-      const seen = JSON.parse(skopeo('inspect', source)) as { Layers: string[]; Labels: object };
-      assert.deepEqual(seen.Layers, web.layers);
-      assert.deepEqual(seen.Labels, { a: 'b' });
+      const inspected = JSON.parse(skopeo('inspect', source)) as { Layers: string[]; Labels: object };
+      assert.deepEqual(inspected.Layers, web.layers);
+      assert.deepEqual(inspected.Labels, { a: 'b' });
     }
     const plain = skopeo('inspect', '--config', '--raw', `docker-archive:${path}:web:1`);
     assert.equal(sha256(Buffer.from(plain)), web.id);
@@ -193,7 +147,7 @@ describe('a saved archive', { skip }, () => {
 });
 
 describe('the history of an image', { skip }, () => {
-  it("is told newest first, with the layers' sizes", async (test) => {
+  it('starts with the newest entry, and contains the sizes of layers', async (test) => {
     const store = await openStore(makeFolder(test));
     const [, web] = await twoImages(store);
     const entries = await store.history('web:1');
@@ -213,7 +167,7 @@ describe('the history of an image', { skip }, () => {
   });
 });
 
-async function verified(
+async function verify(
   store: Store,
   references: readonly string[] = [],
 ): Promise<readonly VerifyImagesMessage[]> {
@@ -222,41 +176,41 @@ async function verified(
   return messages;
 }
 
-describe('verifying images', { skip }, () => {
-  it('reads every document and layer once, and finds nothing wrong with what came in', async (test) => {
+describe('the verification of images', { skip }, () => {
+  it('reads every configuration and layer once, and reports no problems in new images', async (test) => {
     const store = await openStore(makeFolder(test));
     const [base, web] = await twoImages(store);
-    const messages = await verified(store);
+    const messages = await verify(store);
     assert.deepEqual(
       messages.map(({ layer, done, total }) => [layer.digest, layer.ok, layer.problem, done, total]),
       [base.id, web.id, ...web.layers].map((digest, place) => [digest, true, '', place + 1, 4]),
     );
     assert.deepEqual(messages[2]?.layer.references, ['base:1', 'web:1']);
-    assert.equal((await verified(store, ['base:1'])).length, 2);
+    assert.equal((await verify(store, ['base:1'])).length, 2);
   });
 
   const damages: readonly (readonly [string, (tree: string) => void, RegExp])[] = [
     [
-      'content changed in place',
+      'changed content',
       (tree) => {
         writeFileSync(join(tree, 'bin/web'), 'PROGRAM');
-        // Or the time alone would tell.
+        // Without the old time, the time would already show the change.
         utimesSync(join(tree, 'bin/web'), 1_700_000_000, 1_700_000_000);
         chmodSync(join(tree, 'bin/web'), 0o4755);
       },
       /damaged: the content of a file was changed/,
     ],
-    ['a file gone', (tree) => rmSync(join(tree, 'bin/link')), /bin\/link/],
-    ['another mode', (tree) => chmodSync(join(tree, 'bin/web'), 0o755), /bin\/web/],
-    ['a file too many', (tree) => mkdirSync(join(tree, 'extra')), /damaged/],
+    ['a missing file', (tree) => rmSync(join(tree, 'bin/link')), /bin\/link/],
+    ['a changed mode', (tree) => chmodSync(join(tree, 'bin/web'), 0o755), /bin\/web/],
+    ['an additional file', (tree) => mkdirSync(join(tree, 'extra')), /damaged/],
   ];
   for (const [title, damage, problem] of damages) {
-    it(`names the layer with ${title}, where it lies, and whose it is`, async (test) => {
+    it(`reports a layer with ${title}, its folder and its images`, async (test) => {
       const store = await openStore(makeFolder(test));
       const [base] = await twoImages(store);
       const [tree = ''] = store.resolve('base:1').layerFolders;
       damage(tree);
-      const bad = (await verified(store)).filter(({ layer }) => !layer.ok);
+      const bad = (await verify(store)).filter(({ layer }) => !layer.ok);
       assert.equal(bad.length, 1);
       assert.equal(bad[0]?.layer.digest, base.layers[0]);
       assert.match(bad[0]?.layer.problem ?? '', problem);
@@ -265,11 +219,11 @@ describe('verifying images', { skip }, () => {
     });
   }
 
-  it('names a document that was changed', async (test) => {
+  it('reports a changed configuration', async (test) => {
     const { folder, store } = await newStore(test);
     const [base] = await twoImages(store);
     writeFileSync(join(folder, 'images/images/sha256', `${base.id.slice(7)}.json`), '{}');
-    const bad = (await verified(store)).filter(({ layer }) => !layer.ok);
+    const bad = (await verify(store)).filter(({ layer }) => !layer.ok);
     assert.deepEqual(
       bad.map(({ layer }) => layer.digest),
       [base.id],
@@ -278,8 +232,8 @@ describe('verifying images', { skip }, () => {
   });
 });
 
-describe('the disk that images take', { skip }, () => {
-  it('counts a layer once, and what goes with all that nobody uses', async (test) => {
+describe('the disk usage of images', { skip }, () => {
+  it('counts shared layers once, and includes the space of unused images', async (test) => {
     const store = await openStore(makeFolder(test));
     const [base, web] = await twoImages(store);
     const all = { images: 2, layersBytes: 70_007 };

@@ -5,7 +5,7 @@ import { createReadStream, existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { lookAtSockets } from '../../../agent/worker/open-connections.ts';
+import { readOpenSockets } from '../../../agent/worker/open-connections.ts';
 import { projectRoot } from '../../../cli/project.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { makeFolder } from '../../harness/folder.ts';
@@ -13,7 +13,7 @@ import { openStore, reasonToSkip } from './workspace.ts';
 
 const EXAMPLE = resolve(projectRoot(), 'cluster-examples/hello-web');
 const hasBusybox = spawnSync('busybox', ['true']).status === 0;
-const LONGER_THAN_IT_LINGERS_MS = 600;
+const AFTER_SHUTDOWN_MS = 600;
 const skip = reasonToSkip() || (hasBusybox ? false : 'the example needs busybox-static');
 
 function build(output: string, version: string): Buffer {
@@ -22,14 +22,14 @@ function build(output: string, version: string): Buffer {
 }
 
 describe('the example hello-web', { skip }, () => {
-  it('is built to the same bytes each time, and to others for another version', (test) => {
+  it('always has the same bytes, and others for another version', (test) => {
     const folder = makeFolder(test);
     const first = build(join(folder, 'first.tar'), '1');
     assert.ok(first.equals(build(join(folder, 'again.tar'), '1')));
     assert.ok(!first.equals(build(join(folder, 'other.tar'), '2')));
   });
 
-  it('is imported with the changes that its README names', async (test) => {
+  it('can be imported with the changes in its README', async (test) => {
     const folder = makeFolder(test);
     build(join(folder, 'hello.tar'), '1');
     const readme = readFileSync(join(EXAMPLE, 'README.md'), 'utf8');
@@ -43,7 +43,7 @@ describe('the example hello-web', { skip }, () => {
     assert.equal(image.config.health?.test[0], 'CMD');
     const [layer = ''] = store.resolve('hello-web:1').layerFolders;
     assert.ok(existsSync(join(layer, 'www/cgi-bin/index.cgi')));
-    const shown = spawnSync('chroot', [layer, '/www/cgi-bin/index.cgi'], {
+    const page = spawnSync('chroot', [layer, '/www/cgi-bin/index.cgi'], {
       env: {
         PATH: '/usr/sbin:/usr/bin:/sbin:/bin',
         TASK_NAME: 'web.1',
@@ -52,10 +52,10 @@ describe('the example hello-web', { skip }, () => {
         VERSION: '1',
       },
     });
-    assert.match(shown.stdout.toString(), /\r\n\r\ntask=web\.1 node=h1 client=10\.0\.0\.9 version=1\n$/);
+    assert.match(page.stdout.toString(), /\r\n\r\ntask=web\.1 node=h1 client=10\.0\.0\.9 version=1\n$/);
   });
 
-  it('answers what waits for it before it ends', async (test) => {
+  it('answers waiting requests before it exits', async (test) => {
     const root = makeFolder(test);
     build(join(root, 'hello.tar'), '1');
     execFileSync('tar', ['-xf', join(root, 'hello.tar'), '-C', root]);
@@ -89,9 +89,9 @@ describe('the example hello-web', { skip }, () => {
 
     process.kill(server, 'SIGSTOP');
     const client = spawn('nsenter', argv, { stdio: ['ignore', 'pipe', 'ignore'] });
-    await eventually('a connection that waits', async () => (await lookAtSockets(shell)).isWaiting);
+    await eventually('a waiting connection', async () => (await readOpenSockets(shell)).isWaiting);
     process.kill(shell, 'SIGTERM');
-    await pause(LONGER_THAN_IT_LINGERS_MS);
+    await pause(AFTER_SHUTDOWN_MS);
     process.kill(server, 'SIGCONT');
     const [answer] = (await Promise.race([once(client.stdout, 'data'), once(client, 'close')])) as [unknown];
     assert.match(String(answer), /^task=.* version=1\n$/);

@@ -49,15 +49,15 @@ async function addAll(intake: ImageIntake, tars: readonly Uint8Array[]): Promise
   for (const tar of tars) await intake.add(stream(tar), ignore, NEVER);
 }
 
-/** Takes in an image of one layer, `web:1`. */
-async function takeIn(store: ImageExchange): Promise<string> {
+/** Adds the image `web:1` with one layer. */
+async function addImage(store: ImageExchange): Promise<string> {
   const intake = store.openIntake();
   await addAll(intake, [LOWER]);
   return (await intake.finish(received(documentFor([LOWER])))).id;
 }
 
-describe('an intake', { skip }, () => {
-  it('shows nothing before its end, and then the image with what is known of it', async (test) => {
+describe('an image that is being received', { skip }, () => {
+  it('becomes visible when it is complete, with its names, digests and manifests', async (test) => {
     const { folder, store } = await newStore(test);
     const intake = store.openIntake();
     assert.deepEqual(intake.missing([sha256(LOWER), sha256(UPPER)]), [sha256(LOWER), sha256(UPPER)]);
@@ -84,7 +84,7 @@ describe('an intake', { skip }, () => {
     assert.deepEqual(listAll(join(folder, 'images/manifests/sha256')), []);
   });
 
-  it('that is abandoned leaves nothing', async (test) => {
+  it('leaves no files if it is abandoned', async (test) => {
     const { folder, store } = await newStore(test);
     const before = listAll(join(folder, 'images'));
     const intake = store.openIntake();
@@ -95,7 +95,7 @@ describe('an intake', { skip }, () => {
     await assert.rejects(intake.finish(received(documentFor([LOWER]))), { code: 'FAILED_PRECONDITION' });
   });
 
-  it('unpacks a layer that two add at once a single time, and keeps it for the one that goes on', async (test) => {
+  it('unpacks a layer only once if two images add it, and keeps it if one of them is abandoned', async (test) => {
     const store = await openStore(makeFolder(test));
     const [first, second] = [store.openIntake(), store.openIntake()];
     let reads = 0;
@@ -114,7 +114,7 @@ describe('an intake', { skip }, () => {
     assert.deepEqual(image.layers, [sha256(LOWER)]);
   });
 
-  it('takes its own bytes when the other that adds the same layer fails', async (test) => {
+  it('uses its own stream if another image fails to add the same layer', async (test) => {
     const store = await openStore(makeFolder(test));
     const [first, second] = [store.openIntake(), store.openIntake()];
     const bad: LayerBlob = { ...stream(UPPER), diffId: sha256(LOWER) };
@@ -130,9 +130,9 @@ describe('an intake', { skip }, () => {
     assert.equal((await second.finish(received(documentFor([LOWER])))).sizeBytes, 5);
   });
 
-  it('keeps the layers that it found until its end, though their image goes', async (test) => {
+  it('keeps existing layers until it is complete, even if their image is removed', async (test) => {
     const { folder, store } = await newStore(test);
-    const id = await takeIn(store);
+    const id = await addImage(store);
     const second = store.openIntake();
     assert.deepEqual(second.missing([sha256(LOWER)]), []);
     const third = store.openIntake();
@@ -145,7 +145,7 @@ describe('an intake', { skip }, () => {
     assert.deepEqual(readdirSync(join(folder, 'images/layers/sha256')), []);
   });
 
-  it("refuses an image whose layer is not here, or with a manifest that is another one's", async (test) => {
+  it('is refused if a layer is missing or a manifest belongs to another image', async (test) => {
     const { folder, store } = await newStore(test);
     await assert.rejects(store.openIntake().finish(received(documentFor([LOWER]))), {
       code: 'FAILED_PRECONDITION',
@@ -164,7 +164,7 @@ describe('an intake', { skip }, () => {
 });
 
 describe('a downloaded layer', { skip }, () => {
-  it('is taken from its file, which goes, and its blob is remembered where it was found', async (test) => {
+  it('is unpacked, its file is removed, and its blob is recorded with its repositories', async (test) => {
     const { folder, store } = await newStore(test);
     const zipped = gzipSync(LOWER);
     const path = join(store.downloadFolder, `${sha256(zipped).slice(7)}.part`);
@@ -178,18 +178,18 @@ describe('a downloaded layer', { skip }, () => {
     assert.equal(counts.at(-1), zipped.length);
     const digests = [`web@${sha256(zipped)}`, `registry.example/a/web@${sha256(zipped)}`];
     await intake.finish(received(documentFor([LOWER]), { digests }));
-    const there = { ...descriptor, repository: 'registry.example/a/web' };
-    await store.rememberBlob(sha256(LOWER), there);
-    await store.rememberBlob(sha256(LOWER), { ...there, mediaType: 'y/gzip' });
+    const known = { ...descriptor, repository: 'registry.example/a/web' };
+    await store.rememberBlob(sha256(LOWER), known);
+    await store.rememberBlob(sha256(LOWER), { ...known, mediaType: 'y/gzip' });
     const layer = (await openStore(folder)).layer(sha256(LOWER));
     assert.equal(layer?.tarBytes, LOWER.length);
     assert.deepEqual(layer?.blobs, [
       { ...descriptor, repository: 'docker.io/library/web' },
-      { ...there, mediaType: 'y/gzip' },
+      { ...known, mediaType: 'y/gzip' },
     ]);
   });
 
-  it('that was there already is not believed to be the blob that somebody calls it', async (test) => {
+  it('is not recorded as a blob with another digest if it already existed', async (test) => {
     const store = await openStore(makeFolder(test));
     const intake = store.openIntake();
     await addAll(intake, [LOWER]);
@@ -199,7 +199,7 @@ describe('a downloaded layer', { skip }, () => {
     assert.deepEqual(store.layer(sha256(LOWER))?.blobs, []);
   });
 
-  it('that is not what it should be is refused, and its file goes', async (test) => {
+  it('is refused and removed if its digest is wrong', async (test) => {
     const store = await openStore(makeFolder(test));
     const path = join(store.downloadFolder, 'x.part');
     writeFileSync(path, UPPER);
@@ -210,7 +210,7 @@ describe('a downloaded layer', { skip }, () => {
     await intake.abandon();
   });
 
-  it('that comes as a stream is checked against the digest that it is remembered by', async (test) => {
+  it('is checked against the digest of its blob, if it is a stream', async (test) => {
     const store = await openStore(makeFolder(test));
     const intake = store.openIntake();
     const descriptor = { mediaType: 'x', digest: sha256(UPPER), sizeBytes: LOWER.length };
@@ -222,7 +222,7 @@ describe('a downloaded layer', { skip }, () => {
     await intake.abandon();
   });
 
-  it('whose unpacking is called off stays, for the next try', async (test) => {
+  it('remains for the next attempt if unpacking is cancelled', async (test) => {
     const store = await openStore(makeFolder(test));
     const path = join(store.downloadFolder, 'x.part');
     writeFileSync(path, LOWER);
@@ -233,7 +233,7 @@ describe('a downloaded layer', { skip }, () => {
     await intake.abandon();
   });
 
-  it('that nobody went on with for a day goes, also at the start', async (test) => {
+  it('is removed after a day without progress, also when the store opens', async (test) => {
     const folder = makeFolder(test);
     const { downloadFolder } = await openStore(folder);
     const dayMs = 24 * 60 * 60_000;
@@ -254,8 +254,8 @@ describe('a downloaded layer', { skip }, () => {
   });
 });
 
-describe('an image that is held', { skip }, () => {
-  it('is not removed, pruned or collected until it is let go', async (test) => {
+describe('an image that a transfer reads', { skip }, () => {
+  it('is not removed, pruned or collected until it is released', async (test) => {
     const store = await openStore(makeFolder(test), () => NOW_MS);
     const intake = store.openIntake();
     await addAll(intake, [LOWER]);
@@ -278,13 +278,13 @@ describe('an image that is held', { skip }, () => {
 });
 
 describe('the last use of an image', { skip }, () => {
-  it('is seen at once, and is on disk after a minute', async (test) => {
+  it('is visible immediately, and written to disk after a minute', async (test) => {
     const folder = makeFolder(test);
     let nowMs = NOW_MS;
     const store = await openStore(folder, () => nowMs);
-    const id = await takeIn(store);
+    const id = await addImage(store);
     const onDisk = async () => {
-      // What runs in a turn of its own waits for the write before it, and writes no list of images itself.
+      // This call waits for earlier writes, and does not write the list of images itself.
       await store.rememberBlob('sha256:none', { mediaType: '', digest: '', sizeBytes: 0, repository: '' });
       return (await openStore(folder)).inspect(id).lastUsedAtMs;
     };

@@ -3,9 +3,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
 import { createImageStore } from '../../../agent/image/create-image-store.ts';
-import { parseMark } from '../../../agent/image/late-sync.ts';
+import { parseUnsynced } from '../../../agent/image/late-sync.ts';
 import { tarOf } from './tar-writer.ts';
-import { NOW_MS, newStore, openStore, reasonToSkip, UNPACK_BINARY } from './workspace.ts';
+import { layerTar, NOW_MS, newStore, openStore, reasonToSkip, UNPACK_BINARY } from './workspace.ts';
 
 const skip = reasonToSkip();
 
@@ -13,7 +13,7 @@ async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
   yield bytes;
 }
 
-/** A store with one image that can be had again: its folder, its id, and its layer. */
+/** Creates a store with an image that can be downloaded again. */
 async function storeWithPulledImage(test: TestContext) {
   const { folder, store } = await newStore(test);
   const made = await store.importRootfs(once(tarOf([{ name: 'a', data: 'a' }])), {
@@ -23,14 +23,10 @@ async function storeWithPulledImage(test: TestContext) {
   });
   const { documentBytes, diffIds } = await store.documents(made.id);
   const [diffId = ''] = diffIds;
-  const tar: Buffer[] = [];
-  const part = { fromByte: 0, toByte: store.layer(diffId)?.tarBytes ?? 0, compression: 'none' } as const;
-  for await (const bytes of store.readLayer(diffId, part, new AbortController().signal)) {
-    tar.push(Buffer.from(bytes));
-  }
+  const tar = await layerTar(store, diffId);
   await store.remove('web:1', { force: false, inUse: () => false });
   const intake = store.openIntake();
-  const content = { kind: 'stream', bytes: once(Buffer.concat(tar)) } as const;
+  const content = { kind: 'stream', bytes: once(tar) } as const;
   await intake.add({ diffId, content }, () => undefined, new AbortController().signal);
   const image = await intake.finish({
     documentBytes,
@@ -43,23 +39,23 @@ async function storeWithPulledImage(test: TestContext) {
   return { folder, id: image.id, diffId, mark: join(folder, 'images', 'unsynced.json') };
 }
 
-async function untilSettled(mark: string): Promise<void> {
-  for (let look = 0; look < 400; look++) {
-    if (existsSync(mark) && parseMark(readFileSync(mark))?.layers.length === 0) return;
+async function untilSynced(mark: string): Promise<void> {
+  for (let attempt = 0; attempt < 400; attempt++) {
+    if (existsSync(mark) && parseUnsynced(readFileSync(mark))?.layers.length === 0) return;
     await new Promise((resolve) => setTimeout(resolve, 25));
   }
-  assert.fail(`the layers never reached the disk: ${readFileSync(mark, 'utf8')}`);
+  assert.fail(`the layers were not written to disk: ${readFileSync(mark, 'utf8')}`);
 }
 
-describe('layers that can be had again', { skip }, () => {
-  it('are used at once, and named until they are on disk', async (test) => {
+describe('layers that can be downloaded again', { skip }, () => {
+  it('can be used immediately, and are listed until they are on disk', async (test) => {
     const { mark } = await storeWithPulledImage(test);
-    await untilSettled(mark);
+    await untilSynced(mark);
   });
 
-  it('are dropped when the machine crashed before they were on disk', async (test) => {
+  it('are removed if the machine crashed before they were on disk', async (test) => {
     const { folder, id, diffId, mark } = await storeWithPulledImage(test);
-    await untilSettled(mark);
+    await untilSynced(mark);
     writeFileSync(mark, JSON.stringify({ boot: 'another', layers: [diffId] }));
     const warnings: string[] = [];
     const store = await createImageStore({
@@ -73,18 +69,18 @@ describe('layers that can be had again', { skip }, () => {
     assert.equal(existsSync(join(folder, 'images/layers/sha256', diffId.slice('sha256:'.length))), false);
   });
 
-  it('stay when the daemon alone was killed, and are written to disk by the next one', async (test) => {
+  it('remain if only the daemon was killed, and are written to disk after its restart', async (test) => {
     const { folder, id, diffId, mark } = await storeWithPulledImage(test);
-    await untilSettled(mark);
+    await untilSynced(mark);
     const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
     writeFileSync(mark, JSON.stringify({ boot, layers: [diffId] }));
     const store = await openStore(folder);
     assert.equal(store.inspect(id).id, id);
-    await untilSettled(mark);
+    await untilSynced(mark);
   });
 
-  it('are believed to be on disk when the file that names them is damaged', () => {
-    assert.equal(parseMark(Buffer.from('{')), null);
-    assert.deepEqual(parseMark(Buffer.from('{"boot":"b","layers":["l"]}')), { boot: 'b', layers: ['l'] });
+  it('are treated as written if the list is damaged', () => {
+    assert.equal(parseUnsynced(Buffer.from('{')), null);
+    assert.deepEqual(parseUnsynced(Buffer.from('{"boot":"b","layers":["l"]}')), { boot: 'b', layers: ['l'] });
   });
 });

@@ -8,14 +8,14 @@ import fc from 'fast-check';
 import { openLayerParts } from '../../../agent/image/exchange.ts';
 import type { LayerParts } from '../../../agent/image/image-exchange.ts';
 import { makeFolder } from '../../harness/folder.ts';
-import { assembled, NEVER, unpackBytes } from './layer-place.ts';
+import { NEVER, unpackBytes } from './layer-place.ts';
 import { inPieces, sha256, tarOf } from './tar-writer.ts';
 import { newStore, reasonToSkip } from './workspace.ts';
 
 const skip = reasonToSkip();
 const TAR = tarOf([
   { name: 'etc/', type: '5' },
-  // More than skep-unpack reads at a time.
+  // More than skep-unpack reads at once.
   { name: 'etc/large', data: randomBytes(700_000) },
   { name: 'etc/small', data: 'small' },
   { name: 'etc/text', data: 'again and again '.repeat(50_000) },
@@ -29,7 +29,7 @@ async function bytesOf(parts: LayerParts, fromByte: number, toByte: number): Pro
 }
 
 describe('the parts of an opened layer', { skip }, () => {
-  it('are those of its tar, in whatever order they are wanted', async (test) => {
+  it('are the requested bytes of the tar, in any order', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     const parts = await openLayerParts(layer, join(makeFolder(test), 'parts'), 'none', NEVER);
     test.after(() => parts.close());
@@ -38,7 +38,7 @@ describe('the parts of an opened layer', { skip }, () => {
       .assert(
         fc.asyncProperty(byte, byte, async (one, other) => {
           const [first, middle] = [Math.min(one, other), Math.max(one, other)];
-          // The second begins where the first one ended.
+          // The second part starts at the end of the first one.
           const [left, right] = await Promise.all([
             bytesOf(parts, first, middle),
             bytesOf(parts, middle, TAR.length),
@@ -51,7 +51,7 @@ describe('the parts of an opened layer', { skip }, () => {
       .finally(() => parts.close());
   });
 
-  it('are compressed each by itself, with the same bytes every time', async (test) => {
+  it('are compressed separately, always to the same bytes', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     const folder = makeFolder(test);
     const parts = await openLayerParts(layer, join(folder, 'parts'), 'zstd', NEVER);
@@ -61,17 +61,16 @@ describe('the parts of an opened layer', { skip }, () => {
     for (const [place, fromByte] of cuts.slice(0, -1).entries()) {
       const toByte = cuts[place + 1] ?? 0;
       const frame = await bytesOf(parts, fromByte, toByte);
-      assert.ok(frame.equals(await assembled(layer, { fromByte, toByte, compression: 'zstd' })));
       assert.ok(frame.equals(await bytesOf(parts, fromByte, toByte)));
       frames.push(frame);
     }
     const input = Buffer.concat(frames);
     assert.ok(execFileSync('zstd', ['-dqc'], { input, maxBuffer: 1 << 26 }).equals(TAR));
-    assert.deepEqual(readdirSync(folder), [], 'the file has a name');
+    assert.deepEqual(readdirSync(folder), [], 'the file is not temporary');
     await parts.close();
   });
 
-  it('fail with the file that is gone, and then there are no more', async (test) => {
+  it('fail permanently after a missing file', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     rmSync(join(layer.treeFolder, 'etc/small'));
     const parts = await openLayerParts(layer, join(makeFolder(test), 'parts'), 'zstd', NEVER);
@@ -83,7 +82,7 @@ describe('the parts of an opened layer', { skip }, () => {
     await parts.close();
   });
 
-  it('end with the signal, and when the layer is closed', async (test) => {
+  it('fail after they are cancelled or closed', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     const stop = new AbortController();
     const parts = await openLayerParts(layer, join(makeFolder(test), 'parts'), 'none', stop.signal);
@@ -97,7 +96,7 @@ describe('the parts of an opened layer', { skip }, () => {
     await Promise.all([closed.close(), making]);
   });
 
-  it('can be had while the image is removed, and the layer goes when it is closed', async (test) => {
+  it('remain available while the image is removed; the layer is removed when they are closed', async (test) => {
     const { folder, store } = await newStore(test);
     await store.importRootfs(inPieces(TAR), { reference: 'large:1', changes: [], message: '' });
     const diffId = sha256(TAR);

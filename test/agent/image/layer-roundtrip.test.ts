@@ -12,7 +12,7 @@ import { reasonToSkip } from './workspace.ts';
 
 const skip = reasonToSkip();
 
-/** Few names, so that entries meet: they replace, link to and lie below one another. */
+/** A few names, so that entries replace, link to and contain each other. */
 const name = fc.constantFrom(
   'a',
   'b',
@@ -109,7 +109,7 @@ async function roundTrip(tar: Buffer): Promise<'refused' | 'same'> {
     const layer = emptyPlace(folder);
     const path = join(folder, 'input');
     writeFileSync(path, tar);
-    const request = { ...layer, source: { kind: 'file', path } as const, hashesInput: false, syncs: false };
+    const request = { ...layer, source: { kind: 'file', path } as const, hashesInput: false };
     try {
       const unpacked = await unpackBlob(request, () => undefined, NEVER);
       assert.equal(unpacked.diffId, sha256(tar));
@@ -126,8 +126,8 @@ async function roundTrip(tar: Buffer): Promise<'refused' | 'same'> {
   }
 }
 
-/** The folder of the layer, which gives its tar back. */
-async function keptTree(test: TestContext, tar: Buffer): Promise<string> {
+/** Unpacks a tar, checks that the layer gives the same tar, and returns its folder. */
+async function unpackAndCompare(test: TestContext, tar: Buffer): Promise<string> {
   const { layer, unpacked } = await unpackBytes(test, tar);
   assert.equal(unpacked.diffId, sha256(tar));
   assert.ok((await assembled(layer)).equals(tar));
@@ -136,11 +136,11 @@ async function keptTree(test: TestContext, tar: Buffer): Promise<string> {
   return layer.treeFolder;
 }
 
-async function keeps(test: TestContext, tar: Buffer): Promise<void> {
-  await keptTree(test, tar);
+async function checkTar(test: TestContext, tar: Buffer): Promise<void> {
+  await unpackAndCompare(test, tar);
 }
 
-/** As Docker saved layers from AUFS. */
+/** Returns a layer in the format of Docker with AUFS. */
 function aufsLayer(): Buffer {
   return tarOf([
     { name: './', type: '5' },
@@ -159,8 +159,8 @@ function aufsLayer(): Buffer {
   ]);
 }
 
-describe('a layer that was unpacked with a record gives its tar back byte for byte', { skip }, () => {
-  it('whatever its entries are and however often they replace one another', async () => {
+describe('an unpacked layer gives its original tar', { skip }, () => {
+  it('for any entries, which can replace each other', async () => {
     const counts = { refused: 0, same: 0 };
     await fc.assert(
       fc.asyncProperty(fc.array(entry, { maxLength: 12 }), async (entries) => {
@@ -171,8 +171,8 @@ describe('a layer that was unpacked with a record gives its tar back byte for by
     assert.ok(counts.same > 30, `only ${counts.same} archives were accepted`);
   });
 
-  it('with the content of files that were replaced once, twice, by a folder and while linked', (test) =>
-    keeps(
+  it('with files that are replaced repeatedly, by a folder, or while they have hard links', (test) =>
+    checkTar(
       test,
       tarOf([
         { name: 'a', data: 'first' },
@@ -187,7 +187,7 @@ describe('a layer that was unpacked with a record gives its tar back byte for by
     ));
 
   it('with files below a symbolic link that is replaced later', (test) =>
-    keeps(
+    checkTar(
       test,
       tarOf([
         { name: 'one/', type: '5' },
@@ -199,10 +199,10 @@ describe('a layer that was unpacked with a record gives its tar back byte for by
       ]),
     ));
 
-  it('with data where none belong, global headers, padding that is not zero and what follows the end', (test) => {
+  it('with data in special entries, global headers, padding that is not zero, and bytes after the end', (test) => {
     const padded = tarEntry({ name: 'padded', data: 'abc' });
     padded.write('garbage', 512 + 100);
-    return keeps(
+    return checkTar(
       test,
       Buffer.concat([
         tarEntry({ name: 'g', type: 'g', data: '19 comment=abcdefg\n' }),
@@ -216,8 +216,8 @@ describe('a layer that was unpacked with a record gives its tar back byte for by
     );
   });
 
-  it('with names from the root on, and with slashes and dots too many', (test) =>
-    keeps(
+  it('with absolute names, and additional slashes and dots', (test) =>
+    checkTar(
       test,
       tarOf([
         { name: '/', type: '5', mtime: 5 },
@@ -230,16 +230,16 @@ describe('a layer that was unpacked with a record gives its tar back byte for by
       ]),
     ));
 
-  it('with the notes of AUFS, to whose files hard links lead', async (test) => {
-    const tree = await keptTree(test, aufsLayer());
+  it('with the metadata of AUFS, which is the target of hard links', async (test) => {
+    const tree = await unpackAndCompare(test, aufsLayer());
     assert.deepEqual(readdirSync(tree).sort(), ['bin', 'empty', 'first', 'second']);
     assert.equal(readFileSync(join(tree, 'first'), 'utf8'), 'shared');
     assert.equal(statSync(join(tree, 'first')).ino, statSync(join(tree, 'second')).ino);
     assert.deepEqual(readdirSync(join(tree, 'bin')), ['sh']);
   });
 
-  it('when one name is replaced very often, in linear time', async (test) => {
+  it('if a file is replaced thousands of times, in linear time', async (test) => {
     const entries = Array.from({ length: 3000 }, (_, index) => ({ name: 'a', data: `content ${index}` }));
-    await keeps(test, tarOf(entries));
+    await checkTar(test, tarOf(entries));
   });
 });

@@ -15,7 +15,6 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import {
   assembleLayer,
   assembleLayerToFile,
-  type LayerSource,
   syncFolder,
   unpackBlob,
   verifyLayer,
@@ -49,13 +48,13 @@ async function unpackStream(
   signal = NEVER,
 ): Promise<string> {
   const layer = emptyPlace(makeFolder(test));
-  const source: LayerSource = { kind: 'stream', bytes };
-  const request = { ...layer, recordFolder: null, source, hashesInput: false, syncs: true };
+  const source = { kind: 'stream', bytes } as const;
+  const request = { ...layer, recordFolder: null, source, hashesInput: false };
   return (await unpackBlob(request, () => undefined, signal)).diffId;
 }
 
-describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
-  it('gives digests and sizes of the plain tar and of the input', async (test) => {
+describe('unpackBlob with compressed layers', { skip }, () => {
+  it('returns digests and sizes of the tar and the compressed layer', async (test) => {
     const half = Math.floor(TAR.length / 2);
     const inputs: Readonly<Record<string, Buffer>> = {
       plain: TAR,
@@ -65,10 +64,10 @@ describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
         gzipSync(''),
         gzipSync(TAR.subarray(half)),
       ]),
-      'gzip filled up with zeros': Buffer.concat([gzipSync(TAR), Buffer.alloc(700)]),
+      'gzip with trailing zeros': Buffer.concat([gzipSync(TAR), Buffer.alloc(700)]),
       zstd: zstd(TAR),
       'several zstd frames': Buffer.concat([zstd(TAR.subarray(0, half)), zstd(TAR.subarray(half))]),
-      'zstd behind a skippable frame': Buffer.concat([
+      'zstd after a skippable frame': Buffer.concat([
         Buffer.from('502a4d1803000000616263', 'hex'),
         zstd(TAR),
       ]),
@@ -86,7 +85,7 @@ describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
     }
   });
 
-  it('reads a stream in pieces of any size', async (test) => {
+  it('accepts a stream with chunks of any size', async (test) => {
     const small = tarOf([{ name: 'a', data: 'x'.repeat(3000) }]);
     for (const bytes of [small, gzipSync(small), zstd(small)]) {
       assert.equal(await unpackStream(test, inPieces(bytes, 1)), sha256(small));
@@ -94,7 +93,7 @@ describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
     assert.equal(await unpackStream(test, inPieces(gzipSync(TAR), 4999)), sha256(TAR));
   });
 
-  it('unpacks bzip2 and xz, in one stream or several', async (test) => {
+  it('unpacks bzip2 and xz with one or more streams', async (test) => {
     for (const program of ['bzip2', 'xz']) {
       const pack = (input: Buffer) => execFileSync(program, ['-c'], { input });
       const half = TAR.length >> 1;
@@ -104,7 +103,7 @@ describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
     }
   });
 
-  it('refuses what is cut off, damaged, followed by something else or compressed otherwise', async (test) => {
+  it('refuses truncated, damaged and unknown compressions, and trailing data', async (test) => {
     const gzip = gzipSync(TAR);
     const damaged = Buffer.from(gzip);
     damaged.writeUInt8(damaged.readUInt8(gzip.length - 6) ^ 1, gzip.length - 6);
@@ -139,15 +138,15 @@ describe('unpackBlob: compressions, told by the first bytes', { skip }, () => {
     }
   });
 
-  it('refuses what grows more than a thousandfold', async (test) => {
+  it('refuses data that expands to more than 1,000 times its size', async (test) => {
     const zeros = execFileSync('sh', ['-c', 'head -c 600000000 /dev/zero | zstd -q -c']);
     const bomb = Buffer.concat([zstd(TAR), zeros]);
     await assert.rejects(unpackBytes(test, bomb), refusal('INVALID_ARGUMENT', /1000 times/));
   });
 });
 
-describe('unpackBlob: streams and signals', { skip }, () => {
-  it('passes the error of a stream on as it is, and does not take what came for the whole', async (test) => {
+describe('unpackBlob with streams and signals', { skip }, () => {
+  it('throws the error of a broken stream, even if the tar was complete', async (test) => {
     const reason = new SkepError('UNAVAILABLE', 'the registry hung up');
     async function* broken(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
       yield bytes;
@@ -157,7 +156,7 @@ describe('unpackBlob: streams and signals', { skip }, () => {
     await assert.rejects(unpackStream(test, broken(TAR)), reason);
   });
 
-  it('does not wait for the rest of a stream whose layer is refused', async (test) => {
+  it('does not wait for more data after it refused the layer', async (test) => {
     async function* stuck(): AsyncGenerator<Uint8Array> {
       yield Buffer.alloc(4096, 'nonsense');
       await new Promise(() => undefined);
@@ -165,7 +164,7 @@ describe('unpackBlob: streams and signals', { skip }, () => {
     await assert.rejects(unpackStream(test, stuck()), refusal('INVALID_ARGUMENT', /not a tar archive/));
   });
 
-  it('ends by the signal, with its reason', async (test) => {
+  it('throws the reason of its signal', async (test) => {
     const reason = new SkepError('CANCELLED', 'the user left');
     const stop = new AbortController();
     async function* endless(): AsyncGenerator<Uint8Array> {
@@ -178,29 +177,28 @@ describe('unpackBlob: streams and signals', { skip }, () => {
     await assert.rejects(unpackStream(test, inPieces(TAR), stop.signal), reason);
   });
 
-  it('tells how much of a file it has read, up to the whole', async (test) => {
+  it('reports its progress in bytes', async (test) => {
     const folder = makeFolder(test);
     const layer = emptyPlace(folder);
     const path = join(folder, 'input');
     writeFileSync(path, tarOf([{ name: 'a', data: Buffer.alloc(5_000_000, 'x') }]));
-    const told: number[] = [];
-    const request = { ...layer, source: { kind: 'file', path } as const, hashesInput: false, syncs: false };
-    const { inputBytes } = await unpackBlob(request, (bytes) => told.push(bytes), NEVER);
-    assert.ok(told.length > 3);
+    const progress: number[] = [];
+    const request = { ...layer, source: { kind: 'file', path } as const, hashesInput: false };
+    const { inputBytes } = await unpackBlob(request, (bytes) => progress.push(bytes), NEVER);
+    assert.ok(progress.length > 3);
     assert.deepEqual(
-      told,
-      [...told].sort((a, b) => a - b),
+      progress,
+      [...progress].sort((a, b) => a - b),
     );
-    assert.equal(told.at(-1), inputBytes);
+    assert.equal(progress.at(-1), inputBytes);
   });
 
-  it('says so when the program or the folder is not there', async (test) => {
+  it('reports a missing program or folder', async (test) => {
     const layer = emptyPlace(makeFolder(test));
     const request = {
       ...layer,
       source: { kind: 'stream', bytes: inPieces(TAR) } as const,
       hashesInput: false,
-      syncs: false,
     };
     await assert.rejects(
       unpackBlob({ ...request, binaryPath: '/nowhere/skep-unpack' }, () => undefined, NEVER),
@@ -214,42 +212,24 @@ describe('unpackBlob: streams and signals', { skip }, () => {
 });
 
 describe('assembleLayer and assembleLayerToFile', { skip }, () => {
-  it('give any part of the tar', async (test) => {
-    const { layer } = await unpackBytes(test, TAR);
-    const cuts = [0, 1, 511, 512, 1700, 4096, 100_000, TAR.length - 1025, TAR.length];
-    for (const fromByte of cuts) {
-      for (const toByte of cuts.filter((end) => end > fromByte)) {
-        assert.ok(
-          (await assembled(layer, { fromByte, toByte })).equals(TAR.subarray(fromByte, toByte)),
-          `${fromByte}-${toByte}`,
-        );
-      }
-    }
-  });
-
-  it('give gzip and zstd that others read, the same bytes every time, whole and in parts', async (test) => {
+  it('return the original tar, and always the same gzip file', async (test) => {
     const { layer } = await unpackBytes(test, gzipSync(TAR));
-    const gzip = await assembled(layer, { compression: 'gzip' });
-    assert.ok(gunzipSync(gzip).equals(TAR));
-    assert.ok(gzip.equals(await assembled(layer, { compression: 'gzip' })));
-    assert.equal(gzip.readUInt32LE(4), 0, 'the header has a time');
-    const frames = [
-      await assembled(layer, { compression: 'zstd', toByte: 70_000 }),
-      await assembled(layer, { compression: 'zstd', fromByte: 70_000 }),
-    ];
-    assert.ok(
-      execFileSync('zstd', ['-dqc'], { input: Buffer.concat(frames), maxBuffer: 1 << 26 }).equals(TAR),
-    );
-    for (const compression of ['none', 'gzip', 'zstd'] as const) {
-      const path = join(makeFolder(test), 'blob');
-      const { digest, sizeBytes } = await assembleLayerToFile(layer, path, compression, NEVER);
+    assert.ok((await assembled(layer)).equals(TAR));
+    const files: Buffer[] = [];
+    for (const name of ['first', 'second']) {
+      const path = join(makeFolder(test), name);
+      const { digest, sizeBytes } = await assembleLayerToFile(layer, path, NEVER);
       const bytes = readFileSync(path);
       assert.deepEqual([digest, sizeBytes], [sha256(bytes), bytes.length]);
-      assert.ok(bytes.equals(await assembled(layer, { compression })));
+      files.push(bytes);
     }
+    const [first = Buffer.alloc(0), second] = files;
+    assert.ok(gunzipSync(first).equals(TAR));
+    assert.deepEqual(first, second);
+    assert.equal(first.readUInt32LE(4), 0, 'the gzip header contains a time');
   });
 
-  it('end with DATA_LOSS that names the file when one is gone, has another size or is a link', async (test) => {
+  it('report DATA_LOSS with the name of a missing, resized or replaced file', async (test) => {
     const damages: readonly (readonly [(path: string) => void, RegExp])[] = [
       [(path) => rmSync(path), /entry "etc\/text": the file is missing/],
       [(path) => truncateSync(path, 5), /entry "etc\/text": the file has 5 bytes instead of/],
@@ -271,7 +251,7 @@ describe('assembleLayer and assembleLayerToFile', { skip }, () => {
     }
   });
 
-  it('never follow a folder of the tree that was replaced by a link', async (test) => {
+  it('never follow a link in place of a folder', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     const outside = makeFolder(test);
     writeFileSync(join(outside, 'text'), TEXT);
@@ -280,12 +260,12 @@ describe('assembleLayer and assembleLayerToFile', { skip }, () => {
     await assert.rejects(assembled(layer), refusal('DATA_LOSS', /file is missing/));
   });
 
-  it('find content that was changed in place, and a record that was damaged', async (test) => {
+  it('detect changed content, and a damaged record', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     writeFileSync(join(layer.treeFolder, 'etc/text'), TEXT.replace('line 5 ', 'LINE 5 '));
     const path = join(makeFolder(test), 'blob');
     await assert.rejects(
-      assembleLayerToFile(layer, path, 'gzip', NEVER),
+      assembleLayerToFile(layer, path, NEVER),
       refusal('DATA_LOSS', /has changed since it was unpacked/),
     );
     const { diffId } = await verifyLayer(layer, NEVER);
@@ -300,23 +280,22 @@ describe('assembleLayer and assembleLayerToFile', { skip }, () => {
     await assert.rejects(assembled(layer), refusal('DATA_LOSS', /its record is missing/));
   });
 
-  it('end when nobody reads on, and by the signal', async (test) => {
+  it('stop if the reader stops, or if they are cancelled', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
-    const cut = { fromByte: 0, toByte: null, compression: 'none' } as const;
-    for await (const chunk of assembleLayer(layer, cut, NEVER)) {
+    for await (const chunk of assembleLayer(layer, NEVER)) {
       assert.ok(chunk.length > 0);
       break;
     }
     const stop = new AbortController();
     const reason = new SkepError('CANCELLED', 'the peer left');
     await assert.rejects(async () => {
-      for await (const _ of assembleLayer(layer, cut, stop.signal)) stop.abort(reason);
+      for await (const _ of assembleLayer(layer, stop.signal)) stop.abort(reason);
     }, reason);
   });
 });
 
 describe('verifyLayer', { skip }, () => {
-  it('finds nothing in a layer as it was unpacked', async (test) => {
+  it('reports no differences after unpacking', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     assert.deepEqual(await verifyLayer(layer, NEVER), {
       diffId: sha256(TAR),
@@ -326,7 +305,7 @@ describe('verifyLayer', { skip }, () => {
     await syncFolder(layer.treeFolder, UNPACK_BINARY, NEVER);
   });
 
-  it('tells of every place with another mode, owner, time, attribute, target or type, and of strangers', async (test) => {
+  it('reports changes of mode, owner, time, attributes, link target and type, and additional files', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     const at = (name: string): string => join(layer.treeFolder, name);
     chmodSync(at('empty'), 0o600);
@@ -357,7 +336,7 @@ describe('verifyLayer', { skip }, () => {
     assert.equal(differenceCount, expected.length);
   });
 
-  it('counts all differences and tells the first twenty', async (test) => {
+  it('counts all differences, and returns the first twenty', async (test) => {
     const { layer } = await unpackBytes(test, TAR);
     for (let index = 0; index < 30; index++) writeFileSync(join(layer.treeFolder, `x${index}`), '');
     const { differenceCount, differences } = await verifyLayer(layer, NEVER);

@@ -55,7 +55,7 @@ function json(value: unknown): Buffer {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** As `docker save` wrote it before version 25: `<id>/layer.tar`, the second with a link to an equal one. */
+/** Returns an archive in the format of Docker before version 25, with a link for a repeated layer. */
 function oldDockerArchive(): Buffer {
   const config = configFor([LOWER, UPPER, LOWER]);
   return tarOf([
@@ -77,24 +77,24 @@ function oldDockerArchive(): Buffer {
   ]);
 }
 
-const [BELOW, ABOVE] = ['a'.repeat(64), 'b'.repeat(64)];
+const [BASE, TOP] = ['a'.repeat(64), 'b'.repeat(64)];
 
-/** As `docker save` wrote it before version 1.10: a folder for each layer, and the document of the image in the last one. */
+/** Returns an archive in the format of Docker before version 1.10, with a folder for each layer. */
 function archiveOfFolders(parentOfBelow?: string): Buffer {
   const common = { architecture: ARCHITECTURE, os: 'linux', created: '2015-01-02T03:04:05Z' };
   const below = {
     ...common,
-    id: BELOW,
+    id: BASE,
     parent: parentOfBelow,
     container_config: { Cmd: ['/bin/sh', '-c', 'make'] },
   };
-  const above = { ...common, id: ABOVE, parent: BELOW, Size: 3, config: { Cmd: ['/bin/web'] } };
+  const above = { ...common, id: TOP, parent: BASE, Size: 3, config: { Cmd: ['/bin/web'] } };
   return tarOf([
-    { name: `${ABOVE}/json`, data: json(above) },
-    { name: `${ABOVE}/layer.tar`, data: UPPER },
-    { name: `${BELOW}/json`, data: json(below) },
-    { name: `${BELOW}/layer.tar`, data: LOWER },
-    { name: 'repositories', data: json({ web: { '1': ABOVE, old: ABOVE }, base: { latest: BELOW } }) },
+    { name: `${TOP}/json`, data: json(above) },
+    { name: `${TOP}/layer.tar`, data: UPPER },
+    { name: `${BASE}/json`, data: json(below) },
+    { name: `${BASE}/layer.tar`, data: LOWER },
+    { name: 'repositories', data: json({ web: { '1': TOP, old: TOP }, base: { latest: BASE } }) },
   ]);
 }
 
@@ -149,7 +149,7 @@ function ociLayout(
 }
 
 describe('the image store loads', { skip }, () => {
-  it('a docker-archive of the old style, with shared layers', async (test) => {
+  it('a docker-archive of Docker before version 25, with shared layers', async (test) => {
     const { folder, store } = await newStore(test);
     const [image] = await store.load(inPieces(oldDockerArchive(), 700));
     assert.equal(image?.id, sha256(configFor([LOWER, UPPER, LOWER])));
@@ -163,7 +163,7 @@ describe('the image store loads', { skip }, () => {
     assert.deepEqual(listAll(join(folder, 'images/temporary')), []);
   });
 
-  it('a docker-archive of the new style, gzip outside and in', async (test) => {
+  it('a compressed docker-archive with compressed layers', async (test) => {
     const store = await openStore(makeFolder(test));
     const zipped = gzipSync(LOWER);
     const config = configFor([LOWER]);
@@ -176,7 +176,7 @@ describe('the image store loads', { skip }, () => {
     assert.equal(store.inspect(hex(config).slice(0, 12)).id, sha256(config));
   });
 
-  it('a docker-archive of the oldest style, which has no list of images', async (test) => {
+  it('a docker-archive of Docker before version 1.10, without a list of images', async (test) => {
     const store = await openStore(makeFolder(test));
     await store.load(inPieces(archiveOfFolders()));
     const [web, base] = ['web:1', 'base'].map((name) => store.inspect(name));
@@ -190,7 +190,7 @@ describe('the image store loads', { skip }, () => {
     );
   });
 
-  it('an OCI layout with a nested index, for this architecture', async (test) => {
+  it('the image for this architecture from an OCI layout with a nested index', async (test) => {
     const store = await openStore(makeFolder(test));
     const [image] = await store.load(inPieces(tarOf(ociLayout())));
     assert.deepEqual(image?.references, ['localhost/team/web:2']);
@@ -212,7 +212,7 @@ describe('the image store loads', { skip }, () => {
     );
   });
 
-  it('an archive written by GNU tar and by Python', async (test) => {
+  it('archives written by GNU tar and Python', async (test) => {
     const { folder, store } = await newStore(test);
     const script = `
 import hashlib, io, json, sys, tarfile
@@ -237,16 +237,16 @@ sys.stdout.buffer.write(tar([('l' * 120 + '/layer.tar', layer), ('config.json', 
     assert.equal(store.list().length, 1);
   });
 
-  it('layers that overlayfs merges as the image means them', async (test) => {
+  it('layers that overlayfs can merge to the image', async (test) => {
     const { store } = await newStore(test);
     await store.load(inPieces(tarOf(ociLayout())));
     const lower = [...store.resolve('localhost/team/web:2').layerFolders].reverse().join(':');
     const script = 'mount -t overlay overlay -o "lowerdir=$1" "$2" && cd "$2/etc" && ls && cat name';
-    const shown = spawnSync('unshare', ['-m', 'sh', '-c', script, 'sh', lower, makeFolder(test)]);
-    assert.equal(shown.stdout.toString(), 'name\nupper', shown.stderr.toString());
+    const merged = spawnSync('unshare', ['-m', 'sh', '-c', script, 'sh', lower, makeFolder(test)]);
+    assert.equal(merged.stdout.toString(), 'name\nupper', merged.stderr.toString());
   });
 
-  it('layers whose tars have no mark at their end', async (test) => {
+  it('layers without an end marker in their tar', async (test) => {
     const { store } = await newStore(test);
     const open = LOWER.subarray(0, LOWER.length - TAR_END.length);
     const config = configFor([open]);
@@ -263,17 +263,17 @@ sys.stdout.buffer.write(tar([('l' * 120 + '/layer.tar', layer), ('config.json', 
     }
   });
 
-  it('nothing below a layer that hides everything under it', async (test) => {
+  it('an image without the layers below one that hides them', async (test) => {
     const store = await openStore(makeFolder(test));
-    const clearing = tarOf([{ name: '.wh..wh..opq' }, { name: 'only', data: 'x' }]);
-    const config = configFor([LOWER, clearing]);
+    const opaque = tarOf([{ name: '.wh..wh..opq' }, { name: 'only', data: 'x' }]);
+    const config = configFor([LOWER, opaque]);
     const manifest = json([{ Config: 'config.json', RepoTags: ['web'], Layers: ['0', '1'] }]);
     await store.load(
       inPieces(
         tarOf([
           { name: 'config.json', data: config },
           { name: '0', data: LOWER },
-          { name: '1', data: clearing },
+          { name: '1', data: opaque },
           { name: 'manifest.json', data: manifest },
         ]),
       ),
@@ -283,7 +283,7 @@ sys.stdout.buffer.write(tar([('l' * 120 + '/layer.tar', layer), ('config.json', 
   });
 });
 
-describe('the image store refuses to load, and stays as it was,', { skip }, () => {
+describe('the image store refuses to load, without changes to its content:', { skip }, () => {
   const dockerArchive = (options: {
     config?: Buffer;
     configName?: string;
@@ -305,56 +305,56 @@ describe('the image store refuses to load, and stays as it was,', { skip }, () =
       { name: 'manifest.json', data: manifest },
     ]);
   };
-  const evil = tarOf([{ name: '../evil', data: 'x' }]);
+  const escaping = tarOf([{ name: '../evil', data: 'x' }]);
   const cases: readonly (readonly [string, Uint8Array, RegExp])[] = [
     [
-      'a layer that is not what the configuration says',
+      'a layer with another digest than in the configuration',
       dockerArchive({ layer: UPPER }),
       /0: the layer is damaged: its uncompressed/,
     ],
     [
-      'a configuration that is not what its name says',
+      'a configuration with another digest than in its name',
       dockerArchive({ configName: `${'a'.repeat(64)}.json` }),
       /damaged/,
     ],
     [
-      'a layer that climbs out',
-      dockerArchive({ layer: evil, config: configFor([evil]) }),
+      'a layer with a file outside of it',
+      dockerArchive({ layer: escaping, config: configFor([escaping]) }),
       /entry "\.\.\/evil"/,
     ],
-    ['a missing layer', dockerArchive({ layers: ['nothing'] }), /has no "nothing"/],
+    ['a missing layer', dockerArchive({ layers: ['nothing'] }), /has no file "nothing"/],
     ['a layer named with ".."', dockerArchive({ layers: ['../../etc/passwd'] }), /has no/],
     ['more layers than the configuration lists', dockerArchive({ layers: ['0', '0'] }), /lists 1 layers/],
     ['a bad reference', dockerArchive({ tags: ['Web:1'] }), /must be lowercase/],
-    ['a configuration that is no JSON', dockerArchive({ config: Buffer.from('{') }), /not valid JSON/],
+    ['a configuration that is not JSON', dockerArchive({ config: Buffer.from('{') }), /not valid JSON/],
     ['a configuration without layers', dockerArchive({ config: json({ rootfs: {} }) }), /0 layers/],
     [
-      'a bad diff id',
+      'an invalid layer digest',
       dockerArchive({ config: json({ rootfs: { diff_ids: ['sha256:../..'] } }) }),
       /not a sha256/,
     ],
     [
-      'a wrong type in the configuration',
+      'an invalid type in the configuration',
       dockerArchive({ config: configFor([LOWER], { config: { Cmd: 'x' } }) }),
       /Cmd/,
     ],
     ['a changed blob of an OCI layout', tarOf(ociLayout({ layerBlob: gzipSync(LOWER) })), /damaged/],
     [
-      'diff ids that the OCI layers do not have',
+      'an OCI layout with other layers than in its configuration',
       tarOf(ociLayout({ config: configFor([UPPER, LOWER]) })),
       /damaged/,
     ],
     [
-      'an archive that is neither kind',
+      'an archive in an unknown format',
       tarOf([{ name: 'bin/sh', data: 'x' }]),
       /neither a docker-archive nor an OCI/,
     ],
     ['an archive with ".." in a name', tarOf([{ name: '../manifest.json', data: '[]' }]), /would leave/],
-    ['layers on each other in a circle', archiveOfFolders(ABOVE), /more than 127 layers/],
+    ['layers with circular parents', archiveOfFolders(TOP), /more than 127 layers/],
     ['an empty list of images', tarOf([{ name: '//./manifest.json', data: '[]' }]), /lists no image/],
     ['a truncated archive', oldDockerArchive().subarray(0, 6000), /truncated/],
-    ['garbage', Buffer.alloc(3000, 'garbage'), /not a tar/],
-    ['nothing', Buffer.alloc(0), /empty/],
+    ['not an archive', Buffer.alloc(3000, 'garbage'), /not a tar/],
+    ['an empty file', Buffer.alloc(0), /empty/],
   ];
   for (const [title, tar, message] of cases) {
     it(title, async (test) => {

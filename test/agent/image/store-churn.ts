@@ -6,7 +6,7 @@ import type { Image, ImageStore } from '../../../agent/image/image-store.ts';
 import { inPieces, sha256, tarOf } from './tar-writer.ts';
 import { NOW_MS, openStore } from './workspace.ts';
 
-/** What a store goes through without end, until the process that runs it is killed. Arguments: folder, seed. */
+/** Runs random operations on an image store until the process is killed. Arguments: folder, seed. */
 
 const NEVER = new AbortController().signal;
 const LAYERS = 8;
@@ -15,7 +15,7 @@ const MAX_LAYERS = 3;
 
 type Store = ImageStore & ImageExchange;
 
-/** A small generator of numbers below `limit` (mulberry32), the same for the same seed. */
+/** Returns a generator of random numbers below `limit` (mulberry32) for a seed. */
 function numbers(seed: number): (limit: number) => number {
   let state = seed >>> 0;
   return (limit) => {
@@ -35,7 +35,7 @@ function layerTar(number: number): Buffer {
   ]);
 }
 
-/** The start of an image: some of the layers, a document, and a manifest. */
+/** Returns random layers, with the configuration and manifest of their image. */
 function imageOf(pick: (limit: number) => number) {
   const tars = Array.from({ length: 1 + pick(MAX_LAYERS) }, () => layerTar(pick(LAYERS)));
   const rootfs = { type: 'layers', diff_ids: tars.map(sha256) };
@@ -45,8 +45,8 @@ function imageOf(pick: (limit: number) => number) {
   return { tars, document, manifest, reference: `image:${pick(NAMES)}` };
 }
 
-/** As a pull does: layers from files and streams, two at once, and sometimes given up. */
-async function takeIn(store: Store, pick: (limit: number) => number): Promise<void> {
+/** Adds an image like a pull, with layers from files and streams, and sometimes abandons it. */
+async function addImage(store: Store, pick: (limit: number) => number): Promise<void> {
   const { tars, document, manifest, reference } = imageOf(pick);
   const intake = store.openIntake();
   const missing = intake.missing(tars.map(sha256));
@@ -86,17 +86,17 @@ function loadOne(store: Store, pick: (limit: number) => number): Promise<readonl
 
 async function step(store: Store, pick: (limit: number) => number): Promise<unknown> {
   const [first] = store.list();
-  const nobody = (): boolean => false;
+  const notInUse = (): boolean => false;
   switch (pick(7)) {
     case 0:
     case 1:
-      return takeIn(store, pick);
+      return addImage(store, pick);
     case 2:
       return loadOne(store, pick);
     case 3:
-      return Promise.all([takeIn(store, pick), loadOne(store, pick)]);
+      return Promise.all([addImage(store, pick), loadOne(store, pick)]);
     case 4:
-      return first && store.remove(first.id, { force: true, inUse: nobody });
+      return first && store.remove(first.id, { force: true, inUse: notInUse });
     case 5:
       return store.collect(
         { totalBytes: 100_000, freeBytes: 0 },
@@ -104,7 +104,7 @@ async function step(store: Store, pick: (limit: number) => number): Promise<unkn
         (id) => id === first?.id,
       );
     default:
-      return store.prune({ all: pick(3) === 0, untilMs: 0, labels: [] }, nobody);
+      return store.prune({ all: pick(3) === 0, untilMs: 0, labels: [] }, notInUse);
   }
 }
 
@@ -114,6 +114,6 @@ let nowMs = NOW_MS;
 const store = await openStore(folder, () => nowMs++);
 process.stdout.write('open\n');
 for (;;) {
-  // Two at once may want the same image: what is held or gone meanwhile is no failure here.
+  // Parallel operations can conflict, which is not a failure.
   await step(store, pick).catch((error: unknown) => process.stderr.write(`${String(error)}\n`));
 }

@@ -9,13 +9,13 @@ import { makeFolder } from '../../harness/folder.ts';
 import { openStore, reasonToSkip } from './workspace.ts';
 
 const skip = reasonToSkip();
-/** Of each of two stores. */
+/** For each of the two stores. */
 const KILLS = 11;
-const LONGEST_LIFE_MS = 250;
+const MAX_RUNTIME_MS = 250;
 const SUFFIX = extname(import.meta.filename);
 
 async function startChurn(folder: string, seed: number): Promise<ChildProcess> {
-  // The sources run under tsx, the build as it is.
+  // The source files need tsx, the built files do not.
   const loader = SUFFIX === '.ts' ? ['--import', 'tsx'] : [];
   const program = join(import.meta.dirname, `store-churn${SUFFIX}`);
   const child = spawn(process.execPath, [...loader, program, folder, String(seed)], {
@@ -31,7 +31,7 @@ function digestsIn(folder: string, name: string): readonly string[] {
   return names.map((file) => `sha256:${file.replace('.json', '')}`).sort();
 }
 
-/** Opens the store again: everything in it is whole, and nothing else is there. Returns how many images it has. */
+/** Opens the store again, checks that it is complete and has no other files, and returns the number of images. */
 async function checkStore(folder: string): Promise<number> {
   const store = await openStore(folder);
   const images = store.list();
@@ -52,29 +52,29 @@ async function checkStore(folder: string): Promise<number> {
   return images.length;
 }
 
-describe('the image store, killed at any point of its work', { skip }, () => {
+describe('the image store, killed at any time', { skip }, () => {
   const runs = [1, 2].map((seed) => async (folder: string): Promise<number> => {
     let images = 0;
-    let longestMs = LONGEST_LIFE_MS;
+    let longestMs = MAX_RUNTIME_MS;
     for (let round = 0; round < KILLS || images === 0; round++) {
       const child = await startChurn(folder, seed * 1_000 + round);
-      // Spread evenly over the life, by the golden ratio.
+      // The golden ratio distributes the times evenly.
       await sleep(((round * seed * 0.618) % 1) * longestMs);
       child.kill('SIGKILL');
       await once(child, 'exit');
       images += await checkStore(folder);
-      // A busy machine needs longer for the first image.
+      // A busy machine needs more time for the first image.
       if (images === 0) longestMs *= 1.5;
     }
     return images;
   });
 
-  it('opens again with whole images and without leftovers', async (test) => {
+  it('opens again with complete images, and without temporary files', async (test) => {
     const folders = runs.map(() => makeFolder(test));
     const images = await Promise.all(runs.map((run, place) => run(folders[place] ?? '')));
     assert.ok(
       images.every((count) => count > 0),
-      'no image was ever seen',
+      'no image was created',
     );
   });
 });

@@ -11,7 +11,7 @@ function onlySkepErrors(work: () => void): void {
 }
 
 describe('a tar header', () => {
-  it('gives name, size, type and link', () => {
+  it('contains name, size, type and link target', () => {
     const block = tarEntry({ name: 'a/b', data: 'abc' }).subarray(0, 512);
     assert.deepEqual(parseTarHeader(block), { name: 'a/b', linkName: '', sizeBytes: 3, type: '0' });
     const link = tarEntry({ name: 'l', type: '2', link: 'x' });
@@ -19,7 +19,7 @@ describe('a tar header', () => {
     assert.equal(parseTarHeader(Buffer.alloc(512)), null);
   });
 
-  it('joins the prefix of a POSIX header only', () => {
+  it('has a prefix only in the POSIX format', () => {
     const block = tarEntry({ name: 'name' });
     block.write('prefix', 345);
     assert.equal(parseTarHeader(seal(block))?.name, 'prefix/name');
@@ -27,7 +27,7 @@ describe('a tar header', () => {
     assert.equal(parseTarHeader(seal(block))?.name, 'name');
   });
 
-  it('reads a size in base 256', () => {
+  it('can have a size in base 256', () => {
     const block = tarEntry({ name: 'big' });
     block.fill(0, 124, 136);
     block.writeUInt8(0x80, 124);
@@ -37,7 +37,7 @@ describe('a tar header', () => {
     assert.throws(() => parseTarHeader(seal(block)), /out of range/);
   });
 
-  it('never breaks with anything but a SkepError', () => {
+  it('gives only a SkepError for any bytes', () => {
     const noise = fc.uint8Array({ minLength: 512, maxLength: 512 });
     fc.assert(
       fc.property(noise, fc.boolean(), (bytes, sealed) => {
@@ -51,9 +51,9 @@ describe('a tar header', () => {
     );
   });
 
-  it('refuses PAX records that lie about their length', () => {
+  it('is refused if the length of a PAX record is wrong', () => {
     for (const text of ['5 a=b', '0 a=b\n', '99 a=b\n', '6 =bc\n', 'a=b\n', '3 \n']) {
-      assert.throws(() => parsePaxRecords(Buffer.from(text)), /malformed/, text);
+      assert.throws(() => parsePaxRecords(Buffer.from(text)), /PAX header is invalid/, text);
     }
     assert.deepEqual(
       [...parsePaxRecords(Buffer.from('6 a=b\n8 c=d\ne\n'))],
@@ -72,7 +72,7 @@ describe('the archive scanner', () => {
     return scanner.finish();
   };
 
-  it('finds the same members however the bytes are cut', () => {
+  it('finds the same entries for any chunk size', () => {
     const name = fc.stringMatching(/^[a-z]{1,8}(\/[a-z]{1,8}){0,2}$/);
     const entry: fc.Arbitrary<TarEntry> = fc.record({ name, data: fc.string({ maxLength: 1500 }) });
     const long = entry.map(
@@ -98,7 +98,7 @@ describe('the archive scanner', () => {
     );
   });
 
-  it('follows links inside the archive, and gives up on loops', () => {
+  it('follows links in the archive, but no loops', () => {
     const members = scan(
       tarOf([
         { name: 'a/file', data: 'x' },
@@ -113,7 +113,7 @@ describe('the archive scanner', () => {
     assert.equal(findMember(members, '../hard'), null);
   });
 
-  it('refuses links and names that leave the archive, devices and cut ends', () => {
+  it('refuses links and names outside the archive, devices, and truncated archives', () => {
     for (const entry of [
       { name: 'l', type: '2', link: '../x' },
       { name: 'l', type: '2', link: '/../x' },
@@ -125,7 +125,7 @@ describe('the archive scanner', () => {
     assert.throws(() => scan(tarEntry({ name: 'a', data: 'x' }), 512), /truncated/);
   });
 
-  it('never breaks with anything but a SkepError on damaged archives', () => {
+  it('throws only a SkepError for damaged archives', () => {
     const whole = tarOf([
       { name: 'a', data: 'x', pax: { path: 'b' } },
       { name: 'l', type: '2', link: 'a' },

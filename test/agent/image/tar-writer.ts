@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** One entry of a tar built for a test. `raw` fields go into the header as they are, also when they are nonsense. */
+/** An entry of a test archive. The header contains the fields unchanged, even if they are invalid. */
 export interface TarEntry {
   readonly name: string;
   /** Type flag; '0' file, '1' hard link, '2' symbolic link, '3' and '4' devices, '5' folder, '6' fifo. */
@@ -13,7 +13,7 @@ export interface TarEntry {
   readonly mtime?: number;
   readonly major?: number;
   readonly minor?: number;
-  /** A PAX header is written before the entry when not empty. */
+  /** Written to a PAX header before the entry. */
   readonly pax?: Readonly<Record<string, string | Uint8Array>>;
   /** Overrides the size field. */
   readonly size?: number;
@@ -54,7 +54,7 @@ export function seal(header: Buffer): Buffer {
   return header;
 }
 
-/** Header and data of one entry. */
+/** Returns header and data of an entry. */
 export function tarEntry(entry: TarEntry): Buffer {
   const data = Buffer.from(entry.data ?? '');
   const header = Buffer.alloc(BLOCK_BYTES);
@@ -76,7 +76,7 @@ export function tarEntry(entry: TarEntry): Buffer {
   return Buffer.concat([pax, seal(header), padded(data)]);
 }
 
-/** A whole archive with its end mark. */
+/** Returns an archive with an end marker. */
 export function tarOf(entries: readonly TarEntry[]): Buffer {
   return Buffer.concat([...entries.map(tarEntry), TAR_END]);
 }
@@ -85,7 +85,7 @@ export function sha256(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
 
-/** A stream of `bytes` in pieces of `pieceBytes`. */
+/** Yields `bytes` in chunks of `pieceBytes`. */
 export async function* inPieces(bytes: Uint8Array, pieceBytes = 65_536): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
 }

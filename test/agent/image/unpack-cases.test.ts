@@ -7,7 +7,7 @@ import { unpackBytes } from './layer-place.ts';
 import { TAR_END, type TarEntry, tarEntry, tarOf } from './tar-writer.ts';
 import { reasonToSkip } from './workspace.ts';
 
-/** Cases that broke other unpackers (container-security reference, section on unpacking), beside unpack.test.ts. */
+/** These cases caused vulnerabilities in other unpackers. */
 const skip = reasonToSkip();
 
 function refuses(test: TestContext, tar: Uint8Array, reason: RegExp): Promise<void> {
@@ -24,10 +24,10 @@ function xattrs(count: number, bytes: number): Readonly<Record<string, string>> 
 }
 
 const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
-  ['a name that is only slashes, and no folder', [{ name: '///' }], /root must be a folder/],
-  ['a climb behind backslashes', [{ name: '..\\..\\x/../../y', data: 'x' }], /"\.\."/],
+  ['a name with only slashes that is not a folder', [{ name: '///' }], /root must be a folder/],
+  ['".." after backslashes', [{ name: '..\\..\\x/../../y', data: 'x' }], /"\.\."/],
   [
-    'a relative escape that comes before an absolute link',
+    'a relative path outside, before an absolute link',
     [
       { name: '../../tmp/evil', data: 'x' },
       { name: 'l', type: '2', link: '/tmp' },
@@ -35,7 +35,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /"\.\." in the name/,
   ],
   [
-    'a hard link whose cleaned name is fine and whose real one is not',
+    'a hard link that is inside only after its path is cleaned',
     [
       { name: 'etc/passwd', data: 'x' },
       { name: 'h', type: '1', link: 'etc/../../etc/passwd' },
@@ -43,7 +43,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /"\.\." in the name/,
   ],
   [
-    'a hard link through a link to the root',
+    'a hard link through a symbolic link to the root',
     [
       { name: 'root', type: '2', link: '/' },
       { name: 'h', type: '1', link: 'root/etc/passwd' },
@@ -51,7 +51,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /leads out of the layer/,
   ],
   [
-    'a hard link to a symbolic link out of the layer, used as a folder',
+    'a hard link to a symbolic link, used as a folder',
     [
       { name: 'l', type: '2', link: '/tmp' },
       { name: 'h', type: '1', link: 'l' },
@@ -60,7 +60,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /leads out of the layer/,
   ],
   [
-    'a folder that becomes a link after it was entered',
+    'a folder that is replaced by a symbolic link after its use',
     [
       { name: 'd/', type: '5' },
       { name: 'd/x', data: 'x' },
@@ -70,7 +70,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /not empty/,
   ],
   [
-    'an empty folder that became a link out of the layer',
+    'an empty folder that is replaced by a symbolic link',
     [
       { name: 'd/', type: '5' },
       { name: 'd', type: '2', link: '..' },
@@ -79,15 +79,11 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /leads out of the layer/,
   ],
   [
-    'a hard link to a whiteout',
+    'a hard link to a removed file',
     [{ name: '.wh.a' }, { name: 'h', type: '1', link: 'a' }],
     /not in this layer/,
   ],
-  [
-    'a hard link to a whiteout by its name',
-    [{ name: 'h', type: '1', link: '.wh.a' }],
-    /hard link to a whiteout/,
-  ],
+  ['a hard link to a whiteout', [{ name: 'h', type: '1', link: '.wh.a' }], /hard link to a whiteout/],
   ['a whiteout below a whiteout', [{ name: '.wh.a/.wh.b' }], /begins with \.wh\./],
   ['a device number out of range', [{ name: 'c', type: '3', major: 5000, minor: 1 }], /device number/],
   ['too many extended attributes', [{ name: 'a', pax: xattrs(65, 1) }], /more than 64 extended attributes/],
@@ -97,19 +93,19 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
     /user\.n0 is too large/,
   ],
   [
-    'an extended attribute with too long a name',
+    'an extended attribute whose name is too long',
     [{ name: 'a', pax: { [`SCHILY.xattr.user.${'n'.repeat(300)}`]: '' } }],
     /name is too long/,
   ],
   [
-    'a name of more than 128 folders',
+    'a path with more than 128 folders',
     [{ name: 'a', pax: { path: `${'a/'.repeat(129)}x` } }],
     /more than \d+ components/,
   ],
   ['an owner out of range', [{ name: 'a', pax: { uid: '4294967295' } }], /owner is out of range/],
 ];
 
-/** A file of `size` bytes whose parts, each with place and length, `data` fills. */
+/** Returns a sparse file of `size` bytes. `map` has offset and length of each part, `data` their content. */
 const sparse = (size: string, map: string, data = ''): TarEntry => ({
   name: 's',
   data,
@@ -124,28 +120,28 @@ const SPARSE_REFUSED: readonly (readonly [string, TarEntry, RegExp])[] = [
     /unknown form/,
   ],
   ['with an unknown record', { name: 's', pax: { 'GNU.sparse.other': '2' } }, /unknown form/],
-  ['with an odd map', sparse('9', '0,3,5', 'abc'), /malformed/],
-  ['with a map of words', sparse('9', '0,x', 'abc'), /malformed/],
-  ['with more data than parts', sparse('9', '0,3', 'abcd'), /do not match the length/],
-  ['with fewer data than parts', sparse('9', '0,3', 'ab'), /do not match the length/],
-  ['with parts that overlap', sparse('9', '0,2,1,2', 'abcd'), /overlap/],
-  ['with parts out of order', sparse('9', '4,2,0,2', 'abcd'), /overlap/],
-  ['with a part behind its end', sparse('3', '0,4', 'abcd'), /outside of it/],
+  ['with an odd number of map fields', sparse('9', '0,3,5', 'abc'), /malformed/],
+  ['with a map that is not numeric', sparse('9', '0,x', 'abc'), /malformed/],
+  ['with more data than the map lists', sparse('9', '0,3', 'abcd'), /do not match the length/],
+  ['with less data than the map lists', sparse('9', '0,3', 'ab'), /do not match the length/],
+  ['with overlapping parts', sparse('9', '0,2,1,2', 'abcd'), /overlap/],
+  ['with unsorted parts', sparse('9', '4,2,0,2', 'abcd'), /overlap/],
+  ['with a part after its end', sparse('3', '0,4', 'abcd'), /outside of it/],
   [
-    'with a part that wraps around',
+    'with a part whose end overflows',
     sparse('9', '9223372036854775807,9223372036854775807', 'abcd'),
     /outside of it/,
   ],
-  ['of an unbounded size', sparse('999999999999999', '0,0'), /larger than/],
+  ['with an excessive size', sparse('999999999999999', '0,0'), /larger than/],
   [
-    'whose length comes before its place',
+    'with a length before its offset',
     { name: 's', pax: { 'GNU.sparse.size': '9', 'GNU.sparse.numbytes': '0' } },
     /malformed/,
   ],
   ['that is a link', { name: 's', type: '2', link: 'a', pax: { 'GNU.sparse.size': '9' } }, /not a file/],
   ['named ".."', { name: 's', pax: { 'GNU.sparse.size': '0', 'GNU.sparse.name': '../outside' } }, /"\.\."/],
   [
-    'with a map that never ends',
+    'with an endless map',
     { name: 's', data: '9'.repeat(600), pax: { 'GNU.sparse.major': '1', 'GNU.sparse.realsize': '9' } },
     /malformed/,
   ],
@@ -159,10 +155,10 @@ const SPARSE_REFUSED: readonly (readonly [string, TarEntry, RegExp])[] = [
     { name: 's', data: '999999\n', pax: { 'GNU.sparse.major': '1', 'GNU.sparse.realsize': '9' } },
     /more than 262144 parts/,
   ],
-  ['in the old form under a POSIX header', { name: 's', type: 'S' }, /needs a GNU header/],
+  ['of the old GNU format with a POSIX header', { name: 's', type: 'S' }, /needs a GNU header/],
 ];
 
-describe('skep-unpack: what broke other unpackers is refused', { skip }, () => {
+describe('skep-unpack and unsafe archives', { skip }, () => {
   for (const [title, entries, reason] of REFUSED) {
     it(`refuses ${title}`, (test) => refuses(test, tarOf(entries), reason));
   }
@@ -171,15 +167,15 @@ describe('skep-unpack: what broke other unpackers is refused', { skip }, () => {
     it(`refuses a sparse file ${title}`, (test) => refuses(test, tarOf([entry]), reason));
   }
 
-  it('refuses an extended header that is cut off and one that nothing follows', async (test) => {
+  it('refuses an extended header that is truncated or has no entry', async (test) => {
     const header = tarEntry({ name: 'x', type: 'x', data: '9 path=a\n' });
     await refuses(test, header.subarray(0, 600), /truncated/);
     await refuses(test, Buffer.concat([header, TAR_END]), /ends after an extended header/);
   });
 });
 
-describe('skep-unpack: links mean the layer, never the machine', { skip }, () => {
-  it('resolves the absolute target of a hard link inside the layer', async (test) => {
+describe('skep-unpack and links', { skip }, () => {
+  it('resolves an absolute hard link inside the layer', async (test) => {
     const tree = await accepts(test, [
       { name: 'etc/hostname', data: 'of the layer' },
       { name: 'h', type: '1', link: '/etc/hostname' },
@@ -189,7 +185,7 @@ describe('skep-unpack: links mean the layer, never the machine', { skip }, () =>
     assert.equal(statSync(join(tree, 'h')).ino, statSync(join(tree, 'etc/hostname')).ino);
   });
 
-  it('makes a hard link to a symbolic link the same link, not what it leads to', async (test) => {
+  it('creates a hard link to a symbolic link, not to its target', async (test) => {
     const tree = await accepts(test, [
       { name: 'l', type: '2', link: '/etc/passwd' },
       { name: 'h', type: '1', link: 'l' },
@@ -198,7 +194,7 @@ describe('skep-unpack: links mean the layer, never the machine', { skip }, () =>
     assert.equal(lstatSync(join(tree, 'h')).ino, lstatSync(join(tree, 'l')).ino);
   });
 
-  it('writes over a hard link without touching the other name', async (test) => {
+  it('replaces a hard link without changing the other file', async (test) => {
     const tree = await accepts(test, [
       { name: 'a', data: 'kept' },
       { name: 'h', type: '1', link: 'a' },
@@ -208,7 +204,7 @@ describe('skep-unpack: links mean the layer, never the machine', { skip }, () =>
     assert.equal(readFileSync(join(tree, 'h'), 'utf8'), 'new');
   });
 
-  it('takes names of odd but harmless forms', async (test) => {
+  it('accepts unusual but safe names', async (test) => {
     const tree = await accepts(test, [
       { name: './/a/./b//', type: '5' },
       { name: '...', data: 'dots' },

@@ -21,7 +21,7 @@ const skip = reasonToSkip();
 const SIZE = 20_000_000;
 const PARTS = 30;
 
-/** A file with a word every 600 kB, and one that is nothing but a hole. */
+/** Creates a sparse file with text every 600 kB, and one without data. */
 function makeSparse(folder: string): void {
   const file = openSync(join(folder, 'sparse'), 'w');
   for (let index = 0; index < PARTS; index++) writeSync(file, `part ${index}`, index * 600_000);
@@ -33,16 +33,16 @@ function makeSparse(folder: string): void {
   writeFileSync(join(folder, 'dense'), 'no holes');
 }
 
-const FORMS: Readonly<Record<string, readonly string[]>> = {
-  'of GNU in the old form': ['--format=gnu'],
-  'of PAX 0.0': ['--format=posix', '--sparse-version=0.0'],
-  'of PAX 0.1': ['--format=posix', '--sparse-version=0.1'],
-  'of PAX 1.0': ['--format=posix', '--sparse-version=1.0'],
+const FORMATS: Readonly<Record<string, readonly string[]>> = {
+  'the old GNU format': ['--format=gnu'],
+  'PAX 0.0': ['--format=posix', '--sparse-version=0.0'],
+  'PAX 0.1': ['--format=posix', '--sparse-version=0.1'],
+  'PAX 1.0': ['--format=posix', '--sparse-version=1.0'],
 };
 
-describe('skep-unpack: sparse files as GNU tar writes them', { skip }, () => {
-  for (const [title, options] of Object.entries(FORMS)) {
-    it(`takes those ${title}, leaves their holes and gives their tar back`, async (test) => {
+describe('skep-unpack and sparse files of GNU tar', { skip }, () => {
+  for (const [title, options] of Object.entries(FORMATS)) {
+    it(`unpacks ${title} with holes, and restores the tar`, async (test) => {
       const source = makeFolder(test);
       makeSparse(source);
       const tar = execFileSync(
@@ -70,7 +70,7 @@ describe('skep-unpack: sparse files as GNU tar writes them', { skip }, () => {
     });
   }
 
-  it('keeps attributes and capabilities as tar --xattrs writes them', async (test) => {
+  it('keeps attributes and capabilities of tar --xattrs', async (test) => {
     const source = makeFolder(test);
     writeFileSync(join(source, 'program'), 'x'.repeat(100));
     const script =

@@ -12,7 +12,7 @@ const skip = reasonToSkip();
 interface Outcome {
   readonly code: number | null;
   readonly error: string;
-  /** Beside it lies a file `outside` that must never change. */
+  /** The folder next to it contains a file `outside`, which must not change. */
   readonly folder: string;
   readonly facts: { entries: number; contentBytes: number; opaqueRoot: boolean } | null;
 }
@@ -22,7 +22,7 @@ function unpack(test: TestContext, tar: Uint8Array): Outcome {
   const folder = join(base, 'layer');
   mkdirSync(folder);
   writeFileSync(join(base, 'outside'), 'untouched');
-  const result = spawnSync(UNPACK_BINARY, [folder], { input: tar });
+  const result = spawnSync(UNPACK_BINARY, ['--unpack', folder], { input: tar });
   assert.deepEqual(
     listAll(base).filter((name) => !name.startsWith('layer')),
     ['outside'],
@@ -73,7 +73,7 @@ const LAYER_ESCAPES: readonly (readonly [string, readonly TarEntry[], RegExp])[]
     /entry "l\/evil": its path contains a symbolic link that leads out of the layer/,
   ],
   [
-    'a name through a climbing symbolic link',
+    'a name through a symbolic link to the parent folder',
     [
       { name: 'l', type: '2', link: '..' },
       { name: 'l/outside', data: 'x' },
@@ -116,7 +116,7 @@ const LAYER_ESCAPES: readonly (readonly [string, readonly TarEntry[], RegExp])[]
   ],
   ['a hard link with ".."', [{ name: 'h', type: '1', link: '../outside' }], /"\.\." in the name/],
   [
-    'a hard link to an absolute name of the host',
+    'a hard link to an absolute path of the node',
     [{ name: 'h', type: '1', link: '/etc/passwd' }],
     /not in this layer/,
   ],
@@ -129,7 +129,7 @@ const LAYER_ESCAPES: readonly (readonly [string, readonly TarEntry[], RegExp])[]
     /symbolic link that leads out of the layer/,
   ],
   [
-    'a hard link to a lower layer, which is not there while this one is unpacked',
+    'a hard link to a file in a lower layer',
     [{ name: 'h', type: '1', link: 'bin/sh' }],
     /hard link's target "bin\/sh" is not in this layer/,
   ],
@@ -141,31 +141,31 @@ const LAYER_ESCAPES: readonly (readonly [string, readonly TarEntry[], RegExp])[]
     ],
     /is a folder/,
   ],
-  ['a whiteout without a name', [{ name: '.wh.' }], /whiteout without a name/],
-  ['a whiteout of "."', [{ name: 'a/.wh..' }], /whiteout without a name/],
-  ['a whiteout of ".."', [{ name: 'a/.wh...' }], /whiteout without a name/],
+  ['a whiteout without a name', [{ name: '.wh.' }], /the whiteout does not name a file/],
+  ['a whiteout of "."', [{ name: 'a/.wh..' }], /the whiteout does not name a file/],
+  ['a whiteout of ".."', [{ name: 'a/.wh...' }], /the whiteout does not name a file/],
   [
     'a whiteout through a symbolic link',
     [{ name: 'l', type: '2', link: '..' }, { name: 'l/.wh.outside' }],
     /leads out of the layer/,
   ],
   [
-    'an opaque mark through a symbolic link',
+    'an opaque whiteout through a symbolic link',
     [{ name: 'l', type: '2', link: '..' }, { name: 'l/.wh..wh..opq' }],
     /leads out/,
   ],
-  ['a folder named as a whiteout', [{ name: '.wh.a/b', data: 'x' }], /begins with \.wh\./],
-  ['a device that would act as a whiteout', [{ name: 'w', type: '3' }], /reserved for whiteouts/],
+  ['a folder with the name of a whiteout', [{ name: '.wh.a/b', data: 'x' }], /begins with \.wh\./],
+  ['a device that overlayfs treats as a whiteout', [{ name: 'w', type: '3' }], /reserved for whiteouts/],
   ['an unknown type', [{ name: 's', type: 'M' }], /not supported/],
   [
-    'a file over a folder that is not empty',
+    'a file that replaces a folder with content',
     [
       { name: 'd/x', data: 'x' },
       { name: 'd', data: 'x' },
     ],
     /not empty/,
   ],
-  ['a file as the root', [{ name: './', type: '2', link: '/etc' }], /root must be a folder/],
+  ['a root that is not a folder', [{ name: './', type: '2', link: '/etc' }], /root must be a folder/],
   [
     'a name that is too long',
     [{ name: 'a', pax: { path: 'abcdefghi/'.repeat(100) + 'x'.repeat(2500) } }],
@@ -173,21 +173,21 @@ const LAYER_ESCAPES: readonly (readonly [string, readonly TarEntry[], RegExp])[]
   ],
   ['a name that is too deep', [{ name: 'a', pax: { path: 'a/'.repeat(200) } }], /more than \d+ components/],
   ['a PAX name with a zero byte', [{ name: 'a', pax: { path: 'a\0b' } }], /zero byte/],
-  ['a PAX size that is no number', [{ name: 'a', pax: { size: '-5' } }], /PAX size/],
+  ['a PAX size that is not a number', [{ name: 'a', pax: { size: '-5' } }], /PAX size/],
   [
     'an invalid capability',
     [{ name: 'a', pax: { 'SCHILY.xattr.security.capability': 'nonsense' } }],
     /invalid/,
   ],
-  ['a file beyond every limit', [{ name: 'a', pax: { size: '999999999999999' } }], /larger than/],
+  ['a file above the size limit', [{ name: 'a', pax: { size: '999999999999999' } }], /larger than/],
 ];
 
-describe('skep-unpack: what would leave the layer is refused with one line', { skip }, () => {
+describe('skep-unpack and files outside of the layer', { skip }, () => {
   for (const [title, entries, reason] of LAYER_ESCAPES) {
     it(`refuses ${title}`, (test) => refuses(test, tarOf(entries), reason));
   }
 
-  it('refuses names that symbolic links make longer than they look', (test) => {
+  it('refuses paths that symbolic links make too long', (test) => {
     const step = `${'d'.repeat(200)}/`.repeat(4);
     const entries: TarEntry[] = [];
     for (let level = 0; level < 6; level++) {
@@ -198,11 +198,11 @@ describe('skep-unpack: what would leave the layer is refused with one line', { s
     refuses(test, tarOf(entries), /path is (longer|too long)/);
   });
 
-  it('shows control characters of a name escaped, on one line', (test) => {
+  it('escapes control characters in errors', (test) => {
     refuses(test, tarOf([{ name: '../a\n\x1b[31m', data: 'x' }]), /entry "\.\.\/a\\x0a\\x1b\[31m"/);
   });
 
-  it('refuses an empty, a truncated and a garbage archive', (test) => {
+  it('refuses empty, truncated and invalid archives', (test) => {
     const whole = tarOf([{ name: 'a', data: 'x'.repeat(5000) }]);
     refuses(test, Buffer.alloc(0), /empty/);
     refuses(test, whole.subarray(0, 300), /truncated/);
@@ -214,7 +214,7 @@ describe('skep-unpack: what would leave the layer is refused with one line', { s
     refuses(test, damaged, /checksum/);
   });
 
-  it('refuses an extended header without bounds', (test) => {
+  it('refuses extended headers that are too large, too many or malformed', (test) => {
     const header = seal(Buffer.from(tarEntry({ name: 'x', type: 'x', size: 2 ** 31 - 1 })));
     refuses(test, Buffer.concat([header, TAR_END]), /extended header is larger/);
     const many = Array.from({ length: 40 }, () => tarEntry({ name: 'x', type: 'L', data: 'a' }));
@@ -227,8 +227,8 @@ describe('skep-unpack: what would leave the layer is refused with one line', { s
   });
 });
 
-describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () => {
-  it('unpacks a tree made by GNU tar in each of its formats', (test) => {
+describe('skep-unpack and valid layers', { skip }, () => {
+  it('unpacks all formats of GNU tar', (test) => {
     const source = makeFolder(test);
     const long = `${'n'.repeat(120)}/${'m'.repeat(140)}`;
     mkdirSync(join(source, long), { recursive: true });
@@ -242,7 +242,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     }
   });
 
-  it('keeps owner, mode with set-user-id, nanosecond times, extended attributes and links', (test) => {
+  it('keeps owners, modes, nanosecond times, extended attributes and links', (test) => {
     const { folder, facts } = accepts(
       test,
       tarOf([
@@ -285,7 +285,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.deepEqual([facts?.entries, facts?.contentBytes, facts?.opaqueRoot], [7, 7, false]);
   });
 
-  it('makes devices and fifos', (test) => {
+  it('creates devices and FIFOs', (test) => {
     const { folder } = accepts(
       test,
       tarOf([
@@ -301,7 +301,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.ok(statSync(join(folder, 'fifo')).isFIFO());
   });
 
-  it('turns whiteouts into what overlayfs knows, whatever their order', (test) => {
+  it('converts whiteouts to those of overlayfs, in any order', (test) => {
     const { folder, facts } = accepts(
       test,
       tarOf([
@@ -317,9 +317,9 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
         { name: 'var/.wh..wh..opq' },
       ]),
     );
-    const gone = lstatSync(join(folder, 'etc/gone'));
-    assert.ok(gone.isCharacterDevice());
-    assert.equal(gone.rdev, 0);
+    const whiteout = lstatSync(join(folder, 'etc/gone'));
+    assert.ok(whiteout.isCharacterDevice());
+    assert.equal(whiteout.rdev, 0);
     assert.equal(readFileSync(join(folder, 'kept'), 'utf8'), 'new');
     for (const name of ['first', 'second', 'var']) {
       assert.ok(statSync(join(folder, name)).isDirectory());
@@ -329,7 +329,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.equal(accepts(test, tarOf([{ name: '.wh..wh..opq' }])).facts?.opaqueRoot, true);
   });
 
-  it('lets a later entry replace an earlier one, without following it', (test) => {
+  it('replaces earlier entries without following links', (test) => {
     const { folder } = accepts(
       test,
       tarOf([
@@ -346,7 +346,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.equal(readFileSync(join(folder, 'c'), 'utf8'), 'same');
   });
 
-  it('walks through symbolic links that stay inside, and makes folders that are not listed', (test) => {
+  it('follows symbolic links inside the layer, and creates missing parent folders', (test) => {
     const { folder } = accepts(
       test,
       tarOf([
@@ -358,7 +358,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.equal(readFileSync(join(folder, 'usr/lib/deep/er/file'), 'utf8'), 'x');
   });
 
-  it('reads base-256 numbers', (test) => {
+  it('reads numbers in base 256', (test) => {
     const header = tarEntry({ name: 'a', data: 'x' });
     header.fill(0, 108, 116);
     header.writeUInt8(0x80, 108);
@@ -368,7 +368,7 @@ describe('skep-unpack: what a layer may hold arrives as it was', { skip }, () =>
     assert.equal(statSync(join(folder, 'a')).uid, 3_000_000_000);
   });
 
-  it('takes as many opaque marks as one likes in linear time', (test) => {
+  it('processes many opaque whiteouts in linear time', (test) => {
     const entries = Array.from({ length: 20_000 }, () => ({ name: 'd/.wh..wh..opq' }));
     assert.equal(accepts(test, tarOf([{ name: 'd/', type: '5' }, ...entries])).facts?.entries, 20_001);
   });

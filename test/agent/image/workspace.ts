@@ -11,7 +11,7 @@ import { makeFolder } from '../../harness/folder.ts';
 const PROJECT_ROOT = projectRoot();
 export const UNPACK_BINARY = join(PROJECT_ROOT, 'build/skep-unpack');
 
-/** Builds skep-unpack when it is not there; false, or the reason why these tests cannot run here. */
+/** Builds skep-unpack if it is missing, and returns why these tests cannot run, or false. */
 export function reasonToSkip(): string | false {
   if (process.getuid?.() !== 0) return 'unpacking layers needs root';
   if (!existsSync(UNPACK_BINARY)) {
@@ -32,13 +32,26 @@ export function openStore(folder: string, nowMs = () => NOW_MS): Promise<ImageSt
   });
 }
 
-/** A store in a folder of its own, which goes with the test. */
+/** Creates a store in a temporary folder. */
 export async function newStore(test: TestContext) {
   const folder = makeFolder(test);
   return { folder, store: await openStore(folder) };
 }
 
-/** The name of everything under a folder, no link followed: what a failure must leave unchanged. */
+/** Returns the tar of a layer. */
+export async function layerTar(store: ImageExchange, diffId: string): Promise<Buffer> {
+  const parts = await store.openParts(diffId, 'none', new AbortController().signal);
+  try {
+    const { position, byteLength } = await parts.make(0, store.layer(diffId)?.tarBytes ?? 0);
+    const bytes = Buffer.alloc(byteLength);
+    await parts.read(bytes, position);
+    return bytes;
+  } finally {
+    await parts.close();
+  }
+}
+
+/** Returns all paths in a folder, without following links. */
 export function listAll(folder: string): readonly string[] {
   return readdirSync(folder, { withFileTypes: true })
     .flatMap((entry) => [

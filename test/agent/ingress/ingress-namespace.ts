@@ -22,41 +22,59 @@ export interface WebAnswer {
 }
 
 export type HostRequest =
-  | { readonly kind: 'serve'; readonly address: string; readonly port: number; readonly isHttp2: boolean }
+  | { readonly kind: 'serve'; readonly address: string; readonly port: number; readonly isGrpc: boolean }
+  | {
+      readonly kind: 'grpc';
+      readonly host: string;
+      readonly certificatePem: string;
+      readonly messages: readonly string[];
+    }
   | { readonly kind: 'apply'; readonly state: IngressState }
   | { readonly kind: 'ask'; readonly request: WebRequest }
+  | { readonly kind: 'wake'; readonly request: WebRequest; readonly state: IngressState }
+  | { readonly kind: 'open'; readonly service: string; readonly host: string }
   | { readonly kind: 'send'; readonly text: string };
 
 export interface HostAnswer {
   readonly answer?: WebAnswer;
   readonly received?: string;
+  readonly open?: readonly (readonly [task: string, count: number])[];
   readonly messages?: readonly string[];
   readonly error?: string;
 }
 
-/** A node with HAProxy in a network namespace of its own, where the ports 80 and 443 are free. */
+/** A node with HAProxy in a network namespace, where the ports 80 and 443 are free. */
 export interface IngressHost {
   readonly pid: number;
-  /** Starts a task's web server. */
-  serve(address: string, port: number, isHttp2?: boolean): Promise<void>;
-  /** Resolves with the logged errors when HAProxy works with the state. */
+  /** Starts the web server of a task. */
+  serve(address: string, port: number, isGrpc?: boolean): Promise<void>;
+  /** Sends messages to a gRPC service over HTTPS, and resolves with the responses and the status. */
+  callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
+  /** Resolves with the logged errors after HAProxy has applied the state. */
   apply(state: IngressState): Promise<readonly string[]>;
   ask(request: WebRequest): Promise<WebAnswer>;
-  /** Sends a text to port 80, and resolves with the answer when the connection has ended. */
+  /** Sends text to port 80, and resolves with the response when the connection is closed. */
   send(text: string): Promise<string>;
-  /** Runs a program in the namespace, and in a session of its own as HAProxy. */
+  /** Applies a state while a request waits. Resolves with the IDs of needed services, and the response. */
+  wake(
+    request: WebRequest,
+    state: IngressState,
+  ): Promise<readonly [needed: string, answer: WebAnswer | undefined]>;
+  /** Resolves with the open requests of a service by task while a request for the host is open. */
+  openRequests(service: string, host: string): Promise<Readonly<Record<string, number>>>;
+  /** Runs a program in the namespace and in a new session, like HAProxy. */
   run(program: string, ...words: readonly string[]): ChildProcess;
   close(): Promise<void>;
 }
 
-export function startIngressHost(folder: string): IngressHost {
+export function startIngressHost(folder: string, ...options: readonly 'proxy-protocol'[]): IngressHost {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`./ingress-host.${extension}`, import.meta.url));
-  const command = [process.execPath, ...process.execArgv, script, folder];
+  const command = [process.execPath, ...process.execArgv, script, folder, ...options];
   const words = ['-n', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...command];
   const child = spawn('unshare', words, { stdio: ['pipe', 'pipe', 'inherit'] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
-  const tell = async (request: HostRequest): Promise<HostAnswer> => {
+  const sendRequest = async (request: HostRequest): Promise<HostAnswer> => {
     child.stdin.write(`${JSON.stringify(request)}\n`);
     const line = await lines.next();
     if (line.done === true) throw new Error('the host has ended');
@@ -66,15 +84,23 @@ export function startIngressHost(folder: string): IngressHost {
   };
   return {
     pid: child.pid ?? 0,
-    serve: async (address, port, isHttp2 = false) =>
-      void (await tell({ kind: 'serve', address, port, isHttp2 })),
-    apply: async (state) => (await tell({ kind: 'apply', state })).messages ?? [],
+    serve: async (address, port, isGrpc = false) =>
+      void (await sendRequest({ kind: 'serve', address, port, isGrpc })),
+    callGrpc: async (name, certificatePem, messages) =>
+      (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
+    apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],
     ask: async (request) => {
-      const { answer } = await tell({ kind: 'ask', request });
+      const { answer } = await sendRequest({ kind: 'ask', request });
       if (answer === undefined) throw new Error('the host did not answer');
       return answer;
     },
-    send: async (text) => (await tell({ kind: 'send', text })).received ?? '',
+    send: async (text) => (await sendRequest({ kind: 'send', text })).received ?? '',
+    wake: async (request, state) => {
+      const { open = [], answer } = await sendRequest({ kind: 'wake', request, state });
+      return [open.map(([serviceId]) => serviceId).join(), answer];
+    },
+    openRequests: async (service, name) =>
+      Object.fromEntries((await sendRequest({ kind: 'open', service, host: name })).open ?? []),
     run: (program, ...rest) =>
       spawn('nsenter', ['-t', String(child.pid), '-n', program, ...rest], { detached: true }),
     close: () =>

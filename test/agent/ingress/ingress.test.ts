@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -22,7 +23,7 @@ function task(service: string, slot: number, address: string): BackendItem {
 
 type Site = Partial<Ingress> & { readonly tasks?: readonly string[] };
 
-/** The state of services by name; a service without routes has its name as its host. */
+/** Returns the state of services by name. A service without routes has its name as host. */
 function stateOf(
   sites: Readonly<Record<string, Site>>,
   certificates: readonly CertificateItem[] = [],
@@ -76,10 +77,10 @@ describe('the ingress of a node', { skip }, () => {
     host.ask({ scheme: 'http', host: name, ...request });
   const statusOf = async (name: string, request: Partial<WebRequest> = {}) =>
     (await http(name, request)).status;
-  const seenBy = (body: string) =>
+  const requestIn = (body: string) =>
     JSON.parse(body) as { address: string; url: string; headers: Record<string, string> };
 
-  it('sends a request to the longest path, and to an exact host before a wildcard', async () => {
+  it('prefers the longest path, and an exact host to a wildcard', async () => {
     const route = (name: string, path = '') => ({ host: name, path, port: PORT });
     await apply(
       stateOf({
@@ -89,7 +90,7 @@ describe('the ingress of a node', { skip }, () => {
       }),
     );
     const urlOf = async (name: string, path: string) => {
-      const { address, url } = seenBy((await http(name, { path })).body);
+      const { address, url } = requestIn((await http(name, { path })).body);
       return `${address}${url}`;
     };
     assert.equal(await urlOf('shop.example', '/apis?a=1'), '127.0.0.3/apis?a=1');
@@ -100,24 +101,24 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(await statusOf('elsewhere'), 404);
   });
 
-  it('tells tasks the address of the client, and believes only trusted load balancers', async () => {
+  it('sends the address of the client to tasks, and trusts headers only from trusted load balancers', async () => {
     await apply(stateOf({ shop: {} }));
     const headers = {
       'x-forwarded-for': '9.9.9.9, 8.8.8.8',
       'x-forwarded-proto': 'https',
       forwarded: 'for=7.7.7.7',
     };
-    const stranger = seenBy((await http('shop.example', { headers })).body).headers;
-    assert.equal(stranger['x-forwarded-for'], '127.0.0.1');
-    assert.equal(stranger['x-real-ip'], '127.0.0.1');
-    assert.equal(stranger['x-forwarded-proto'], 'http');
-    assert.equal(stranger.forwarded, undefined);
-    const trusted = seenBy((await http('shop.example', { headers, from: '127.0.0.9' })).body).headers;
+    const untrusted = requestIn((await http('shop.example', { headers })).body).headers;
+    assert.equal(untrusted['x-forwarded-for'], '127.0.0.1');
+    assert.equal(untrusted['x-real-ip'], '127.0.0.1');
+    assert.equal(untrusted['x-forwarded-proto'], 'http');
+    assert.equal(untrusted.forwarded, undefined);
+    const trusted = requestIn((await http('shop.example', { headers, from: '127.0.0.9' })).body).headers;
     assert.equal(trusted['x-forwarded-for'], '8.8.8.8');
     assert.equal(trusted['x-forwarded-proto'], 'https');
   });
 
-  it('redirects to HTTPS once the host has a certificate, and renews it', async () => {
+  it('redirects to HTTPS if the host has a certificate, and uses a renewed one', async () => {
     assert.equal(await statusOf('shop.example'), 200);
     const first = certificateFor('first', 'shop.example');
     await apply(stateOf({ shop: {} }, [first]));
@@ -131,26 +132,35 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(await statusOf('shop.example'), 200);
   });
 
-  it('redirects other hosts to the first route', async () => {
+  it('redirects additional hosts to the first route', async () => {
     await apply(stateOf({ shop: { redirects: ['www.shop.example'] } }));
     const { status, headers } = await http('www.shop.example', { path: '/a?b=1' });
     assert.deepEqual([status, headers.location], [308, 'http://shop.example/a?b=1']);
   });
 
-  it('asks for a password, which it only accepts over HTTPS', async () => {
-    const passwordHash = execFileSync('openssl', ['passwd', '-6', 'secret'], { encoding: 'utf8' }).trim();
-    await apply(stateOf({ shop: { users: [{ name: 'ann', passwordHash }] } }));
+  it('requests a password, and accepts it only over HTTPS', async () => {
+    const hashOf = (method: string, password: string) =>
+      execFileSync('openssl', ['passwd', method, password], { encoding: 'utf8' }).trim();
+    const users = [
+      { name: 'ann', passwordHash: hashOf('-6', 'secret') },
+      { name: "o'neil, bob", passwordHash: hashOf('-apr1', 'pässword of 26 characters') },
+      { name: 'sha', passwordHash: `{SHA}${createHash('sha1').update('a b').digest('base64')}` },
+    ];
+    await apply(stateOf({ shop: { users } }));
     const login = (text: string) => ({
       scheme: 'https' as const,
       headers: { authorization: `Basic ${Buffer.from(text).toString('base64')}` },
     });
     assert.equal(await statusOf('shop.example'), 308);
     assert.equal(await statusOf('shop.example', { scheme: 'https' }), 401);
-    // A correct password is remembered, a wrong one is not.
+    // Correct passwords are cached, wrong ones are not.
     for (const expected of [401, 401])
       assert.equal(await statusOf('shop.example', login('ann:wrong')), expected);
-    for (const expected of [200, 200])
-      assert.equal(await statusOf('shop.example', login('ann:secret')), expected);
+    for (const text of ['ann:secret', "o'neil, bob:pässword of 26 characters", 'sha:a b']) {
+      for (const _ of [1, 2]) assert.equal(await statusOf('shop.example', login(text)), 200, text);
+    }
+    for (const text of ["o'neil, bob:secret", 'sha:secret', 'ann:a b', 'sha:'])
+      assert.equal(await statusOf('shop.example', login(text)), 401, text);
   });
 
   it('refuses addresses that are not allowed, and too many requests', async () => {
@@ -166,7 +176,7 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(await statusOf('slow.example', { from: '127.0.0.7' }), 200);
   });
 
-  it('sets headers, keeps clients at their task, and shows a page during maintenance', async () => {
+  it('sets headers, supports sticky sessions, and shows a maintenance page', async () => {
     const headers = [{ name: 'X-Frame-Options', value: `100% 'safe' "\\ %[src]` }];
     const both = ['127.0.0.2', '127.0.0.3'];
     await apply(
@@ -180,9 +190,9 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(first.headers['x-frame-options'], headers[0]?.value);
     const cookie = first.headers['set-cookie']?.[0]?.split(';')[0] ?? '';
     assert.match(cookie, /^task=/);
-    const { address } = seenBy(first.body);
+    const { address } = requestIn(first.body);
     for (let count = 0; count < 4; count++) {
-      assert.equal(seenBy((await http('shop.example', { headers: { cookie } })).body).address, address);
+      assert.equal(requestIn((await http('shop.example', { headers: { cookie } })).body).address, address);
     }
     const closed = await http('closed.example');
     assert.deepEqual([closed.status, closed.headers['retry-after']], [503, '300']);
@@ -192,7 +202,7 @@ describe('the ingress of a node', { skip }, () => {
     assert.match(none.body, /No task of this service is ready/);
   });
 
-  it('answers the challenge of an authority before anything else', async () => {
+  it('answers ACME challenges before redirects and restrictions', async () => {
     const challenges = [{ kind: 'challenge', id: 'tok-en_1', answer: 'tok-en_1.print' }] as const;
     const closed = { maintenance: true, allowed: ['10.0.0.1/32'] };
     await apply({ ...stateOf({ shop: closed }, [certificateFor('a', 'shop.example')]), challenges });
@@ -201,19 +211,44 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(await statusOf('shop.example', { path: '/.well-known/acme-challenge/other' }), 308);
   });
 
-  it('takes new tasks without a reload', async () => {
+  it('uses new tasks without a reload', async () => {
     const workers = () =>
       execFileSync('pgrep', ['-f', join(folder, 'web/master.sock')], { encoding: 'utf8' });
     await apply(stateOf({ shop: {} }));
     const before = workers();
     await apply(stateOf({ shop: { tasks: ['127.0.0.3'] } }));
     for (let count = 0; count < 4; count++) {
-      assert.equal(seenBy((await http('shop.example')).body).address, '127.0.0.3');
+      assert.equal(requestIn((await http('shop.example')).body).address, '127.0.0.3');
     }
     assert.equal(workers(), before);
   });
 
-  it('writes a record of each request', async () => {
+  it('forwards gRPC streams with their messages and status', async () => {
+    await host.serve('127.0.0.4', PORT, true);
+    const certificate = certificateFor('rpc', 'rpc.example');
+    await apply(stateOf({ rpc: { tasks: ['127.0.0.4'] } }, [certificate]));
+    const call = (...messages: readonly string[]) => host.callGrpc('rpc.example', certificate.pem, messages);
+    assert.deepEqual(await call('one', 'two'), ['one', 'two', 'OK OK']);
+    assert.deepEqual(await call('one', 'abort'), ['one', 'ABORTED as asked']);
+  });
+
+  it('holds a request until the first task of the service is ready', async () => {
+    const asleep = stateOf({ shop: { tasks: [] }, other: {} });
+    const sleeping = asleep.balancers.map((item) => (item.id === 'shop' ? { ...item, sleeps: true } : item));
+    await apply({ ...asleep, balancers: sleeping });
+    const awake = { ...stateOf({ shop: {}, other: {} }), balancers: sleeping };
+    const [needed, answer] = await host.wake({ scheme: 'http', host: 'shop.example', path: '/a' }, awake);
+    assert.equal(needed, 'shop');
+    assert.deepEqual([answer?.status, requestIn(answer?.body ?? '{}').url], [200, '/a']);
+  });
+
+  it('counts the open requests of each task', async () => {
+    await apply(stateOf({ shop: { tasks: ['127.0.0.2'] }, other: {} }));
+    assert.deepEqual(await host.openRequests('shop', 'other.example'), { 'shop.0.127.0.0.2': 0 });
+    assert.deepEqual(await host.openRequests('shop', 'shop.example'), { 'shop.0.127.0.0.2': 1 });
+  });
+
+  it('logs each request', async () => {
     await apply(stateOf({ shop: {} }));
     await http('shop.example', { path: '/a%22b"service":"x"' });
     const record = await eventually('the record', () => {
@@ -227,24 +262,39 @@ describe('the ingress of a node', { skip }, () => {
     );
   });
 
-  it('refuses invalid, oversized and unfinished requests', async () => {
+  it('refuses invalid, oversized and incomplete requests', async () => {
     await apply(stateOf({ shop: {} }));
     const start = 'POST / HTTP/1.1\r\nHost: shop.example\r\n';
     const statusFor = async (text: string) => (await host.send(text)).split(' ')[1];
     assert.equal(await statusFor(`${start}Content-Length: 3\r\nContent-Length: 4\r\n\r\nabcd`), '400');
     assert.equal(await statusFor(`${start}Transfer-Encoding: chunked, x\r\n\r\n0\r\n\r\n`), '400');
     assert.equal(await statusFor(`${start}X: ${'x'.repeat(20_000)}\r\n\r\n`), '400');
-    // Of two lengths the chunks count, and the connection ends, so that nothing after them is taken for a request.
+    // If both lengths are given, the chunks count, and the rest of the connection is ignored.
     const both = `${start}Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /hidden HTTP/1.1\r\n\r\n`;
     assert.doesNotMatch(await host.send(both), /hidden/);
     assert.equal(await statusFor(start), '408');
     assert.equal(await statusOf('shop.example'), 200);
   });
 
-  it('ends with the last route, and leaves nothing', async () => {
+  it('stops HAProxy after the last route is removed, and removes its files', async () => {
     await apply(stateOf({}));
     await eventually('the end of HAProxy', () => !existsSync(join(folder, 'web')));
     await apply(stateOf({ shop: {} }));
     assert.equal(await statusOf('shop.example'), 200);
+  });
+});
+
+describe('the ingress behind a load balancer with the PROXY protocol', { skip }, () => {
+  it('sends the reported client address to tasks', async () => {
+    const host = startIngressHost(makeFolder(), 'proxy-protocol');
+    try {
+      await host.serve('127.0.0.2', PORT);
+      await host.apply(stateOf({ shop: {} }));
+      const request = 'GET / HTTP/1.1\r\nhost: shop.example\r\nconnection: close\r\n\r\n';
+      const answer = await host.send(`PROXY TCP4 9.9.9.9 8.8.8.8 1234 80\r\n${request}`);
+      assert.match(answer, /"x-forwarded-for":"9\.9\.9\.9"/);
+    } finally {
+      await host.close();
+    }
   });
 });

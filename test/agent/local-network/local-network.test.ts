@@ -21,8 +21,8 @@ function clusterItem(name: string, subnet: string): NetworkItem {
   return { kind: 'network', id: `id-${name}`, name, subnet, internal: false, ingress: false };
 }
 
-describe('a new network of one node', () => {
-  it('takes the first subnet of the pools that nothing of the node or the swarm has', () => {
+describe('a new local network', () => {
+  it('uses the first subnet that does not overlap networks of the node or the swarm', () => {
     const inputs = {
       own: [plan({})],
       cluster: [clusterItem('wide', '172.19.4.0/24')],
@@ -31,7 +31,7 @@ describe('a new network of one node', () => {
     assert.equal(plan({ name: 'm' }, inputs).subnet, '172.21.0.0/16');
   });
 
-  it('never overlaps another one, until all subnets are in use and that is said', () => {
+  it('never overlaps another local network, and fails if all subnets are in use', () => {
     const own: Network[] = [];
     const next = () =>
       plan({ name: `n${own.length}` }, { ...NOTHING, own }, String(own.length).padStart(64, '0'));
@@ -45,7 +45,7 @@ describe('a new network of one node', () => {
     assert.throws(next, /all 30 subnets of the node's pools are in use/);
   });
 
-  it('has an IPv6 subnet of its own when asked', () => {
+  it('has an IPv6 subnet if requested', () => {
     assert.equal(
       plan({ ipv6: true }, NOTHING, `0123456789abcdef${'0'.repeat(48)}`).subnet6,
       'fd01:2345:6789:abcd::/64',
@@ -69,7 +69,7 @@ describe('a new network of one node', () => {
     [{ subnet: '10.1.0.0/24', ipRange: '10.1.0.0/16' }, /outside of the subnet/],
     [{ subnet: '10.1.0.0/24', auxAddresses: { printer: '10.2.0.1' } }, /auxiliary address printer/],
     [{ subnet6: 'fd00::/100' }, /between \/8 and \/96/],
-    [{ subnet6: 'fd00::1/64' }, /has bits after its prefix/],
+    [{ subnet6: 'fd00::1/64' }, /has host bits set/],
     [{ ingress: true }, /ingress network must belong to the swarm/],
     [{ encrypted: true }, /no traffic between nodes to encrypt/],
     [{ driver: 'overlay' }, /cannot create a network with driver/],
@@ -82,7 +82,7 @@ describe('a new network of one node', () => {
     ],
   ];
   for (const [changes, message] of refusals) {
-    it(`is refused with its reason: ${JSON.stringify(changes)}`, () => {
+    it(`is refused: ${JSON.stringify(changes)}`, () => {
       const inputs = {
         own: [plan({ name: 'own' })],
         cluster: [clusterItem('wide', '10.9.8.0/24')],
@@ -93,31 +93,31 @@ describe('a new network of one node', () => {
   }
 });
 
-describe('an address in a network of one node', () => {
+describe('an address in a local network', () => {
   const small = plan({ subnet: '10.1.0.0/29', gateway: '10.1.0.6', auxAddresses: { printer: '10.1.0.2' } });
 
-  it('is never an end of the subnet, its gateway, an auxiliary one, or one that somebody holds', () => {
+  it('is never reserved or in use', () => {
     const actions = fc.array(fc.record({ give: fc.boolean(), place: fc.nat(7) }), { maxLength: 40 });
     fc.assert(
       fc.property(actions, (steps) => {
-        let held: readonly HeldAddress[] = [];
+        let used: readonly HeldAddress[] = [];
         let last = '';
         for (const { give, place } of steps) {
           if (!give) {
-            held = held.filter((_, index) => index !== place);
-          } else if (held.length === 4) {
+            used = used.filter((_, index) => index !== place);
+          } else if (used.length === 4) {
             assert.throws(
-              () => chooseAddress(small, held, {}, last),
-              /all addresses of network n are in use: 4/,
+              () => chooseAddress(small, used, {}, last),
+              /network n has no free address in .* \(4 used by containers\)/,
             );
           } else {
-            const { address } = chooseAddress(small, held, {}, last);
+            const { address } = chooseAddress(small, used, {}, last);
             assert.ok(['10.1.0.1', '10.1.0.3', '10.1.0.4', '10.1.0.5'].includes(address), address);
             assert.equal(
-              held.some((one) => one.address === address),
+              used.some((one) => one.address === address),
               false,
             );
-            held = [...held, { address, holder: 'c' }];
+            used = [...used, { address, holder: 'c' }];
             last = address;
           }
         }
@@ -125,55 +125,55 @@ describe('an address in a network of one node', () => {
     );
   });
 
-  it('is found as long as there is one, and not given again at once', () => {
-    let held: readonly HeldAddress[] = [];
+  it('is found while one is free, and not immediately reused', () => {
+    let used: readonly HeldAddress[] = [];
     const given: string[] = [];
     for (let round = 0; round < 4; round++) {
-      const { address } = chooseAddress(small, held, {}, given.at(-1) ?? '');
+      const { address } = chooseAddress(small, used, {}, given.at(-1) ?? '');
       given.push(address);
-      held = [{ address, holder: 'c' }];
+      used = [{ address, holder: 'c' }];
     }
     assert.equal(new Set(given).size, 4);
-    held = given.map((address) => ({ address, holder: 'c' }));
+    used = given.map((address) => ({ address, holder: 'c' }));
     assert.throws(
-      () => chooseAddress(small, held, {}, ''),
-      /all addresses of network n are in use: 4 by containers/,
+      () => chooseAddress(small, used, {}, ''),
+      /network n has no free address in .* \(4 used by containers\)/,
     );
   });
 
-  it('lies in the range', () => {
+  it('is in the configured range', () => {
     const ranged = plan({ subnet: '10.1.0.0/24', ipRange: '10.1.0.128/30' });
     const range = parseBlock('10.1.0.128/30');
-    let held: readonly HeldAddress[] = [];
+    let used: readonly HeldAddress[] = [];
     for (let count = 0; count < 4; count++) {
-      const { address } = chooseAddress(ranged, held, {}, '');
+      const { address } = chooseAddress(ranged, used, {}, '');
       assert.ok(range !== undefined && blockContains(range, parseAddress(address) ?? 0));
-      held = [...held, { address, holder: 'c' }];
+      used = [...used, { address, holder: 'c' }];
     }
-    assert.throws(() => chooseAddress(ranged, held, {}, ''), /in use/);
+    assert.throws(() => chooseAddress(ranged, used, {}, ''), /no free address in 10\.1\.0\.128\/30/);
   });
 
-  it('is the wanted one, or refused with who has it', () => {
+  it('is the requested one, or refused with the name of its container', () => {
     assert.deepEqual(chooseAddress(small, [], { address: '10.1.0.4' }, ''), { address: '10.1.0.4' });
-    const held = [{ address: '10.1.0.4', holder: 'db' }];
-    assert.throws(() => chooseAddress(small, held, { address: '10.1.0.4' }, ''), /in use by container db/);
+    const used = [{ address: '10.1.0.4', holder: 'db' }];
+    assert.throws(() => chooseAddress(small, used, { address: '10.1.0.4' }, ''), /in use by container db/);
     for (const kept of ['10.1.0.0', '10.1.0.7', '10.1.0.6', '10.1.0.2'])
       assert.throws(() => chooseAddress(small, [], { address: kept }, ''), /is reserved/);
     assert.throws(() => chooseAddress(small, [], { address: '10.2.0.4' }, ''), /is not in network n/);
     assert.throws(() => chooseAddress(small, [], { address6: 'fd00::5' }, ''), /has no IPv6/);
   });
 
-  it('brings the IPv6 address that ends with it', () => {
+  it('includes the corresponding IPv6 address', () => {
     const six = plan({ subnet: '10.1.0.0/24', subnet6: 'fd00::/64' });
     assert.deepEqual(chooseAddress(six, [], {}, ''), { address: '10.1.0.2', address6: 'fd00::a01:2' });
     const wanted = { address6: 'fd00::99' };
     assert.equal(chooseAddress(six, [], wanted, '').address6, 'fd00::99');
-    const held = [{ address: '10.1.0.9', address6: 'fd00::99', holder: 'db' }];
-    assert.throws(() => chooseAddress(six, held, wanted, ''), /in use by container db/);
+    const used = [{ address: '10.1.0.9', address6: 'fd00::99', holder: 'db' }];
+    assert.throws(() => chooseAddress(six, used, wanted, ''), /in use by container db/);
   });
 });
 
-describe('the network state with the part of this node', () => {
+describe('the network state of a node', () => {
   const task: BackendItem = {
     kind: 'backend',
     id: 'task',
@@ -205,7 +205,7 @@ describe('the network state with the part of this node', () => {
       isContainerId: (id) => id.startsWith('c-'),
     });
 
-  it('has its networks and its containers, and those of other nodes as the managers say', () => {
+  it('contains local networks and containers, and the containers of other nodes from the managers', () => {
     const own = plan({ name: 'own', internal: true });
     const merged = merge([own], [{ id: 'c-new', name: 'new', attachments: [attachment(own.id)] }]);
     assert.deepEqual(merged.networks.at(-1), {
@@ -227,12 +227,12 @@ describe('the network state with the part of this node', () => {
     );
   });
 
-  it('has no network of driver macvlan, whose packets never pass the node', () => {
+  it('does not contain macvlan networks, as their packets bypass the node', () => {
     const lan = plan({ name: 'lan', driver: 'macvlan', subnet: '10.7.0.0/24', options: { parent: 'eth0' } });
     assert.deepEqual(merge([lan], []).networks, networkState.networks);
   });
 
-  it('leaves a network out that one of the swarm came to overlap', () => {
+  it('does not contain a local network that overlaps a new one of the swarm', () => {
     const own = plan({ name: 'own', subnet: '10.0.0.0/16' });
     const merged = merge(
       [own],

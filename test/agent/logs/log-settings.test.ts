@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { logSettings, logTag } from '../../../agent/logs/core/log-settings.ts';
-import { taskLogSources } from '../../../agent/logs/forward/core/task-sources.ts';
+import { taskLogSources } from '../../../agent/logs/forward/log-sources.ts';
 import type { LogDriver } from '../../../lib/domain/container-spec.ts';
 import { sampleTask } from '../worker/sample-task.ts';
 
 const driver = (name: string, options: Record<string, string> = {}): LogDriver => ({ name, options });
 
-describe('the log of a container', () => {
-  it('is bounded when neither it nor the node says otherwise', () => {
+describe('the log settings of a container', () => {
+  it('have default limits', () => {
     assert.deepEqual(logSettings(undefined), {
       log: { kind: 'json-file', maxBytes: 104_857_600, maxFiles: 5 },
       receiver: null,
@@ -16,7 +16,7 @@ describe('the log of a container', () => {
     });
   });
 
-  it("is kept as the node says, its own options before the node's of the same driver", () => {
+  it('use the defaults of the node, unless the container sets options', () => {
     const node = driver('json-file', { 'max-size': '1m', 'max-file': '2' });
     assert.deepEqual(logSettings(undefined, node).log, {
       kind: 'json-file',
@@ -29,7 +29,7 @@ describe('the log of a container', () => {
     assert.deepEqual(logSettings(undefined, driver('none')).log, { kind: 'none' });
   });
 
-  it('stays in files where it is sent on, under its tag', () => {
+  it('keep log files also if the log is forwarded, with its tag', () => {
     const settings = logSettings(
       driver('tcp', { 'tcp-address': 'h:9', tag: '{{.ImageName}}' }),
       driver('none'),
@@ -39,7 +39,7 @@ describe('the log of a container', () => {
     assert.equal(logTag(settings, { id: 'x', name: 'web.1', imageName: 'web:1' }), 'web:1');
   });
 
-  it('of a task is sent when its driver is one that sends', () => {
+  it('forward the log of a task if its driver or that of the node does so', () => {
     const withDriver = (logDriver: LogDriver | undefined) => {
       const task = sampleTask();
       const container = { ...task.spec.container, ...(logDriver === undefined ? {} : { logDriver }) };
@@ -50,10 +50,10 @@ describe('the log of a container', () => {
         { tasks: () => [withDriver(own)], logPath: (id) => `/logs/${id}`, isLive: () => true },
         node,
       );
-    const sends = driver('tcp', { 'tcp-address': 'h:9' });
+    const forwarding = driver('tcp', { 'tcp-address': 'h:9' });
     assert.equal(sourcesOf(undefined, driver('json-file')).length, 0);
-    assert.equal(sourcesOf(driver('nonsense'), sends).length, 0);
-    for (const [source] of [sourcesOf(sends, driver('none')), sourcesOf(undefined, sends)]) {
+    assert.equal(sourcesOf(driver('nonsense'), forwarding).length, 0);
+    for (const [source] of [sourcesOf(forwarding, driver('none')), sourcesOf(undefined, forwarding)]) {
       assert.deepEqual(source?.receiver, { kind: 'tcp', host: 'h', port: 9 });
       assert.equal(source.path, `/logs/${source.containerId}`);
       assert.ok(source.isLive());

@@ -2,9 +2,9 @@ import { appendFileSync, existsSync, renameSync, statSync, writeFileSync } from 
 import type { LogOptions } from '../../../proto/messages.ts';
 
 export const START_MS = Date.UTC(2026, 0, 1);
-/** The whole log, as it is. */
+/** Options for the whole log. */
 export const ALL: LogOptions = { follow: false, tail: -1 };
-/** Waits for nothing: the next turn is soon enough for a test. */
+/** A clock that does not wait. */
 export const clock = {
   nowMs: () => START_MS,
   schedule: (_delayMs: number, callback: () => void) => {
@@ -13,21 +13,21 @@ export const clock = {
   },
 };
 
-/** Writes a log as the keeper does: whole records, renamed in the keeper's order once the bound is reached. */
+/** Writes log files like the keeper: complete records, and rotation at the maximum size. */
 export interface LogWriter {
   /** Writes the line `text` with a time in milliseconds since the epoch. */
   write(text: string, timestampMs: number, stream?: string): void;
   rotate(): void;
 }
 
-/** A record of the file, its line feed included. */
+/** Returns a record of the log file, with its line feed. */
 export function recordLine(text: string, timestampMs: number, stream = 'stdout'): string {
   const time = new Date(timestampMs).toISOString().replace('Z', '000000Z');
   return `${JSON.stringify({ log: text, stream, time })}\n`;
 }
 
-/** The records that the keeper makes of a line: pieces of 16 KiB, or a little less where a character would be torn. */
-export function piecesOf(line: string): readonly string[] {
+/** Returns the parts of a long line as the keeper writes them: up to 16 KiB, without splitting characters. */
+export function partsOf(line: string): readonly string[] {
   const pieces: string[] = [];
   let bytes = Buffer.from(line);
   while (bytes.length > 16_384 || (bytes.length === 16_384 && !line.endsWith('\n'))) {
@@ -39,7 +39,7 @@ export function piecesOf(line: string): readonly string[] {
   return bytes.length === 0 ? pieces : [...pieces, bytes.toString('utf8')];
 }
 
-/** A writer of a log of `maxFiles` files with at most `maxBytes` each. */
+/** Creates a writer for up to `maxFiles` log files of `maxBytes`. */
 export function createLogWriter(path: string, maxBytes: number, maxFiles: number): LogWriter {
   const nameOf = (index: number) => (index === 0 ? path : `${path}.${index}`);
   function rotate(): void {

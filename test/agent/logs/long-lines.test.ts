@@ -4,24 +4,24 @@ import { join } from 'node:path';
 import { beforeEach, describe, it } from 'node:test';
 import fc from 'fast-check';
 import { MAX_LINE_BYTES } from '../../../agent/logs/line-joiner.ts';
-import { readContainerLogs } from '../../../agent/logs/log-file.ts';
-import type { LogRecord } from '../../../agent/logs/log-row.ts';
+import type { LogRecord } from '../../../agent/logs/log-files.ts';
+import { readLog } from '../../../agent/logs/read-log.ts';
 import type { LogOptions } from '../../../proto/messages.ts';
 import { makeFolder } from '../../harness/folder.ts';
-import { ALL, clock, createLogWriter, piecesOf, recordLine, START_MS } from './log-writer.ts';
+import { ALL, clock, createLogWriter, partsOf, recordLine, START_MS } from './log-writer.ts';
 
 async function read(path: string, options: LogOptions, isLive = () => false): Promise<readonly LogRecord[]> {
   const { signal } = new AbortController();
   const lines: LogRecord[] = [];
-  for await (const batch of readContainerLogs(path, options, { clock, isLive, signal })) lines.push(...batch);
+  for await (const batch of readLog(path, options, { clock, isLive, signal })) lines.push(...batch);
   return lines;
 }
 
-/** What is compared of a line: a megabyte of text makes no readable failure. */
+/** Returns a short form of a line, so that failures are readable. */
 const shown = ({ stream, text, timestampMs }: LogRecord) =>
   `${stream} ${(timestampMs - START_MS) / 1_000} ${text.length} ${text.slice(0, 12)}…${text.slice(-3)}`;
 
-describe('a line of more than 16 KiB', () => {
+describe('a log line of more than 16 KiB', () => {
   let path = '';
   let folder = '';
   beforeEach(() => {
@@ -29,23 +29,23 @@ describe('a line of more than 16 KiB', () => {
     path = join(folder, 'web-json.log');
   });
 
-  it('is one line with one time, for its last pieces and for the last lines too', async () => {
+  it('is returned as one line with the time of its end', async () => {
     const long = `${'x'.repeat(40_000)}\n`;
     const writer = createLogWriter(path, 1_000_000, 2);
     writer.write('first\n', START_MS);
-    for (const [index, piece] of piecesOf(long).entries()) writer.write(piece, START_MS + index);
+    for (const [index, piece] of partsOf(long).entries()) writer.write(piece, START_MS + index);
     writer.write('last\n', START_MS + 9);
     const texts = async (options: Partial<LogOptions>) =>
       (await read(path, { ...ALL, ...options })).map(({ text }) => text);
     assert.deepEqual(await texts({}), ['first\n', long, 'last\n']);
     assert.deepEqual(await texts({ tail: 2 }), [long, 'last\n']);
     assert.deepEqual(await texts({ tail: 1 }), ['last\n']);
-    assert.deepEqual(await texts({ sinceMs: START_MS + 2 }), [long, 'last\n'], 'its time is that of its end');
-    assert.deepEqual(await texts({ sinceMs: START_MS + 3 }), ['last\n'], 'no end without its beginning');
+    assert.deepEqual(await texts({ sinceMs: START_MS + 2 }), [long, 'last\n'], 'the time of its end');
+    assert.deepEqual(await texts({ sinceMs: START_MS + 3 }), ['last\n'], 'no partial line');
     assert.deepEqual(await texts({ untilMs: START_MS + 1 }), ['first\n']);
   });
 
-  it('is read whole over files and between lines of the other stream, as a list of lines would give it', async () => {
+  it('is complete across files and between lines of the other stream', async () => {
     const length = fc.oneof(
       fc.nat(60),
       fc.integer({ min: 5_440, max: 5_480 }),
@@ -60,31 +60,31 @@ describe('a line of more than 16 KiB', () => {
         fc.infiniteStream(fc.boolean()),
         fc.constantFrom(1_000, 60_000, 10_000_000),
         fc.array(fc.record({ tail, since: fc.nat(40) }), { minLength: 3, maxLength: 3 }),
-        async (lines, turns, maxBytes, wishes) => {
+        async (lines, turns, maxBytes, requests) => {
           folder = makeFolder();
           path = join(folder, 'web-json.log');
           const writer = createLogWriter(path, maxBytes, 100);
           const waiting = { stdout: [] as string[][], stderr: [] as string[][] };
           for (const [index, { length, letter, isError }] of lines.entries()) {
-            waiting[isError ? 'stderr' : 'stdout'].push([...piecesOf(`${index} ${letter.repeat(length)}\n`)]);
+            waiting[isError ? 'stderr' : 'stdout'].push([...partsOf(`${index} ${letter.repeat(length)}\n`)]);
           }
           const expected: LogRecord[] = [];
-          const begun = { stdout: '', stderr: '' };
+          const unfinished = { stdout: '', stderr: '' };
           for (let second = 0; waiting.stdout.length + waiting.stderr.length > 0; second++) {
-            const wished = turns.next().value === true ? 'stderr' : 'stdout';
-            const stream = waiting[wished].length > 0 ? wished : wished === 'stderr' ? 'stdout' : 'stderr';
+            const next = turns.next().value === true ? 'stderr' : 'stdout';
+            const stream = waiting[next].length > 0 ? next : next === 'stderr' ? 'stdout' : 'stderr';
             const pieces = waiting[stream][0] ?? [];
             const timestampMs = START_MS + second * 1_000;
             const piece = pieces.shift() ?? '';
             writer.write(piece, timestampMs, stream);
-            begun[stream] += piece;
+            unfinished[stream] += piece;
             if (pieces.length > 0) continue;
             waiting[stream].shift();
-            expected.push({ stream, timestampMs, time: '', text: begun[stream] });
-            begun[stream] = '';
+            expected.push({ stream, timestampMs, time: '', text: unfinished[stream] });
+            unfinished[stream] = '';
           }
           assert.deepEqual((await read(path, ALL)).map(shown), expected.map(shown));
-          for (const { tail, since } of wishes) {
+          for (const { tail, since } of requests) {
             const sinceMs = START_MS + since * 1_000;
             const last = (list: readonly LogRecord[]) => (tail < 0 ? list : list.slice(list.length - tail));
             const count = Math.min(tail, expected.length);
@@ -100,8 +100,8 @@ describe('a line of more than 16 KiB', () => {
     );
   });
 
-  it('is followed as one, and what has no end yet is given when the container ends', async () => {
-    const [first = '', ...others] = piecesOf(`${'y'.repeat(50_000)}\n`);
+  it('is followed as one line, and an incomplete one is returned when the container exits', async () => {
+    const [first = '', ...others] = partsOf(`${'y'.repeat(50_000)}\n`);
     const turns = [[first], ['between\n'], others, [first]];
     const isLive = () => {
       const turn = turns.shift();
@@ -118,12 +118,12 @@ describe('a line of more than 16 KiB', () => {
     assert.deepEqual(await read(path, { ...ALL, tail: 0 }), []);
   });
 
-  it('ends where a run ended, or where a full disk cost the rest', async () => {
+  it('ends at the end of a run, or where a full disk caused a gap', async () => {
     const piece = 'z'.repeat(16_384);
-    const note = 'skep: 12 records (99 bytes) of this log were lost here: No space left on device\n';
-    const records = ['unfinished', 'next run\n', piece, note, 'after\n'];
+    const gap = 'skep: 12 records (99 bytes) of this log were lost here: No space left on device\n';
+    const records = ['unfinished', 'next run\n', piece, gap, 'after\n'];
     for (const text of records)
-      appendFileSync(path, recordLine(text, START_MS, text === note ? 'stderr' : 'stdout'));
+      appendFileSync(path, recordLine(text, START_MS, text === gap ? 'stderr' : 'stdout'));
     assert.deepEqual(
       (await read(path, ALL)).map(({ text }) => text),
       records,
@@ -134,9 +134,9 @@ describe('a line of more than 16 KiB', () => {
     );
   });
 
-  it('takes no more memory than it may: a longer one comes in parts, none of which is lost', async () => {
+  it('is split without loss if it is longer than the memory limit', async () => {
     const endless = `${'0123456789abcdef'.repeat(200_000)}\n`;
-    for (const piece of piecesOf(endless)) appendFileSync(path, recordLine(piece, START_MS));
+    for (const piece of partsOf(endless)) appendFileSync(path, recordLine(piece, START_MS));
     const parts = (await read(path, ALL)).map(({ text }) => text);
     assert.equal(parts.join(''), endless);
     assert.equal(parts.length, Math.ceil(endless.length / MAX_LINE_BYTES));

@@ -3,8 +3,8 @@ import { appendFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { readContainerLogs } from '../../../agent/logs/log-file.ts';
-import { type LogRecord, openRow } from '../../../agent/logs/log-row.ts';
+import { type LogRecord, openLogFiles } from '../../../agent/logs/log-files.ts';
+import { readLog } from '../../../agent/logs/read-log.ts';
 import type { LogOptions } from '../../../proto/messages.ts';
 import { withFolder } from '../../harness/folder.ts';
 import { ALL, clock, createLogWriter, recordLine, START_MS } from './log-writer.ts';
@@ -16,12 +16,11 @@ function withLog<T>(body: (path: string) => Promise<T>): Promise<T> {
 async function read(path: string, options: LogOptions, isLive = () => false): Promise<readonly LogRecord[]> {
   const { signal } = new AbortController();
   const records: LogRecord[] = [];
-  for await (const batch of readContainerLogs(path, options, { clock, isLive, signal }))
-    records.push(...batch);
+  for await (const batch of readLog(path, options, { clock, isLive, signal })) records.push(...batch);
   return records;
 }
 
-/** Line `number` is written at second `number`, and is `length` characters long or a little longer. */
+/** Line `number` is written at second `number`, and has at least `length` characters. */
 const textOf = (number: number, length: number) => `${number} ${'é'.repeat(length)}\n`;
 const timeOf = (number: number) => START_MS + number * 1_000;
 const numbersOf = (records: readonly LogRecord[]) => records.map(({ text }) => Number.parseInt(text, 10));
@@ -30,19 +29,19 @@ const lengths = fc.array(
   fc.oneof(
     { weight: 8, arbitrary: fc.nat(80) },
     { weight: 2, arbitrary: fc.integer({ min: 300, max: 4_000 }) },
-    // Two of them do not fit in one read.
+    // Two of these lines do not fit in one read.
     { weight: 4, arbitrary: fc.integer({ min: 20_000, max: 45_000 }) },
   ),
   { maxLength: 60 },
 );
 const bound = fc.constantFrom(200, 1_000, 60_000, 400_000);
 const second = fc.integer({ min: -2, max: 22 });
-/** Some lines have the same time. */
+/** Several lines have the same time. */
 const secondOf = (number: number) => Math.floor(number / 3);
 
 describe('a rotated log', () => {
-  it('is read as one: the last lines, and those of a time, as a list would give them', async () => {
-    const wish = fc.record(
+  it('returns the requested last lines and time range across all files', async () => {
+    const request = fc.record(
       { tail: fc.integer({ min: -1, max: 70 }), since: second, until: second },
       { requiredKeys: ['tail'] },
     );
@@ -50,7 +49,7 @@ describe('a rotated log', () => {
       fc.asyncProperty(
         lengths,
         bound,
-        fc.array(wish, { minLength: 4, maxLength: 8 }),
+        fc.array(request, { minLength: 4, maxLength: 8 }),
         (lines, maxBytes, wishes) =>
           withLog(async (path) => {
             const writer = createLogWriter(path, maxBytes, 100);
@@ -78,7 +77,7 @@ describe('a rotated log', () => {
     );
   });
 
-  it('is searched rightly where it is much longer than one read', async () => {
+  it('finds lines in a log that is much longer than one read', async () => {
     await withLog(async (path) => {
       const count = 6_000;
       const lines = Array.from({ length: count }, (_, n) =>
@@ -102,7 +101,7 @@ describe('a rotated log', () => {
     });
   });
 
-  it('is followed without a double, and without a gap that is not said', async () => {
+  it('is followed without duplicates, and gaps are reported', async () => {
     const step = fc.oneof(
       { weight: 6, arbitrary: fc.nat(200) },
       { weight: 1, arbitrary: fc.constant('rotate' as const) },
@@ -119,21 +118,21 @@ describe('a rotated log', () => {
             writeFileSync(path, '');
             let written = 0;
             let wholeBytes: number | null = null;
-            // As the keeper does with a record that a full disk cut short.
-            const takeBackHalf = () => {
+            // The keeper also removes an incomplete record of a full disk.
+            const removeIncomplete = () => {
               if (wholeBytes !== null) truncateSync(path, wholeBytes);
               wholeBytes = null;
             };
             const rest = [...turns];
-            // The container does something each time the reader asks whether it lives.
+            // The container writes each time the reader checks whether it is running.
             const isLive = () => {
               const turn = rest.shift();
               for (const action of turn ?? []) {
-                takeBackHalf();
+                removeIncomplete();
                 if (action === 'rotate') writer.rotate();
                 else if (action === 'half') {
                   wholeBytes = statSync(path).size;
-                  appendFileSync(path, '{"log":"999 never written whole');
+                  appendFileSync(path, '{"log":"999 incomplete');
                 } else writer.write(textOf(written, action), timeOf(written++));
               }
               return turn !== undefined;
@@ -158,10 +157,10 @@ describe('a rotated log', () => {
       ),
       { numRuns: 150 },
     );
-    assert.ok(gaps > 0, 'some logs were rotated faster than they were read');
+    assert.ok(gaps > 0, 'no log was rotated faster than it was read');
   });
 
-  it('gives what was there when the reading began, however fast it grows', async () => {
+  it('returns the lines that existed when reading began, even if the log grows quickly', async () => {
     await withLog(async (path) => {
       writeFileSync(
         path,
@@ -169,9 +168,9 @@ describe('a rotated log', () => {
       );
       const { signal } = new AbortController();
       let count = 0;
-      for await (const batch of readContainerLogs(path, ALL, { clock, isLive: () => true, signal })) {
+      for await (const batch of readLog(path, ALL, { clock, isLive: () => true, signal })) {
         count += batch.length;
-        // More than was read: without a bound this would never end.
+        // The log grows faster than it is read, so an unlimited reader would never finish.
         const more = batch.map((_, n) => recordLine(textOf(n, 80), timeOf(n))).join('');
         if (count < 100_000) appendFileSync(path, more);
       }
@@ -179,11 +178,11 @@ describe('a rotated log', () => {
     });
   });
 
-  it('gives its last lines without reading the others', async () => {
+  it('returns its last lines without reading the others', async () => {
     await withLog(async (path) => {
       writeFileSync(path, `${'x'.repeat(200)}\n`.repeat(200_000));
       appendFileSync(path, [1, 2, 3].map((n) => recordLine(textOf(n, 3), timeOf(n))).join(''));
-      const [file] = await openRow(path);
+      const [file] = await openLogFiles(path);
       assert.ok(file !== undefined);
       const prototype = Object.getPrototypeOf(file.handle) as {
         read: (...args: unknown[]) => Promise<unknown>;
@@ -206,7 +205,7 @@ describe('a rotated log', () => {
     });
   });
 
-  it('ends at the time up to which it is wanted, though it is followed', async () => {
+  it('ends at the requested time, even if it is followed', async () => {
     await withLog(async (path) => {
       let number = 0;
       const isLive = () => {

@@ -13,17 +13,17 @@ import {
   type TestOverlay,
 } from './overlay-hosts.ts';
 
-const WAYS = { peers: ['10.0.0.2'], tcpPorts: [2377, 7946], dataPathPort: 4789 };
+const PORTS = { peers: ['10.0.0.2'], tcpPorts: [2377, 7946], dataPathPort: 4789 };
 const OPEN = '-P INPUT ACCEPT\n-P FORWARD ACCEPT\n-P OUTPUT ACCEPT\n';
 const CLOSED = '-P INPUT ACCEPT\n-P FORWARD DROP\n-P OUTPUT ACCEPT\n';
 
-describe('what rules of others are told', () => {
-  it('is nothing where nobody drops', () => {
-    assert.equal(firewallScript('ip', OPEN, WAYS), null);
+describe('the iptables rules of the network', () => {
+  it('are not needed if the policies accept packets', () => {
+    assert.equal(firewallScript('ip', OPEN, PORTS), null);
   });
 
-  it('is to let through links of tasks, and the own ports for the own nodes alone', () => {
-    const script = firewallScript('ip', CLOSED, WAYS) ?? '';
+  it('accept packets of tasks, and the ports of the swarm only from its nodes', () => {
+    const script = firewallScript('ip', CLOSED, PORTS) ?? '';
     const input = script.split('\n').filter((line) => line.startsWith('-A SKEP-INPUT'));
     assert.deepEqual(input, [
       '-A SKEP-INPUT -d 169.254.1.1/32 -i skt+ -j ACCEPT',
@@ -31,13 +31,13 @@ describe('what rules of others are told', () => {
       '-A SKEP-INPUT -s 10.0.0.2/32 -p udp -m udp --dport 4789:4791 -j ACCEPT',
     ]);
     assert.match(script, /^-I INPUT 1 -j SKEP-INPUT$/m);
-    // Behind what users forbid.
+    // Rules of the user come first.
     assert.match(script, /^-A FORWARD -j SKEP-FORWARD$/m);
   });
 
-  it('goes when nobody drops any more', () => {
-    const left = `${OPEN}-N SKEP-INPUT\n-N SKEP-FORWARD\n-A INPUT -j SKEP-INPUT\n-A FORWARD -j SKEP-FORWARD\n`;
-    for (const script of [firewallScript('ip', left, WAYS), firewallRemoval('ip', `${CLOSED}${left}`)]) {
+  it('are removed when the policies accept packets again', () => {
+    const rules = `${OPEN}-N SKEP-INPUT\n-N SKEP-FORWARD\n-A INPUT -j SKEP-INPUT\n-A FORWARD -j SKEP-FORWARD\n`;
+    for (const script of [firewallScript('ip', rules, PORTS), firewallRemoval('ip', `${CLOSED}${rules}`)]) {
       assert.match(
         script ?? '',
         /-D INPUT -j SKEP-INPUT\n-D FORWARD -j SKEP-FORWARD\n-X SKEP-INPUT\n-X SKEP-FORWARD/,
@@ -46,9 +46,9 @@ describe('what rules of others are told', () => {
   });
 });
 
-describe('rules that cannot be written', () => {
-  it('are told of once, and not tried again until something changes', async () => {
-    const said: string[] = [];
+describe('iptables rules that cannot be written', () => {
+  it('are reported once, and not retried until something changes', async () => {
+    const warnings: string[] = [];
     const firewall = createFirewall({
       send: async (messages) => messages.map(() => ({ errno: 0, messages: [] })),
       iptables: {
@@ -56,15 +56,15 @@ describe('rules that cannot be written', () => {
         list: async () => CLOSED,
         restore: () => Promise.reject(new Error('iptables-restore: no such table')),
       },
-      log: (_level, message) => said.push(message),
+      log: (_level, message) => warnings.push(message),
     });
     const facts = { nodeId: 'n1', dataPathAddress: '10.0.0.1', dataPathPort: 4789 };
     await firewall.open({ peers: [], networks: [], balancers: [], backends: [] }, facts);
-    assert.deepEqual([await firewall.isChanged(), said.length], [false, 1]);
+    assert.deepEqual([await firewall.isChanged(), warnings.length], [false, 1]);
   });
 });
 
-describe('a host where other programs undo the network', { skip: skipReason() }, () => {
+describe('a host where other programs change the network configuration', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
   const web = balancerOf(
     'web',
@@ -81,45 +81,45 @@ describe('a host where other programs undo the network', { skip: skipReason() },
       await Promise.all(hosts.map(({ network }) => network.applied()));
     };
     await give([]);
-    // The client asks the first host, the task is on the second: its answers go back by a mark and a rule.
+    // The client and the task use different hosts, so responses need the mark and the policy rule.
     const task = await overlay.addTask(hosts[1], 'web1', { front: '10.77.1.11', ingress: '10.77.0.11' });
     await give([backendOf(task, 'web')]);
     await overlay.serve(task, 80);
-    await answers('the first answer');
+    await untilResponse('a response');
   });
 
   after(() => overlay.remove());
 
   const ask = () => fetchPage(overlay.client, `http://${overlay.hosts[0].address}:8080/cgi-bin/who`, 2);
-  const answers = (what: string) =>
+  const untilResponse = (what: string) =>
     eventually(what, async () => (await ask()) === `web1 ${overlay.clientAddress}`);
   const undo = (command: string) =>
     Promise.all(overlay.hosts.map(({ namespace }) => inside(namespace, 'sh', '-c', command)));
 
-  const UNDOING: Readonly<Record<string, string>> = {
-    'policy rules are removed, as by systemd-networkd':
+  const CHANGES: Readonly<Record<string, string>> = {
+    'systemd-networkd removed the policy rules':
       'ip rule del pref 5300; ip rule del pref 5302; while ip rule del pref 5301 2>/dev/null; do :; done',
-    'the settings of all devices are set again, as by sysctl --system':
+    'sysctl --system reset the device settings':
       'sysctl -q -w net.ipv4.ip_forward=0; for each in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 1 > $each; done',
-    'forwarded packets are dropped, as by Docker': 'iptables -P FORWARD DROP',
-    'rules of others are flushed, and drop all':
+    'Docker set the policy to drop forwarded packets': 'iptables -P FORWARD DROP',
+    'another program flushed the rules and set all policies to drop':
       'iptables -F; iptables -P INPUT DROP; iptables -P FORWARD DROP',
   };
-  for (const [what, command] of Object.entries(UNDOING)) {
-    it(`answers again soon after ${what}`, async () => {
+  for (const [what, command] of Object.entries(CHANGES)) {
+    it(`responds again soon after ${what}`, async () => {
       await undo(command);
-      // Within the regular comparison's minute it would be late.
-      await eventually('an answer', async () => (await ask()).startsWith('web1'), 30_000);
+      // This is faster than the regular comparison each minute.
+      await eventually('a response', async () => (await ask()).startsWith('web1'), 30_000);
     });
   }
 
-  it('lets in nobody but the nodes', async () => {
+  it('accepts only packets of the nodes', async () => {
     const listing = await inside(overlay.hosts[0].namespace, 'iptables', '-S', 'SKEP-INPUT');
     const sources = [...listing.matchAll(/-s (\S+)/g)].map(([, source]) => source);
     assert.deepEqual([...new Set(sources)], ['198.18.0.2/32', '198.18.0.3/32']);
   });
 
-  it('finds nothing to do once all is done', async () => {
+  it('does not repair anything after everything is repaired', async () => {
     const [{ network, logged }] = overlay.hosts;
     await network.compare();
     const before = logged.length;

@@ -4,7 +4,7 @@ import { parseConnections } from '../../../agent/network/connections/core/conntr
 import type { BackendItem, BalancerItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import type { PortConfig } from '../../../lib/domain/objects.ts';
 import { eventually } from '../../harness/eventually.ts';
-import { createAskers } from './asker.ts';
+import { createClients } from './connector.ts';
 import {
   backendOf,
   createOverlay,
@@ -16,15 +16,15 @@ import {
   type TestTask,
 } from './overlay-hosts.ts';
 
-/** Answers each TCP connection and each datagram with the task's name and the address of its caller. */
+/** Returns the name of the task over TCP and UDP, and over TCP also the address of the client. */
 const SERVER = `
   const name = process.argv[1];
   require('net').createServer((s) => s.on('error', () => {}).end(name + ' ' + s.remoteAddress)).listen(80, '::');
   const udp = require('dgram').createSocket('udp6');
   udp.on('message', (_, from) => udp.send(name, from.port, from.address));
   udp.bind(9000, '::', () => console.log('ready'));`;
-/** Sends datagrams from one port until an answer comes that is another than the third argument; prints it. */
-const UDP_ASKER = `
+/** Sends datagrams from one port until a response differs from the third argument, and prints it. */
+const UDP_CLIENT = `
   const [host, from, other] = process.argv.slice(1);
   const s = require('dgram').createSocket(host.includes(':') ? 'udp6' : 'udp4');
   s.on('message', (answer) => {
@@ -35,7 +35,7 @@ const UDP_ASKER = `
   s.bind(+from, () => setInterval(() => s.send('x', 9000, host), 50));`;
 const UDP_RECEIVER =
   "const s = require('dgram').createSocket('udp6'); s.on('message', (_, from) => console.log(from.address)); s.bind(+process.argv[1], '::')";
-/** Sends a datagram from each of the sources, one after another. */
+/** Sends a datagram from each source address. */
 const UDP_SENDER = `
   const [host, port, ...sources] = process.argv.slice(1);
   const send = ([source, ...others]) => {
@@ -88,30 +88,30 @@ const IDLE: BalancerItem = { ...WEB, id: 'idle', name: 'idle', vips: [IDLE_VIP],
 const outside = (place: number) => `fd98::${place}`;
 const CLIENT = outside(99);
 
-describe('the mesh over both families', { skip: skipReason() }, () => {
+describe('the mesh with IPv4 and IPv6', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
-  let askFrom: ReturnType<typeof createAskers>;
+  let connectFrom: ReturnType<typeof createClients>;
   let web: readonly TestTask[];
   let caller: TestTask;
-  let grown: TestTask;
-  let stranger: TestTask;
+  let newer: TestTask;
+  let onBack: TestTask;
 
   const stateWith = (backends: readonly BackendItem[], balancers = [WEB, IDLE]) =>
     networkStateOf(overlay, balancers, backends, NETWORKS);
-  const whole = () => [
+  const all = () => [
     ...web.map((task) => backendOf(task, 'web')),
-    ...[caller, grown, stranger].map((task) => backendOf(task, task.id)),
+    ...[caller, newer, onBack].map((task) => backendOf(task, task.id)),
   ];
   const apply = async (networkState: NetworkState) => {
     for (const host of overlay.hosts) host.network.apply(networkState);
     await Promise.all(overlay.hosts.map((host) => host.network.applied()));
     assert.deepEqual(
-      overlay.hosts.flatMap(({ logged }) => logged).filter((line) => /tried again/.test(line)),
+      overlay.hosts.flatMap(({ logged }) => logged).filter((line) => /retrying/.test(line)),
       [],
     );
   };
   const ask = (from: { readonly namespace: string }, host: string, port: number, times = 1) =>
-    askFrom(from.namespace, { host, port, times });
+    connectFrom(from.namespace, { host, port, times });
   const names = (answers: readonly string[]) =>
     [...new Set(answers.map((answer) => answer.split(' ')[0]))].sort();
   const callers = (answers: readonly string[]) => [...new Set(answers.map((answer) => answer.split(' ')[1]))];
@@ -119,7 +119,7 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
 
   before(async () => {
     overlay = createOverlay();
-    askFrom = createAskers(overlay);
+    connectFrom = createClients(overlay);
     const plug = (namespace: string, address: string) =>
       inside(namespace, 'ip', 'addr', 'add', `${address}/64`, 'dev', 'eth0', 'nodad');
     await Promise.all(overlay.hosts.map(({ namespace }, place) => plug(namespace, outside(place + 1))));
@@ -141,11 +141,11 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
       ),
     );
     caller = await attach(overlay.hosts[0], 'caller', ['front', 21]);
-    grown = await attach(overlay.hosts[1], 'grown', ['front', 256 + 22]);
-    stranger = await attach(overlay.hosts[0], 'stranger', ['back', 21]);
-    await apply(stateWith(whole()));
+    newer = await attach(overlay.hosts[1], 'grown', ['front', 256 + 22]);
+    onBack = await attach(overlay.hosts[0], 'stranger', ['back', 21]);
+    await apply(stateWith(all()));
     await Promise.all(
-      [...web, grown].map(
+      [...web, newer].map(
         (task) =>
           new Promise((resolve) => {
             overlay.start(task.namespace, node(SERVER, task.id)).stdout?.once('data', resolve);
@@ -156,13 +156,13 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
 
   after(() => overlay.remove());
 
-  it('shares connections to a VIP of IPv6 among all tasks, which see the caller', async () => {
+  it('distributes connections to an IPv6 VIP between all tasks, which receive the address of the client', async () => {
     const answers = await ask(caller, VIP.address6, 80, 60);
     assert.deepEqual(names(answers), ['web1', 'web2', 'web3']);
     assert.deepEqual(callers(answers), ['fd77:1::21']);
   });
 
-  it('answers a published port at the IPv6 address of every host, and tasks see the client outside', async () => {
+  it('serves a published port on the IPv6 address of every host, and tasks receive the client address', async () => {
     for (const place of [1, 2, 3]) {
       const answers = await ask(client(), outside(place), 8080, 60);
       assert.deepEqual(names(answers), ['web1', 'web2', 'web3']);
@@ -170,7 +170,7 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
     }
   });
 
-  it('answers a published port to the node’s own processes, on its IPv6 address and on ::1', async () => {
+  it('serves a published port for processes of the node, on its IPv6 address and ::1', async () => {
     for (const [place, host] of overlay.hosts.entries()) {
       for (const address of [outside(place + 1), '::1']) {
         assert.deepEqual(names(await ask(host, address, 8080, 60)), ['web1', 'web2', 'web3'], address);
@@ -178,22 +178,22 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
     }
   });
 
-  it('lets a task meet itself over IPv6, through its VIP and its published port', async () => {
+  it('lets a task connect to itself over IPv6, by VIP and by published port', async () => {
     const [one] = web;
     assert.ok(one !== undefined);
     assert.deepEqual(names(await ask(one, VIP.address6, 80, 60)), ['web1', 'web2', 'web3']);
     assert.deepEqual(names(await ask(one, outside(1), 8080, 60)), ['web1', 'web2', 'web3']);
   });
 
-  it('lets two subnets of one network talk, and no two networks, in both families', async () => {
+  it('connects the subnets of one network, and isolates networks, with both families', async () => {
     assert.deepEqual(names(await ask(caller, '10.77.9.22', 80)), ['grown']);
-    assert.deepEqual(names(await ask(grown, '10.77.1.11', 80)), ['web1']);
-    assert.deepEqual(names(await ask(grown, VIP.address, 80, 60)), ['web1', 'web2', 'web3']);
+    assert.deepEqual(names(await ask(newer, '10.77.1.11', 80)), ['web1']);
+    assert.deepEqual(names(await ask(newer, VIP.address, 80, 60)), ['web1', 'web2', 'web3']);
     const stopped = ['10.77.1.11', 'fd77:1::11', 'fd77:1::12', VIP.address, VIP.address6];
-    const answers = await Promise.all(stopped.map((address) => ask(stranger, address, 80)));
+    const answers = await Promise.all(stopped.map((address) => ask(onBack, address, 80)));
     assert.doesNotMatch(answers.join(), /web/);
     await inside(
-      stranger.namespace,
+      onBack.namespace,
       'ip',
       '-6',
       'route',
@@ -204,59 +204,59 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
       'dev',
       'eth0',
     );
-    const routed = ['fd77:1::11', VIP.address6].map((address) => ask(stranger, address, 80));
+    const routed = ['fd77:1::11', VIP.address6].map((address) => ask(onBack, address, 80));
     assert.doesNotMatch((await Promise.all(routed)).join(), /web/);
   });
 
-  it('drops packets of IPv6 from an address that is not the task’s own', async () => {
+  it('drops IPv6 packets with the source address of another task', async () => {
     const receiver = overlay.start(web[0]?.namespace ?? '', node(UDP_RECEIVER, '9300'));
-    let heard = '';
+    let received = '';
     receiver.stdout?.on('data', (chunk: Buffer) => {
-      heard += chunk.toString();
+      received += chunk.toString();
     });
     await inside(caller.namespace, 'ip', 'addr', 'add', 'fd77:1::12/128', 'dev', 'eth0', 'nodad');
     try {
-      // The own address is heard after the spoofed one was sent: had that passed, it would be there too.
-      for (let attempt = 0; attempt < 40 && !heard.includes('fd77:1::21'); attempt++) {
+      // The valid packet is sent after the spoofed one, which would have arrived before.
+      for (let attempt = 0; attempt < 40 && !received.includes('fd77:1::21'); attempt++) {
         await inside(caller.namespace, ...node(UDP_SENDER, 'fd77:1::11', '9300', 'fd77:1::12', 'fd77:1::21'));
       }
-      assert.match(heard, /fd77:1::21/);
-      assert.doesNotMatch(heard, /fd77:1::12/);
+      assert.match(received, /fd77:1::21/);
+      assert.doesNotMatch(received, /fd77:1::12/);
     } finally {
       receiver.kill('SIGKILL');
       await inside(caller.namespace, 'ip', 'addr', 'del', 'fd77:1::12/128', 'dev', 'eth0');
     }
   });
 
-  it('masquerades a task that calls the outside over IPv6', async () => {
+  it('masquerades IPv6 connections of a task to external addresses', async () => {
     const server = overlay.start(overlay.client, node(SERVER, 'outside'));
     await new Promise((resolve) => server.stdout?.once('data', resolve));
     try {
       assert.deepEqual(await ask(caller, CLIENT, 80), [`outside ${outside(1)}`]);
-      assert.doesNotMatch((await ask(stranger, CLIENT, 80)).join(), /outside/);
+      assert.doesNotMatch((await ask(onBack, CLIENT, 80)).join(), /outside/);
     } finally {
       server.kill('SIGKILL');
     }
   });
 
-  it('refuses at once a VIP and a port of IPv6 whose service has no ready task', async () => {
+  it('immediately refuses IPv6 connections to a VIP and port without a ready task', async () => {
     assert.deepEqual(await ask(caller, IDLE_VIP.address6, 80), ['ECONNREFUSED']);
     assert.deepEqual(await ask(client(), outside(2), 8181), ['ECONNREFUSED']);
   });
 
-  it('keeps tasks from what listens on the overlay address of their node', async () => {
+  it('does not let tasks connect to programs on the overlay address of their node', async () => {
     const manager = overlay.start(overlay.hosts[0].namespace, node(SERVER, 'manager'));
     await new Promise((resolve) => manager.stdout?.once('data', resolve));
     try {
       const addresses = ['10.255.0.1', 'fd53:4b45:5000::aff:1', '169.254.1.1'];
-      const answers = addresses.flatMap((address) => [caller, grown].map((task) => ask(task, address, 80)));
+      const answers = addresses.flatMap((address) => [caller, newer].map((task) => ask(task, address, 80)));
       assert.doesNotMatch((await Promise.all(answers)).join(), /manager/);
     } finally {
       manager.kill('SIGKILL');
     }
   });
 
-  it('leads a client by its address to one task from every node, and moves it only when that task leaves', async () => {
+  it('sends a client to the same task from every node, until that task stops', async () => {
     const byHost = async () => {
       const answers = await Promise.all([1, 2, 3].map((place) => ask(client(), outside(place), 8081, 10)));
       return names(answers.flat());
@@ -264,46 +264,46 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
     const [own = '', ...others] = await byHost();
     assert.deepEqual(others, []);
     try {
-      const other = whole().find(({ serviceId, id }) => serviceId === 'web' && id !== own)?.id;
-      await apply(stateWith(whole().filter(({ id }) => id !== other)));
+      const other = all().find(({ serviceId, id }) => serviceId === 'web' && id !== own)?.id;
+      await apply(stateWith(all().filter(({ id }) => id !== other)));
       assert.deepEqual(await byHost(), [own]);
-      await apply(stateWith(whole().filter(({ id }) => id !== own)));
+      await apply(stateWith(all().filter(({ id }) => id !== own)));
       assert.notDeepEqual(await byHost(), [own]);
     } finally {
-      await apply(stateWith(whole()));
+      await apply(stateWith(all()));
     }
   });
 
-  it('keeps to the node’s own task where the port says so, and refuses where it says nothing else', async () => {
+  it('prefers the task on the node if configured, or refuses connections without one if only that is allowed', async () => {
     assert.deepEqual(names(await ask(client(), outside(2), 8082, 20)), ['web2']);
     assert.deepEqual(names(await ask(client(), overlay.hosts[1]?.address ?? '', 8083, 20)), ['web2']);
     try {
-      await apply(stateWith(whole().filter(({ id }) => id !== 'web2')));
+      await apply(stateWith(all().filter(({ id }) => id !== 'web2')));
       assert.deepEqual(names(await ask(client(), outside(2), 8082, 60)), ['web1', 'web3']);
       assert.deepEqual(await ask(client(), outside(2), 8083), ['ECONNREFUSED']);
       assert.deepEqual(names(await ask(client(), outside(1), 8083, 20)), ['web1']);
     } finally {
-      await apply(stateWith(whole()));
+      await apply(stateWith(all()));
     }
   });
 
-  it('leads a flow of UDP that asked before the port was published to a task as soon as it is', async () => {
+  it('starts to forward a UDP flow from before its port was published', async () => {
     const without = [{ ...WEB, ports: [port(8080)] }, IDLE];
-    await apply(stateWith(whole(), without));
+    await apply(stateWith(all(), without));
     try {
       for (const address of [outside(3), overlay.hosts[2]?.address ?? '']) {
-        const asking = inside(overlay.client, ...node(UDP_ASKER, address, '40200'));
+        const asking = inside(overlay.client, ...node(UDP_CLIENT, address, '40200'));
         await untilTracked(overlay.hosts[2], address);
-        await apply(stateWith(whole()));
+        await apply(stateWith(all()));
         assert.match(await asking, /^web\d$/m, address);
-        await apply(stateWith(whole(), without));
+        await apply(stateWith(all(), without));
       }
     } finally {
-      await apply(stateWith(whole()));
+      await apply(stateWith(all()));
     }
   });
 
-  it('leads a flow of UDP that asked while the kernel had lost the port to a task once it is repaired', async () => {
+  it('forwards a UDP flow again after a deleted port is repaired', async () => {
     const third = overlay.hosts[2];
     assert.ok(third !== undefined);
     for (const [family, address] of [
@@ -311,46 +311,46 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
       ['ip', third.address],
     ] as const) {
       await inside(third.namespace, 'nft', 'flush', 'map', family, 'skep', 'ports');
-      const asking = inside(overlay.client, ...node(UDP_ASKER, address, '40250'));
+      const asking = inside(overlay.client, ...node(UDP_CLIENT, address, '40250'));
       await untilTracked(third, address);
       await third.network.compare();
       assert.match(await asking, /^web\d$/m, address);
     }
   });
 
-  it('moves a flow of UDP over IPv6 when its task is no longer ready', async () => {
-    const first = (await inside(overlay.client, ...node(UDP_ASKER, outside(3), '40300'))).trim();
+  it('moves an IPv6 UDP flow when its task is no longer ready', async () => {
+    const first = (await inside(overlay.client, ...node(UDP_CLIENT, outside(3), '40300'))).trim();
     assert.match(first, /^web\d$/);
     try {
       await apply(
-        stateWith(whole().map((backend) => ({ ...backend, ready: backend.ready && backend.id !== first }))),
+        stateWith(all().map((backend) => ({ ...backend, ready: backend.ready && backend.id !== first }))),
       );
-      const next = await inside(overlay.client, ...node(UDP_ASKER, outside(3), '40300', first));
+      const next = await inside(overlay.client, ...node(UDP_CLIENT, outside(3), '40300', first));
       assert.match(next, /^web\d$/m);
     } finally {
-      await apply(stateWith(whole()));
+      await apply(stateWith(all()));
     }
   });
 
-  it('forgets the connections of a task that is gone, and keeps those of others', async () => {
+  it('removes the tracked connections of a removed task, and keeps those of others', async () => {
     const [one] = overlay.hosts;
     await ask(caller, '10.77.1.12', 80);
     await ask(caller, 'fd77:1::12', 80);
     await ask(caller, 'fd77:1::13', 80);
     assert.match(await tracked(one), /fd77:1::12/);
     try {
-      await apply(stateWith(whole().filter(({ id }) => id !== 'web2')));
+      await apply(stateWith(all().filter(({ id }) => id !== 'web2')));
       for (let attempt = 0; attempt < 40 && /10\.77\.1\.12|fd77:1::12/.test(await tracked(one)); attempt++) {
         await new Promise((resolve) => setTimeout(resolve, 50));
       }
       assert.doesNotMatch(await tracked(one), /10\.77\.1\.12|fd77:1::12/);
       assert.match(await tracked(one), /fd77:1::13/);
     } finally {
-      await apply(stateWith(whole()));
+      await apply(stateWith(all()));
     }
   });
 
-  it('comes by changes of elements to what building all of it anew would make', async () => {
+  it('has the same result after incremental changes as after a complete creation', async () => {
     for (const host of overlay.hosts) {
       host.logged.length = 0;
       await host.network.compare();
@@ -358,7 +358,7 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
     }
   });
 
-  it('repairs either table, whatever was done to it by hand, and says so', async () => {
+  it('repairs and reports any manual change of its tables', async () => {
     const [one] = overlay.hosts;
     for (const breakage of [
       'flush table ip6 skep',
@@ -371,7 +371,7 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
       await inside(one.namespace, 'nft', ...breakage.split(' '));
       one.logged.length = 0;
       await one.network.compare();
-      assert.match(one.logged.join('\n'), /repaired/, breakage);
+      assert.match(one.logged.join('\n'), /Repaired/, breakage);
     }
     one.logged.length = 0;
     await one.network.compare();
@@ -380,14 +380,14 @@ describe('the mesh over both families', { skip: skipReason() }, () => {
   });
 });
 
-/** The connections that a host tracks, by address. */
+/** Returns the tracked connections of a host by address. */
 async function tracked(host: TestHost): Promise<string> {
   const found = await Promise.all(
     [2, 10].map((family) =>
       host.send([
         {
           protocol: 12,
-          // nfgenmsg with the family after a header of IPCTNL_MSG_CT_GET and NLM_F_REQUEST | NLM_F_DUMP.
+          // The header is followed by nfgenmsg with the family.
           bytes: new Uint8Array([20, 0, 0, 0, 1, 1, 1, 3, 0, 0, 0, 0, 0, 0, 0, 0, family, 0, 0, 0]),
           namespaceOffset: null,
           tolerated: [],

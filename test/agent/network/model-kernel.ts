@@ -15,7 +15,7 @@ export const EMPTY_STATE: KernelState = {
   rules: [],
 };
 
-/** What the messages make of a state, as far as the kernel's answer to a dump would show it. */
+/** Returns the state of a kernel after netlink messages. */
 export function applyMessages(state: KernelState, messages: readonly NetlinkMessage[]): KernelState {
   return messages.reduce(applyMessage, state);
 }

@@ -16,7 +16,7 @@ const narrowNetworkStates = (before: NetworkState, after: NetworkState) =>
 
 const FACTS = { nodeId: 'n1', dataPathAddress: '192.0.2.1', dataPathPort: 4789 };
 
-/** A second network state that shares with the first what it does not change, as the agent's network states do. */
+/** Two network states that share unchanged items, as in the agent. */
 const pairArbitrary = fc
   .tuple(networkStateArbitrary, networkStateArbitrary, fc.func(fc.boolean()), fc.boolean())
   .map(([before, other, keeps, moves]): { before: NetworkState; after: NetworkState } => {
@@ -66,8 +66,8 @@ const BACKEND: BackendItem = {
   ready: true,
 };
 
-describe('narrowing two network states to what differs', () => {
-  it('leaves the difference between their plans as it is', () => {
+describe('reducing two network states to their differences', () => {
+  it('does not change the difference between their plans', () => {
     fc.assert(
       fc.property(pairArbitrary, ({ before, after }) => {
         const narrow = narrowNetworkStates(before, after);
@@ -78,7 +78,7 @@ describe('narrowing two network states to what differs', () => {
     );
   });
 
-  it('does so for one pair after another, also when network states between them were not shown', () => {
+  it('works for a sequence of pairs, also if some states between them are missing', () => {
     fc.assert(
       fc.property(fc.array(pairArbitrary, { maxLength: 5 }), (pairs) => {
         const narrow = createNetworkStateNarrower();
@@ -92,7 +92,7 @@ describe('narrowing two network states to what differs', () => {
     );
   });
 
-  it('keeps only the services that changed', () => {
+  it('keeps only changed services', () => {
     const other = { ...BACKEND, id: 'task2', serviceId: 's2', attachments: [] };
     const before = { peers: [], networks: [], balancers: [], backends: [BACKEND, other] };
     const after = { ...before, backends: [{ ...BACKEND, ready: false }, other] };
@@ -100,7 +100,7 @@ describe('narrowing two network states to what differs', () => {
     assert.deepEqual(narrowNetworkStates(before, before).after.backends, []);
   });
 
-  it('keeps the pair whole when another service has an address of a changed one', () => {
+  it('keeps both states unchanged if another service has an address of a changed one', () => {
     const other = { ...BACKEND, id: 'task2', serviceId: 's2' };
     const before = { peers: [], networks: [], balancers: [], backends: [BACKEND, other] };
     const after = { ...before, backends: [other] };

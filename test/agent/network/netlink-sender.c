@@ -1,8 +1,8 @@
 /*
- * Sends netlink messages for the tests: the part of the keeper that the network needs, without the keeper.
- * Standard input: frames of protocol, offset of the namespace descriptor (or ~0), length, bytes.
- * Standard output: per frame errno, number of messages, and each message as length and bytes. All numbers native u32.
- * The only argument is the path of the container's network namespace, or "-".
+ * Sends netlink messages for tests, as the keeper does for the network.
+ * Each input frame contains protocol, offset of the namespace descriptor (or ~0), length and bytes.
+ * Each output frame contains errno, number of messages, and each message as length and bytes. All numbers are native u32.
+ * The argument is the path of the container's network namespace, or "-".
  */
 #include <errno.h>
 #include <fcntl.h>

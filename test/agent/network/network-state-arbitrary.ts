@@ -9,7 +9,7 @@ const attachmentArbitrary = (task: number) =>
     ids.map((networkId) => ({
       networkId,
       address: `10.50.${NETWORKS.indexOf(networkId)}.${10 + task}`,
-      // Two of the networks have IPv6, one in another writing than the kernel's.
+      // Two of the networks have IPv6, one with another notation than in the kernel.
       ...(networkId === 'ingress'
         ? {}
         : { address6: `fd50:0:0:${NETWORKS.indexOf(networkId)}::${(10 + task).toString(16).toUpperCase()}` }),
@@ -36,7 +36,7 @@ const policyArbitrary = fc.constantFrom(
   'local-only' as const,
 );
 
-/** Network states of up to four nodes, three networks, two services and eight tasks; `n1` is the node looked at. */
+/** Network states of up to four nodes, three networks, two services and eight tasks. Tests use the view of `n1`. */
 export const networkStateArbitrary: fc.Arbitrary<NetworkState> = fc.record({
   peers: fc
     .subarray(NODES)

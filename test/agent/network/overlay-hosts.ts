@@ -3,7 +3,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NetlinkAnswer } from '../../../agent/executor/executor.ts';
-import { iptablesPrograms } from '../../../agent/network/firewall/iptables-command.ts';
+import { iptablesPrograms } from '../../../agent/network/firewall/firewall.ts';
 import type { SendNetlink } from '../../../agent/network/kernel-port.ts';
 import { nftProgram } from '../../../agent/network/mesh/nft-command.ts';
 import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
@@ -13,10 +13,11 @@ import type { BackendItem, BalancerItem, NetworkItem, NetworkState } from '../..
 import type { PortConfig } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
+import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually } from '../../harness/eventually.ts';
-import { answerAt, sendFrames, startSender } from './lasting-sender.ts';
+import { answerAt, sendFrames, startSender } from './netlink-sender.ts';
 
-/** A node in a namespace of its own, and what it logged. */
+/** A simulated node in a network namespace, with its log. */
 export interface TestHost {
   readonly nodeId: string;
   readonly namespace: string;
@@ -33,25 +34,25 @@ export interface TestTask {
   readonly attachments: BackendItem['attachments'];
 }
 
-/** Three hosts and an outside client on one bridge, every one in its own namespace. */
+/** Three hosts and an external client on one bridge, each in a network namespace. */
 export interface TestOverlay {
   readonly hosts: readonly [TestHost, TestHost, TestHost];
   readonly client: string;
   readonly clientAddress: string;
-  /** A namespace with the task's link; `serve` runs a web server in it that tells the task and its caller. */
+  /** Creates a task, whose web server `serve` starts. The server returns the task and the client address. */
   addTask(host: TestHost, id: string, addresses: Readonly<Record<string, string>>): Promise<TestTask>;
-  /** The same from attachments, for addresses of both families. */
+  /** Creates a task with attachments, which can have IPv6 addresses. */
   attachTask(host: TestHost, id: string, attachments: BackendItem['attachments']): Promise<TestTask>;
   serve(task: TestTask, port: number): Promise<void>;
-  /** Runs a program in a namespace until `remove`; it reads nothing unless it has a pipe for that. */
+  /** Runs a program in a namespace until `remove`. Its input is empty unless it is a pipe. */
   start(namespace: string, argv: readonly string[], input?: 'pipe'): ChildProcess;
   stopTask(task: TestTask): void;
-  remove(): void;
+  remove(): Promise<void>;
 }
 
 const DATA_PATH_PORT = 4789;
-/** More than a program inside a namespace takes on a busy machine. */
-const PATIENCE_MS = 60_000;
+/** More than a program in a namespace needs on a busy machine. */
+const TIMEOUT_MS = 60_000;
 let overlays = 0;
 
 export const NETWORKS: readonly NetworkItem[] = [
@@ -60,7 +61,7 @@ export const NETWORKS: readonly NetworkItem[] = [
   { kind: 'network', id: 'back', name: 'back', subnet: '10.77.2.0/24', internal: true, ingress: false },
 ];
 
-/** Why these tests cannot run here; false when they can. */
+/** Returns why these tests cannot run on this machine, or false. */
 export function skipReason(): string | false {
   if (process.getuid?.() !== 0) return 'needs root';
   for (const program of ['/usr/sbin/nft', '/usr/bin/nsenter', '/usr/bin/gcc', '/usr/bin/busybox']) {
@@ -69,13 +70,13 @@ export function skipReason(): string | false {
   return false;
 }
 
-/** Runs a program inside a namespace and gives its standard output; throws with its standard error. */
+/** Runs a program in a namespace. Returns its standard output, or throws its standard error. */
 export function inside(namespace: string, ...argv: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(
       'nsenter',
       [`--net=/run/netns/${namespace}`, ...argv],
-      { timeout: PATIENCE_MS },
+      { timeout: TIMEOUT_MS },
       (error, stdout, stderr) => {
         if (error === null) resolve(stdout);
         else reject(new Error(`${argv.join(' ')}: ${stderr.trim() || error.message}`));
@@ -84,7 +85,7 @@ export function inside(namespace: string, ...argv: readonly string[]): Promise<s
   });
 }
 
-/** Fetches a page by busybox wget: its text, or the words of the failure. */
+/** Fetches a page with wget. Returns its text, or the error. */
 export async function fetchPage(namespace: string, url: string, timeoutSeconds = 3): Promise<string> {
   try {
     const limit = ['busybox', 'timeout', String(timeoutSeconds)];
@@ -94,14 +95,14 @@ export async function fetchPage(namespace: string, url: string, timeoutSeconds =
   }
 }
 
-/** Compiles the sender into the folder and gives its path. */
+/** Compiles the sender of netlink messages, and returns its path. */
 export function compileSender(folder: string): string {
   const program = join(folder, 'netlink-sender');
   execFileSync('gcc', ['-O1', '-o', program, join(projectRoot(), 'test/agent/network/netlink-sender.c')]);
   return program;
 }
 
-/** A sender of netlink messages in one namespace; `containerNamespace` is where veth peers are born. */
+/** Creates a sender of netlink messages in a namespace. `containerNamespace` is for the peers of veth links. */
 export function senderIn(program: string, namespace: string, containerNamespace: string | null): SendNetlink {
   const container = containerNamespace === null ? '-' : `/run/netns/${containerNamespace}`;
   return (messages) =>
@@ -116,18 +117,18 @@ export function senderIn(program: string, namespace: string, containerNamespace:
     });
 }
 
-/** What the sender prints, for so many messages. */
+/** Parses the output of the sender for `count` messages. */
 export function readAnswers(output: Buffer, count: number): readonly NetlinkAnswer[] {
   let read = 0;
   return Array.from({ length: count }, () => {
     const found = answerAt(output, read);
-    if (found === undefined) throw new Error('the sender of netlink messages said too little');
+    if (found === undefined) throw new Error('the sender of netlink messages returned too few responses');
     read = found.end;
     return found.answer;
   });
 }
 
-/** The network state of three hosts with the given services and tasks. */
+/** Returns the network state of three hosts with services and tasks. */
 export function networkStateOf(
   overlay: TestOverlay,
   balancers: readonly BalancerItem[],
@@ -148,7 +149,7 @@ export function networkStateOf(
   };
 }
 
-/** A service with an address in the network `front`, and more in `others`. */
+/** Returns a service with a VIP on the network `front`, and more in `others`. */
 export function balancerOf(
   id: string,
   address: string,
@@ -174,7 +175,7 @@ export function backendOf(task: TestTask, serviceId: string, ready = true): Back
   };
 }
 
-/** Builds the namespaces. Whatever happens, `remove` takes all of it away. */
+/** Creates the namespaces. `remove` deletes all of them. */
 export function createOverlay(): TestOverlay {
   const prefix = `skn${process.pid}x${overlays++}`;
   const folder = mkdtempSync(join(tmpdir(), `${prefix}-`));
@@ -238,23 +239,13 @@ export function createOverlay(): TestOverlay {
   const [one, two, three] = hosts;
   if (one === undefined || two === undefined || three === undefined) throw new Error('three hosts expected');
 
-  let removed = false;
-  const remove = () => {
-    if (removed) return;
-    removed = true;
+  const remove = closeInAnyCase(async () => {
     for (const host of hosts) void host.network.close();
     for (const sender of senders) sender.close();
     for (const { child } of children) child.kill('SIGKILL');
     for (const namespace of namespaces.toReversed()) execFileSync('ip', ['netns', 'delete', namespace]);
     rmSync(folder, { recursive: true, force: true });
-  };
-  // Also when the test run is interrupted.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-    process.once(signal, () => {
-      remove();
-      process.exit(1);
-    });
-  }
+  });
 
   const attachTask: TestOverlay['attachTask'] = async (host, id, attachments) => {
     const namespace = addNamespace(`${prefix}t${namespaces.length}`);

@@ -14,13 +14,13 @@ import {
   skipReason,
 } from './overlay-hosts.ts';
 
-/** Programs for the tasks, run by node -e with their arguments behind. */
-const GREETER = "require('net').createServer((s) => s.end(s.remoteAddress)).listen(process.argv[1])";
-const ASKER =
+/** Programs for tasks, which run with `node -e`. */
+const ADDRESS_SERVER = "require('net').createServer((s) => s.end(s.remoteAddress)).listen(process.argv[1])";
+const CLIENT =
   "const s = require('net').connect(process.argv[2], process.argv[1]); s.pipe(process.stdout); s.setTimeout(2000, () => process.exit(1))";
-const ECHOER = "require('net').createServer((s) => s.pipe(s)).listen(process.argv[1])";
-/** Connects until it succeeds, says `one`, and `two` once the file of the third argument is there. */
-const HOLDER = `
+const ECHO_SERVER = "require('net').createServer((s) => s.pipe(s)).listen(process.argv[1])";
+/** Connects, sends `one`, and sends `two` when the file in the third argument exists. */
+const PERSISTENT_CLIENT = `
   const hold = () => {
     const s = require('net').connect(process.argv[2], process.argv[1], () => s.write('one'));
     s.on('error', () => setTimeout(hold, 50));
@@ -38,8 +38,8 @@ const UDP_RECEIVER =
   "const s = require('dgram').createSocket('udp4'); s.on('message', (_, from) => console.log(from.address)); s.bind(+process.argv[1])";
 const UDP_SENDER =
   "const s = require('dgram').createSocket('udp4'); s.bind(0, process.argv[3], () => s.send('x', +process.argv[2], process.argv[1], () => s.close()))";
-/** Asks from one port again and again, so that the flow stays the same, and prints the first answer. */
-const UDP_ASKER = `
+/** Sends datagrams from one port, so that the flow remains the same, and prints the first response. */
+const UDP_CLIENT = `
   const s = require('dgram').createSocket('udp4');
   s.on('message', (answer) => { process.stdout.write(String(answer)); process.exit(0); });
   s.bind(40123, () => setInterval(() => s.send('x', 9000, process.argv[1]), 50));
@@ -55,8 +55,8 @@ const WEB_PORTS = [
 const WEB = balancerOf('web', WEB_VIP, WEB_PORTS, [{ networkId: 'ingress', address: '10.77.0.100' }]);
 const IDLE = balancerOf('idle', '10.77.1.101', [{ protocol: 'tcp', targetPort: 80, publishedPort: 8181 }]);
 
-/** Waits for the network state, and fails with what the host logged when it does not get into the kernel. */
-function settled(host: TestHost): Promise<void> {
+/** Waits until the host has applied its network state, and reports its log after a timeout. */
+function untilApplied(host: TestHost): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   const tooLong = new Promise<void>((_resolve, reject) => {
     timer = setTimeout(() => reject(new Error(host.logged.join('\n'))), SETTLE_TIMEOUT_MS);
@@ -68,15 +68,15 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
   let web: readonly TestTask[];
   let caller: TestTask;
-  let stranger: TestTask;
-  let lonely: TestTask;
+  let onBack: TestTask;
+  let withoutNetwork: TestTask;
   let all: readonly BackendItem[];
 
   const applyEverywhere = async (networkState: NetworkState, hosts: readonly TestHost[] = overlay.hosts) => {
     for (const host of hosts) host.network.apply(networkState);
-    await Promise.all(hosts.map(settled));
+    await Promise.all(hosts.map(untilApplied));
   };
-  const whole = () => networkStateOf(overlay, [WEB, IDLE], all);
+  const fullState = () => networkStateOf(overlay, [WEB, IDLE], all);
 
   before(async () => {
     overlay = createOverlay();
@@ -88,14 +88,14 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
       await overlay.addTask(three, 'web3', { front: '10.77.1.13', ingress: '10.77.0.13' }),
     ];
     caller = await overlay.addTask(one, 'caller', { front: '10.77.1.21' });
-    stranger = await overlay.addTask(one, 'stranger', { back: '10.77.2.21' });
-    lonely = await overlay.addTask(one, 'lonely', {});
+    onBack = await overlay.addTask(one, 'stranger', { back: '10.77.2.21' });
+    withoutNetwork = await overlay.addTask(one, 'lonely', {});
     all = [
       ...web.map((task) => backendOf(task, 'web')),
       backendOf(caller, 'caller'),
-      backendOf(stranger, 'stranger'),
+      backendOf(onBack, 'stranger'),
     ];
-    await applyEverywhere(whole());
+    await applyEverywhere(fullState());
     for (const task of web) await overlay.serve(task, 80);
   });
 
@@ -104,8 +104,8 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
   const who = (namespace: string, address: string, port = 80) =>
     fetchPage(namespace, `http://${address}:${port}/cgi-bin/who`);
 
-  /** Asks until every task has answered, at most 60 times. */
-  const everyAnswer = async (namespace: string, address: string, port: number) => {
+  /** Connects until every task has responded, at most 60 times. */
+  const allResponses = async (namespace: string, address: string, port: number) => {
     const answers = new Set<string>();
     for (let attempt = 0; attempt < 60 && answers.size < 3; attempt++) {
       answers.add(await who(namespace, address, port));
@@ -113,22 +113,22 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     return [...answers].sort();
   };
 
-  it('carries packets between tasks of two hosts under their own addresses', async () => {
+  it('forwards packets between tasks on two hosts with their addresses', async () => {
     assert.equal(await who(caller.namespace, '10.77.1.12'), 'web2 10.77.1.21');
     assert.equal(await who(web[1]?.namespace ?? '', '10.77.1.13'), 'web3 10.77.1.12');
   });
 
-  it('shares connections to a VIP among all ready tasks, which see the caller', async () => {
-    assert.deepEqual(await everyAnswer(caller.namespace, WEB_VIP, 80), [
+  it('distributes connections to a VIP between all ready tasks, which receive the address of the client', async () => {
+    assert.deepEqual(await allResponses(caller.namespace, WEB_VIP, 80), [
       'web1 10.77.1.21',
       'web2 10.77.1.21',
       'web3 10.77.1.21',
     ]);
   });
 
-  it('answers a published port on every host, and the task sees the client outside', async () => {
+  it('serves a published port on every host, and tasks receive the client address', async () => {
     for (const host of overlay.hosts) {
-      assert.deepEqual(await everyAnswer(overlay.client, host.address, 8080), [
+      assert.deepEqual(await allResponses(overlay.client, host.address, 8080), [
         `web1 ${overlay.clientAddress}`,
         `web2 ${overlay.clientAddress}`,
         `web3 ${overlay.clientAddress}`,
@@ -136,62 +136,62 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     }
   });
 
-  it("answers a published port to the node's own processes, on 127.0.0.1 and its address", async () => {
+  it('serves a published port for processes of the node, on 127.0.0.1 and its address', async () => {
     const [one] = overlay.hosts;
-    const local = await everyAnswer(one.namespace, '127.0.0.1', 8080);
+    const local = await allResponses(one.namespace, '127.0.0.1', 8080);
     assert.deepEqual(local, ['web1 169.254.1.1', 'web2 10.255.0.1', 'web3 10.255.0.1']);
-    const own = await everyAnswer(one.namespace, one.address, 8080);
+    const own = await allResponses(one.namespace, one.address, 8080);
     assert.deepEqual(
       own.map((answer) => answer.split(' ')[0]),
       ['web1', 'web2', 'web3'],
     );
   });
 
-  it('answers a published port to another node and to its tasks, from their own node as well', async () => {
+  it('serves a published port for other nodes and for tasks', async () => {
     const [one, two] = overlay.hosts;
     const { address } = one;
-    assert.deepEqual(await everyAnswer(two.namespace, address, 8080), [
+    assert.deepEqual(await allResponses(two.namespace, address, 8080), [
       `web1 ${two.address}`,
       'web2 10.255.0.1',
       `web3 ${two.address}`,
     ]);
-    const asked = await everyAnswer(web[1]?.namespace ?? '', address, 8080);
+    const fromTask = await allResponses(web[1]?.namespace ?? '', address, 8080);
     assert.deepEqual(
-      asked.map((answer) => answer.split(' ')[0]),
+      fromTask.map((answer) => answer.split(' ')[0]),
       ['web1', 'web2', 'web3'],
     );
   });
 
-  it('lets a task meet itself through its own VIP and its own published port', async () => {
+  it('lets a task connect to itself, by VIP and by published port', async () => {
     const own = web[0]?.namespace ?? '';
-    assert.deepEqual(await everyAnswer(own, WEB_VIP, 80), [
+    assert.deepEqual(await allResponses(own, WEB_VIP, 80), [
       'web1 169.254.1.1',
       'web2 10.77.1.11',
       'web3 10.77.1.11',
     ]);
-    const published = await everyAnswer(own, overlay.hosts[0].address, 8080);
+    const published = await allResponses(own, overlay.hosts[0].address, 8080);
     assert.deepEqual(
       published.map((answer) => answer.split(' ')[0]),
       ['web1', 'web2', 'web3'],
     );
   });
 
-  it('lets a task reach a published port of another network on its node', async () => {
-    const answers = await everyAnswer(lonely.namespace, overlay.hosts[0].address, 8080);
+  it('lets a task use a published port of its node without a common network', async () => {
+    const answers = await allResponses(withoutNetwork.namespace, overlay.hosts[0].address, 8080);
     assert.deepEqual(
       answers.map((answer) => answer.split(' ')[0]),
       ['web1', 'web2', 'web3'],
     );
   });
 
-  it('keeps two networks apart, on one host and across hosts, also by VIP', async () => {
+  it('isolates networks on one host and between hosts, also by VIP', async () => {
     for (const address of ['10.77.1.11', '10.77.1.12', WEB_VIP]) {
-      assert.match(await who(stranger.namespace, address), /^failed/);
-      assert.match(await who(lonely.namespace, address), /^failed/);
+      assert.match(await who(onBack.namespace, address), /^failed/);
+      assert.match(await who(withoutNetwork.namespace, address), /^failed/);
     }
   });
 
-  it('keeps the outside from task addresses', async () => {
+  it('does not let external clients connect to task addresses', async () => {
     await inside(overlay.client, 'ip', 'route', 'add', '10.77.0.0/16', 'via', overlay.hosts[0].address);
     try {
       assert.match(await who(overlay.client, '10.77.1.11'), /^failed/);
@@ -201,69 +201,69 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     }
   });
 
-  it('masquerades a task that calls the outside, and holds back one on an internal network', async () => {
-    const server = overlay.start(overlay.client, node(GREETER, '7000'));
+  it('masquerades connections of a task to external addresses, but refuses them on an internal network', async () => {
+    const server = overlay.start(overlay.client, node(ADDRESS_SERVER, '7000'));
     try {
-      for (const task of [caller, lonely]) {
+      for (const task of [caller, withoutNetwork]) {
         let page = '';
         for (let attempt = 0; attempt < 20 && page === ''; attempt++) {
-          page = await inside(task.namespace, ...node(ASKER, overlay.clientAddress, '7000')).catch(() => '');
+          page = await inside(task.namespace, ...node(CLIENT, overlay.clientAddress, '7000')).catch(() => '');
         }
         assert.equal(page, `::ffff:${overlay.hosts[0].address}`, task.id);
       }
-      await assert.rejects(inside(stranger.namespace, ...node(ASKER, overlay.clientAddress, '7000')));
-      await inside(stranger.namespace, 'ip', 'route', 'add', 'default', 'via', '169.254.1.1', 'dev', 'eth0');
-      await assert.rejects(inside(stranger.namespace, ...node(ASKER, overlay.clientAddress, '7000')));
+      await assert.rejects(inside(onBack.namespace, ...node(CLIENT, overlay.clientAddress, '7000')));
+      await inside(onBack.namespace, 'ip', 'route', 'add', 'default', 'via', '169.254.1.1', 'dev', 'eth0');
+      await assert.rejects(inside(onBack.namespace, ...node(CLIENT, overlay.clientAddress, '7000')));
     } finally {
       server.kill('SIGKILL');
-      await inside(stranger.namespace, 'ip', 'route', 'del', 'default').catch(() => '');
+      await inside(onBack.namespace, 'ip', 'route', 'del', 'default').catch(() => '');
     }
   });
 
-  it('drops packets from an address that is not the task’s own', async () => {
+  it('drops packets with the source address of another task', async () => {
     const receiver = overlay.start(web[0]?.namespace ?? '', node(UDP_RECEIVER, '9200'));
-    let heard = '';
+    let received = '';
     receiver.stdout?.on('data', (chunk: Buffer) => {
-      heard += chunk.toString();
+      received += chunk.toString();
     });
     await inside(caller.namespace, 'ip', 'addr', 'add', '10.77.1.12/32', 'dev', 'eth0');
     try {
-      // The own address is heard after the spoofed one was sent: had that passed, it would be there too.
-      for (let attempt = 0; attempt < 40 && !heard.includes('10.77.1.21'); attempt++) {
+      // The valid packet is sent after the spoofed one, which would have arrived before.
+      for (let attempt = 0; attempt < 40 && !received.includes('10.77.1.21'); attempt++) {
         for (const source of ['10.77.1.12', '10.77.1.21']) {
           await inside(caller.namespace, ...node(UDP_SENDER, '10.77.1.11', '9200', source));
         }
       }
-      assert.match(heard, /10\.77\.1\.21/);
-      assert.doesNotMatch(heard, /10\.77\.1\.12/);
+      assert.match(received, /10\.77\.1\.21/);
+      assert.doesNotMatch(received, /10\.77\.1\.12/);
     } finally {
       receiver.kill('SIGKILL');
       await inside(caller.namespace, 'ip', 'addr', 'del', '10.77.1.12/32', 'dev', 'eth0');
     }
   });
 
-  it('lets tasks, and nobody outside, reach the gateway address, for names only', async () => {
+  it('lets only tasks use the gateway address, and only for DNS', async () => {
     const [one] = overlay.hosts;
-    const heard = { names: '', others: '' };
+    const received = { names: '', others: '' };
     const names = overlay.start(one.namespace, node(UDP_RECEIVER, '53'));
     const others = overlay.start(one.namespace, node(UDP_RECEIVER, '9201'));
     names.stdout?.on('data', (chunk: Buffer) => {
-      heard.names += chunk.toString();
+      received.names += chunk.toString();
     });
     others.stdout?.on('data', (chunk: Buffer) => {
-      heard.others += chunk.toString();
+      received.others += chunk.toString();
     });
     await inside(overlay.client, 'ip', 'route', 'add', '169.254.1.1', 'via', one.address);
     try {
-      for (let attempt = 0; attempt < 40 && !heard.names.includes('10.77.1.21'); attempt++) {
+      for (let attempt = 0; attempt < 40 && !received.names.includes('10.77.1.21'); attempt++) {
         await inside(overlay.client, ...node(UDP_SENDER, '169.254.1.1', '53', overlay.clientAddress));
         await inside(caller.namespace, ...node(UDP_SENDER, '169.254.1.1', '9201', '10.77.1.21')).catch(
           () => '',
         );
         await inside(caller.namespace, ...node(UDP_SENDER, '169.254.1.1', '53', '10.77.1.21'));
       }
-      assert.match(heard.names, /^(10\.77\.1\.21\s)+$/);
-      assert.equal(heard.others, '');
+      assert.match(received.names, /^(10\.77\.1\.21\s)+$/);
+      assert.equal(received.others, '');
     } finally {
       await inside(overlay.client, 'ip', 'route', 'del', '169.254.1.1');
       names.kill('SIGKILL');
@@ -271,18 +271,18 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     }
   });
 
-  it('refuses at once a VIP and a port whose service has no ready task', async () => {
+  it('immediately refuses connections to a VIP and port without a ready task', async () => {
     assert.match(await who(caller.namespace, '10.77.1.101'), /refused/i);
     assert.match(await who(overlay.client, overlay.hosts[1].address, 8181), /refused/i);
     assert.match(await who(overlay.hosts[1].namespace, '127.0.0.1', 8181), /refused/i);
   });
 
-  it('gives no new connection to a task that is not ready, and keeps the one it has', async () => {
+  it('sends no new connections to a task that is not ready, but keeps existing ones', async () => {
     const go = `/tmp/skn-go-${process.pid}`;
-    const listener = overlay.start(web[1]?.namespace ?? '', node(ECHOER, '9100'));
-    const held = overlay.start(caller.namespace, node(HOLDER, '10.77.1.12', '9100', go));
+    const listener = overlay.start(web[1]?.namespace ?? '', node(ECHO_SERVER, '9100'));
+    const client = overlay.start(caller.namespace, node(PERSISTENT_CLIENT, '10.77.1.12', '9100', go));
     let echoed = '';
-    held.stdout?.on('data', (chunk: Buffer) => {
+    client.stdout?.on('data', (chunk: Buffer) => {
       echoed += chunk.toString();
     });
     const until = async (text: string) => {
@@ -304,28 +304,28 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     } finally {
       rmSync(go, { force: true });
       listener.kill('SIGKILL');
-      held.kill('SIGKILL');
-      await applyEverywhere(whole());
+      client.kill('SIGKILL');
+      await applyEverywhere(fullState());
     }
   });
 
-  it('moves a UDP flow to another task when its own is no longer ready', async () => {
+  it('moves a UDP flow to another task when its task is no longer ready', async () => {
     for (const task of web) overlay.start(task.namespace, node(UDP_SERVER, task.id));
-    const udp = () => inside(overlay.client, ...node(UDP_ASKER, overlay.hosts[2].address));
+    const udp = () => inside(overlay.client, ...node(UDP_CLIENT, overlay.hosts[2].address));
     const first = await udp();
     assert.match(first, /^web\d$/);
-    assert.equal(await udp(), first, 'the flow stays with its task');
+    assert.equal(await udp(), first, 'the flow moved to another task');
     try {
       const leaving = all.map((backend) => (backend.id === first ? { ...backend, ready: false } : backend));
       await applyEverywhere(networkStateOf(overlay, [WEB, IDLE], leaving));
-      // The flow's entry goes right after the rules.
+      // The tracked connection is removed soon after the rules.
       await eventually('another task for the flow', async () => (await udp()) !== first);
     } finally {
-      await applyEverywhere(whole());
+      await applyEverywhere(fullState());
     }
   });
 
-  it('repairs a flushed table, a deleted route, rule and neighbour, and a lost device', async () => {
+  it('repairs deleted tables, routes, rules, neighbours and devices', async () => {
     const [one] = overlay.hosts;
     const breakages: readonly (readonly string[])[] = [
       ['nft', 'flush', 'table', 'ip', 'skep'],
@@ -343,17 +343,17 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
       await inside(one.namespace, ...breakage);
       one.logged.length = 0;
       await one.network.compare();
-      assert.match(one.logged.join('\n'), /repaired/, breakage.join(' '));
+      assert.match(one.logged.join('\n'), /Repaired/, breakage.join(' '));
       one.logged.length = 0;
       await one.network.compare();
       assert.deepEqual(one.logged, [], breakage.join(' '));
     }
-    const answers = await everyAnswer(caller.namespace, WEB_VIP, 80);
+    const answers = await allResponses(caller.namespace, WEB_VIP, 80);
     assert.equal(answers.length, 3);
-    assert.equal((await everyAnswer(overlay.client, one.address, 8080)).length, 3);
+    assert.equal((await allResponses(overlay.client, one.address, 8080)).length, 3);
   });
 
-  it('gives the same local address again, and another to another task', async () => {
+  it('returns the same local address for the same task, and another for another task', async () => {
     const [one] = overlay.hosts;
     await one.network.compare();
     const first = one.network.linkFor({ id: 'lonely', attachments: [] });
@@ -361,7 +361,7 @@ describe('the overlay and mesh of three hosts', { skip: skipReason() }, () => {
     assert.notDeepEqual(one.network.linkFor({ id: 'other', attachments: [] }), first);
   });
 
-  it('removes everything that it made', async () => {
+  it('removes everything that it created', async () => {
     const [, , three] = overlay.hosts;
     await three.network.removeAll();
     const state = await Promise.all([

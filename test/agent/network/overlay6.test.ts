@@ -22,12 +22,12 @@ const NETWORKS: readonly NetworkItem[] = [
   { subnet: '10.78.4.0/24', id: 'cellar', internal: true, local: true },
 ].map((network) => ({ ...network, kind: 'network', name: network.id, ingress: false }));
 
-/** Tells its callers their address, over both families. */
-const GREETER =
+/** Returns the address of the client, with both families. */
+const ADDRESS_SERVER =
   "require('net').createServer((s) => s.on('error', () => {}).end(s.remoteAddress)).listen(7000, '::')";
-const ASKER =
+const CLIENT =
   "const s = require('net').connect(7000, process.argv[1]); s.pipe(process.stdout); s.setTimeout(1500, () => process.exit(1)); s.on('error', (e) => { console.log(e.code); process.exit(0); })";
-/** Sends one large datagram that must not be cut, again and again, until the kernel says how much fits. */
+/** Repeatedly sends a large datagram that must not be fragmented, so that the kernel learns the path MTU. */
 const LARGE_SENDER = `
   const s = require('dgram').createSocket(process.argv[1].includes(':') ? 'udp6' : 'udp4');
   const data = Buffer.alloc(1380);
@@ -37,7 +37,7 @@ const LARGE_SENDER = `
     s.send(data, 9999, process.argv[1], () => {});
     if (++sent === 4) { clearInterval(timer); s.close(); }
   }, 30);`;
-/** A router advertisement (RFC 4861, 4.2) from a link-local address of the sender's own. */
+/** Sends a router advertisement (RFC 4861, 4.2) from a link-local address. */
 const ADVERTISER = `
 import socket, struct
 s = socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6)
@@ -53,10 +53,10 @@ const attached = (networkId: string, address: string): BackendItem['attachments'
     block === undefined ? {} : { address6: formatAddress6(embedAddress(block, parseAddress(address) ?? 0)) };
   return { networkId, address, aliases: [], ...address6 };
 };
-const six = (task: TestTask, place = 0): string => task.attachments[place]?.address6 ?? '';
-const four = (task: TestTask, place = 0): string => task.attachments[place]?.address ?? '';
+const ip6Of = (task: TestTask, place = 0): string => task.attachments[place]?.address6 ?? '';
+const ipOf = (task: TestTask, place = 0): string => task.attachments[place]?.address ?? '';
 
-/** How much of what was repaired, in one go or in several: the comparison of every minute may come in between. */
+/** Returns the numbers of repairs by kind, as the regular comparison can repair a part before. */
 function repairsOf(logged: readonly string[]): string {
   const counts = new Map<string, number>();
   for (const [, kinds = ''] of logged.join('\n').matchAll(/"kinds":"([^"]*)"/g)) {
@@ -66,20 +66,20 @@ function repairsOf(logged: readonly string[]): string {
   return [...counts].map(([kind, count]) => ` ${count} ${kind}`).join();
 }
 
-describe('IPv6, networks of one node and links that change', { skip: skipReason() }, () => {
+describe('IPv6, local networks and changed links', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
   let one: TestHost;
   let two: TestHost;
   let asking: TestTask;
-  let far: TestTask;
+  let remote: TestTask;
   let secret: TestTask;
-  let homely: TestTask;
+  let localTask: TestTask;
   let neighbour: TestTask;
   let hidden: TestTask;
 
-  const tasks = () => [asking, far, secret, homely, neighbour, hidden];
-  /** What a host is told: networks of one node are its own alone. */
-  const isLocal = (task: TestTask) => [homely, neighbour, hidden].includes(task);
+  const tasks = () => [asking, remote, secret, localTask, neighbour, hidden];
+  /** Only the first host has local networks. */
+  const isLocal = (task: TestTask) => [localTask, neighbour, hidden].includes(task);
   const networkStateFor = (host: TestHost, networks = NETWORKS, known = tasks()): NetworkState => ({
     ...networkStateOf(
       overlay,
@@ -91,10 +91,10 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
   const applyEverywhere = async (networks?: readonly NetworkItem[], known?: TestTask[]) => {
     for (const host of overlay.hosts) host.network.apply(networkStateFor(host, networks, known));
     for (const host of overlay.hosts) await host.network.applied();
-    assert.doesNotMatch(overlay.hosts.flatMap(({ logged }) => logged).join('\n'), /tried again/);
+    assert.doesNotMatch(overlay.hosts.flatMap(({ logged }) => logged).join('\n'), /retrying/);
   };
   const ask = (from: { readonly namespace: string }, address: string) =>
-    inside(from.namespace, process.execPath, '-e', ASKER, address).catch(() => 'silence');
+    inside(from.namespace, process.execPath, '-e', CLIENT, address).catch(() => 'silence');
 
   before(async () => {
     overlay = createOverlay();
@@ -103,39 +103,39 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     const task = (host: TestHost, id: string, networkId: string, address: string) =>
       overlay.attachTask(host, id, [attached(networkId, address)]);
     asking = await task(one, 'asking', 'front', '10.78.1.11');
-    far = await task(two, 'far', 'front', '10.78.1.12');
+    remote = await task(two, 'far', 'front', '10.78.1.12');
     secret = await task(two, 'secret', 'back', '10.78.2.12');
-    homely = await task(one, 'homely', 'home', '10.78.3.11');
+    localTask = await task(one, 'homely', 'home', '10.78.3.11');
     neighbour = await task(one, 'neighbour', 'home', '10.78.3.12');
     hidden = await task(one, 'hidden', 'cellar', '10.78.4.11');
     await applyEverywhere();
-    for (const { namespace } of [far, secret, neighbour, asking]) {
-      overlay.start(namespace, [process.execPath, '-e', GREETER]);
+    for (const { namespace } of [remote, secret, neighbour, asking]) {
+      overlay.start(namespace, [process.execPath, '-e', ADDRESS_SERVER]);
     }
-    overlay.start(overlay.client, [process.execPath, '-e', GREETER]);
-    // The servers need a moment; what they answer is asked for below.
-    await eventually('answers of the servers', async () => {
-      const ready = await Promise.all([ask(far, '127.0.0.1'), ask(neighbour, '::1'), ask(secret, '::1')]);
+    overlay.start(overlay.client, [process.execPath, '-e', ADDRESS_SERVER]);
+    // The servers need a moment to start.
+    await eventually('the responses of the servers', async () => {
+      const ready = await Promise.all([ask(remote, '127.0.0.1'), ask(neighbour, '::1'), ask(secret, '::1')]);
       return ready.every((answer) => /127|::1/.test(answer));
     });
   });
 
   after(() => overlay.remove());
 
-  it('carries packets of IPv6 between tasks of two hosts under their own addresses', async () => {
-    assert.equal(six(far), 'fd78:1::a4e:10c');
-    assert.equal(await ask(asking, six(far)), six(asking));
-    assert.match(await ask(asking, four(far)), /10\.78\.1\.11/);
+  it('forwards IPv6 packets between tasks on two hosts with their addresses', async () => {
+    assert.equal(ip6Of(remote), 'fd78:1::a4e:10c');
+    assert.equal(await ask(asking, ip6Of(remote)), ip6Of(asking));
+    assert.match(await ask(asking, ipOf(remote)), /10\.78\.1\.11/);
   });
 
-  it('lets a host reach its own and other tasks by IPv6, from addresses that they can answer', async () => {
-    assert.equal(await ask(one, six(asking)), GATEWAY_ADDRESS6);
-    assert.equal(await ask(one, six(far)), 'fd53:4b45:5000::aff:1');
+  it('lets a host connect to all tasks over IPv6, from addresses that they can answer', async () => {
+    assert.equal(await ask(one, ip6Of(asking)), GATEWAY_ADDRESS6);
+    assert.equal(await ask(one, ip6Of(remote)), 'fd53:4b45:5000::aff:1');
     const echo = ['busybox', 'ping', '-6', '-c', '1', '-W', '2', GATEWAY_ADDRESS6];
     assert.match(await inside(asking.namespace, ...echo), /1 packets received/);
   });
 
-  it('gives an address of IPv6 without a task no way out', async () => {
+  it('has no route to an IPv6 address without a task', async () => {
     assert.match(await ask(asking, 'fd78:1::dead'), /EACCES|EHOSTUNREACH/);
     assert.match(
       await inside(one.namespace, 'ip', '-6', 'route', 'get', 'fd78:1::dead').catch(String),
@@ -143,15 +143,15 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     );
   });
 
-  it('goes on to listen to the router that the node has its own IPv6 from', async () => {
+  it('keeps accepting router advertisements for the IPv6 address of the node', async () => {
     const read = (name: string) => inside(one.namespace, 'cat', `/proc/sys/net/ipv6/conf/${name}`);
     assert.equal((await read('eth0/accept_ra')).trim(), '2');
     assert.equal((await read('all/forwarding')).trim(), '1');
   });
 
-  it('takes no default route from a task that poses as a router', async () => {
-    const route = await inside(one.namespace, 'ip', '-6', 'route', 'get', six(asking));
-    // As on a node that forwards no IPv6.
+  it('ignores router advertisements of tasks', async () => {
+    const route = await inside(one.namespace, 'ip', '-6', 'route', 'get', ip6Of(asking));
+    // This is the default of a node that does not forward IPv6.
     await inside(
       one.namespace,
       'sysctl',
@@ -162,7 +162,7 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     await inside(asking.namespace, 'ip', 'addr', 'add', 'fe80::bad/64', 'dev', 'eth0', 'nodad');
     try {
       await inside(asking.namespace, '/usr/bin/python3', '-c', ADVERTISER);
-      // A packet that is answered has passed behind the advertisement.
+      // Packets arrive in order, so a response means that the advertisement was received.
       assert.match(
         await inside(asking.namespace, 'busybox', 'ping', '-6', '-c', '1', GATEWAY_ADDRESS6),
         /1 packets r/,
@@ -173,47 +173,47 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     }
   });
 
-  it('keeps a network of one node to that node, and lets it out unless it is internal', async () => {
-    assert.match(await ask(homely, four(neighbour)), /10\.78\.3\.11/);
-    assert.equal(await ask(homely, six(neighbour)), six(homely));
-    // The client outside sees the node.
-    assert.match(await ask(homely, overlay.clientAddress), new RegExp(one.address));
+  it('limits a local network to its node, with external connections unless it is internal', async () => {
+    assert.match(await ask(localTask, ipOf(neighbour)), /10\.78\.3\.11/);
+    assert.equal(await ask(localTask, ip6Of(neighbour)), ip6Of(localTask));
+    // External addresses see the address of the node.
+    assert.match(await ask(localTask, overlay.clientAddress), new RegExp(one.address));
     assert.doesNotMatch(await ask(hidden, overlay.clientAddress), new RegExp(one.address));
-    assert.doesNotMatch(await ask(asking, four(neighbour)), /10\.78/);
-    assert.doesNotMatch(await ask(far, four(neighbour)), /10\.78/);
+    assert.doesNotMatch(await ask(asking, ipOf(neighbour)), /10\.78/);
+    assert.doesNotMatch(await ask(remote, ipOf(neighbour)), /10\.78/);
     assert.doesNotMatch(await inside(two.namespace, 'ip', 'route'), /10\.78\.3\.|10\.78\.4\./);
   });
 
-  it('lets a running container join a network and leave another, both families, without a gap', async () => {
+  it('lets a running container join and leave networks without interruption, with both families', async () => {
     const [front] = asking.attachments;
     if (front === undefined) throw new Error('an attachment expected');
     const back = attached('back', '10.78.2.11');
     const change = (from: BackendItem['attachments'], to: BackendItem['attachments'], local = false) =>
       one.network.attachmentsChanged('asking', { attachments: from, local }, { attachments: to, local });
-    const told = async (attachments: BackendItem['attachments']) => {
+    const distribute = async (attachments: BackendItem['attachments']) => {
       const known = tasks().map((task) => (task === asking ? { ...asking, attachments } : task));
       await applyEverywhere(NETWORKS, known);
     };
-    assert.match(await ask(asking, four(secret)), /EACCES|EHOSTUNREACH|ECONN|silence/);
-    await told([front, back]);
+    assert.match(await ask(asking, ipOf(secret)), /EACCES|EHOSTUNREACH|ECONN|silence/);
+    await distribute([front, back]);
     await change([front], [front, back]);
-    assert.match(await ask(asking, four(secret)), /10\.78\.2\.11/);
-    assert.equal(await ask(asking, six(secret)), back.address6);
-    assert.equal(await ask(asking, six(far)), front.address6);
-    await told([back]);
+    assert.match(await ask(asking, ipOf(secret)), /10\.78\.2\.11/);
+    assert.equal(await ask(asking, ip6Of(secret)), back.address6);
+    assert.equal(await ask(asking, ip6Of(remote)), front.address6);
+    await distribute([back]);
     await change([front, back], [back]);
-    assert.equal(await ask(asking, six(secret)), back.address6);
-    const left = await Promise.all([
+    assert.equal(await ask(asking, ip6Of(secret)), back.address6);
+    const remaining = await Promise.all([
       inside(asking.namespace, 'ip', 'addr'),
       inside(asking.namespace, 'ip', 'route'),
       inside(asking.namespace, 'ip', '-6', 'route'),
       inside(one.namespace, 'ip', 'route', 'get', '10.78.1.11').catch(() => ''),
       inside(one.namespace, 'ip', '-6', 'route', 'get', 'fd78:1::a4e:10b').catch(() => ''),
     ]);
-    assert.doesNotMatch(left.join('\n'), /10\.78\.1\.|fd78:1:|^default/m);
-    await told([front]);
+    assert.doesNotMatch(remaining.join('\n'), /10\.78\.1\.|fd78:1:|^default/m);
+    await distribute([front]);
     await change([back], [front]);
-    assert.equal(await ask(asking, six(far)), six(asking));
+    assert.equal(await ask(asking, ip6Of(remote)), ip6Of(asking));
     assert.match(await ask(asking, overlay.clientAddress), new RegExp(one.address));
     await one.network.compare();
     one.logged.length = 0;
@@ -221,14 +221,14 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     assert.deepEqual(one.logged, []);
   });
 
-  it('gives running containers of an internal network a route to a subnet that it grows by', async () => {
+  it('adds a route to running containers when their internal network gets another subnet', async () => {
     const inner = await overlay.attachTask(one, 'inner', [attached('back', '10.78.2.31')]);
     const grown = NETWORKS.map((network) =>
       network.id === 'back' ? { ...network, moreSubnets: ['10.78.12.0/24'] } : network,
     );
     await applyEverywhere(grown, [...tasks(), inner]);
     const late = await overlay.attachTask(two, 'late', [attached('back', '10.78.12.2')]);
-    overlay.start(late.namespace, [process.execPath, '-e', GREETER]);
+    overlay.start(late.namespace, [process.execPath, '-e', ADDRESS_SERVER]);
     await applyEverywhere(grown, [...tasks(), inner, late]);
     let answer = '';
     for (let attempt = 0; attempt < 20 && !answer.includes('10.78.2.31'); attempt++) {
@@ -241,27 +241,27 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     await applyEverywhere();
   });
 
-  it('repairs and reports what was deleted or altered by hand', async () => {
+  it('repairs and reports manual changes', async () => {
     const link =
-      (await inside(one.namespace, 'ip', '-6', 'route', 'get', six(asking))).match(/skt\w+/)?.[0] ?? '';
+      (await inside(one.namespace, 'ip', '-6', 'route', 'get', ip6Of(asking))).match(/skt\w+/)?.[0] ?? '';
     assert.notEqual(link, '');
     const wrong = '02:00:00:00:00:07 nud permanent';
     const breakages: readonly (readonly [readonly string[], readonly RegExp[]])[] = [
       [
         [
-          `ip -6 route del ${six(far)}`,
-          `ip -6 route del ${six(asking)}`,
+          `ip -6 route del ${ip6Of(remote)}`,
+          `ip -6 route del ${ip6Of(asking)}`,
           'ip -6 route del prohibit fd78:1::/64 metric 2147483647',
           'ip -6 rule del priority 5301',
           'ip -6 rule del priority 5300',
           'ip -6 rule add priority 5301 fwmark 77 table 77 protocol 83',
           'ip -6 neigh del fe80::aff:2 dev skep0',
           'bridge fdb del 02:53:0a:ff:00:02 dev skep0 dst 198.18.0.2 self',
-          `ip neigh del ${four(asking)} dev ${link}`,
+          `ip neigh del ${ipOf(asking)} dev ${link}`,
           'ip addr del fd53:4b45:5000::aff:1/128 dev skep0',
           `ip addr del fe80::1/128 dev ${link}`,
         ],
-        // Of the rules, one for each of two peers is gone with the first command that finds one.
+        // There is one rule per peer, and the command deletes only the first of two.
         [
           /[" ]3 add route/,
           /[" ]2 add rule/,
@@ -273,9 +273,9 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
       ],
       [
         [
-          `ip -6 route change ${six(asking)} dev lo proto 83`,
+          `ip -6 route change ${ip6Of(asking)} dev lo proto 83`,
           `ip -6 neigh replace fe80::aff:2 dev skep0 lladdr ${wrong}`,
-          `ip -6 neigh replace ${six(asking)} dev ${link} lladdr ${wrong}`,
+          `ip -6 neigh replace ${ip6Of(asking)} dev ${link} lladdr ${wrong}`,
           'bridge fdb replace 02:53:0a:ff:00:02 dev skep0 dst 198.18.0.3 self permanent',
           'ip link set skep0 mtu 1300',
           'sysctl -q -w net.ipv6.conf.all.forwarding=0',
@@ -302,26 +302,26 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     }
     const forwarding = await inside(one.namespace, 'cat', '/proc/sys/net/ipv6/conf/all/forwarding');
     assert.equal(forwarding.trim(), '1');
-    assert.equal(await ask(asking, six(far)), six(asking));
-    assert.equal(await ask(far, six(asking)), six(far));
-    assert.match(await ask(asking, four(far)), /10\.78\.1\.11/);
+    assert.equal(await ask(asking, ip6Of(remote)), ip6Of(asking));
+    assert.equal(await ask(remote, ip6Of(asking)), ip6Of(remote));
+    assert.match(await ask(asking, ipOf(remote)), /10\.78\.1\.11/);
   });
 
-  it('gives a running container the link back that somebody deleted', async () => {
-    const link = (await inside(one.namespace, 'ip', 'route', 'get', four(asking))).match(/skt\w+/)?.[0] ?? '';
+  it('restores the deleted link of a running container', async () => {
+    const link = (await inside(one.namespace, 'ip', 'route', 'get', ipOf(asking))).match(/skt\w+/)?.[0] ?? '';
     await inside(one.namespace, 'ip', 'link', 'del', link);
-    assert.doesNotMatch(await ask(asking, six(far)), /fd78/);
+    assert.doesNotMatch(await ask(asking, ip6Of(remote)), /fd78/);
     one.logged.length = 0;
     await one.network.compare();
     assert.match(one.logged.join('\n'), /link of a container was deleted/);
-    assert.equal(await ask(asking, six(far)), six(asking));
-    assert.match(await ask(far, four(asking)), /10\.78\.1\.12/);
+    assert.equal(await ask(asking, ip6Of(remote)), ip6Of(asking));
+    assert.match(await ask(remote, ipOf(asking)), /10\.78\.1\.12/);
     one.logged.length = 0;
     await one.network.compare();
     assert.deepEqual(one.logged, []);
   });
 
-  it('follows the MTU of the data path, and tells senders of both families what fits', async () => {
+  it('follows the MTU of the data path, and reports it to senders with both families', async () => {
     const mtuOf = async (namespace: string, device: string) =>
       Number((await inside(namespace, 'ip', '-o', 'link', 'show', device)).match(/ mtu (\d+)/)?.[1]);
     assert.equal(await mtuOf(one.namespace, 'skep0'), 1450);
@@ -329,21 +329,21 @@ describe('IPv6, networks of one node and links that change', { skip: skipReason(
     await inside(one.namespace, 'ip', 'link', 'set', 'eth0', 'mtu', '1400');
     await one.network.compare();
     assert.equal(await mtuOf(one.namespace, 'skep0'), 1350);
-    for (const address of [four(far), six(far)]) {
+    for (const address of [ipOf(remote), ip6Of(remote)]) {
       await inside(asking.namespace, process.execPath, '-e', LARGE_SENDER, address);
       assert.match(await inside(asking.namespace, 'ip', 'route', 'get', address), /mtu 1350/);
     }
   });
 
-  it('removes everything of IPv6 that it made', async () => {
+  it('removes all IPv6 configuration that it created', async () => {
     const [, , three] = overlay.hosts;
     await three.network.removeAll();
-    const left = await Promise.all([
+    const remaining = await Promise.all([
       inside(three.namespace, 'ip', '-6', 'route', 'show', 'table', 'all', 'proto', '83'),
       inside(three.namespace, 'ip', '-6', 'rule'),
       inside(three.namespace, 'ip', '-6', 'addr', 'show', 'dev', 'lo'),
       inside(three.namespace, 'ip', '-6', 'neigh', 'show', 'nud', 'permanent'),
     ]);
-    assert.doesNotMatch(left.join('\n'), /fd78|fd53|530|fe80::aff/);
+    assert.doesNotMatch(remaining.join('\n'), /fd78|fd53|530|fe80::aff/);
   });
 });

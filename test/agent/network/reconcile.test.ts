@@ -16,7 +16,7 @@ function taskLink(taskId: string): KernelLink {
   return { index: taskLinkIndex(taskId), name, mac: '', mtu: 1450, up: true, vxlan: null };
 }
 
-/** A kernel with foreign things in it, and links of some tasks. */
+/** A kernel with foreign configuration, and the links of some tasks. */
 const foreign: KernelState = {
   ...EMPTY_STATE,
   links: [
@@ -30,23 +30,23 @@ const foreign: KernelState = {
   ],
 };
 
-const settle = (state: KernelState, plan: Parameters<typeof reconcile>[0]) => {
+const applyPlan = (state: KernelState, plan: Parameters<typeof reconcile>[0]) => {
   const { additions, removals } = reconcile(plan, state);
   return applyMessages(applyMessages(state, additions), removals);
 };
 
-describe('reconciling a node with its plan', () => {
-  it('leaves nothing to do once its changes are made, from any earlier state', () => {
+describe('reconciling the kernel with the plan of a node', () => {
+  it('needs no further changes after one run, from any earlier state', () => {
     fc.assert(
       fc.property(networkStateArbitrary, networkStateArbitrary, (earlier, later) => {
         const plan = planNode(later, FACTS);
-        const after = settle(settle(foreign, planNode(earlier, FACTS)), plan);
+        const after = applyPlan(applyPlan(foreign, planNode(earlier, FACTS)), plan);
         assert.deepEqual(reconcile(plan, after), { additions: [], removals: [] });
       }),
     );
   });
 
-  it('finds nothing to do in the state that a plan predicts', () => {
+  it('needs no changes for the state that a plan predicts', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const plan = planNode(networkState, FACTS);
@@ -55,7 +55,7 @@ describe('reconciling a node with its plan', () => {
     );
   });
 
-  it('wants nothing of IPv6 where the kernel has none', () => {
+  it('plans no IPv6 configuration if the kernel has no IPv6', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { addresses, routes, neighbours, rules, taskAddresses } = planNode(
@@ -71,7 +71,7 @@ describe('reconciling a node with its plan', () => {
     );
   });
 
-  it('keeps the MAC of a task, and sets right any other', () => {
+  it('keeps the MAC address of a task, and corrects others', () => {
     const address = '10.50.1.10';
     const backend = {
       kind: 'backend' as const,
@@ -93,7 +93,7 @@ describe('reconciling a node with its plan', () => {
     assert.equal(touched('02:00:00:00:00:09').length, 1);
   });
 
-  it('leads no other node into a network that is on one node only', () => {
+  it('creates no routes to local networks of other nodes', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const networks = networkState.networks.map((network) => ({
@@ -110,11 +110,11 @@ describe('reconciling a node with its plan', () => {
     );
   });
 
-  it('touches nothing that it did not make, and removes all that it did', () => {
+  it('does not change foreign configuration, and can remove everything that it created', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
-        const used = settle(foreign, planNode(networkState, FACTS));
-        const empty = settle(used, EMPTY_PLAN);
+        const used = applyPlan(foreign, planNode(networkState, FACTS));
+        const empty = applyPlan(used, EMPTY_PLAN);
         assert.deepEqual(empty.rules, foreign.rules);
         assert.ok(empty.routes.some((route) => route.protocol === 3));
         const removed = applyMessages(used, removeEverything(used));

@@ -14,12 +14,12 @@ import {
 
 const PORT = 7100;
 const TASK = '10.77.0.11';
-const ECHOER = `require('net').createServer((s) => s.pipe(s)).listen(${PORT}, () => console.log('up'))`;
+const ECHO_SERVER = `require('net').createServer((s) => s.pipe(s)).listen(${PORT}, () => console.log('up'))`;
 /**
- * Connects from one local port to each address in turn, as a client may to whom these are different servers, and keeps
- * all connections. Each has to answer when it is new, and again when all the others are there.
+ * Connects from one local port to each address, and keeps all connections. Each must respond when it is new, and again
+ * when all others exist.
  */
-const ASKER = `
+const CLIENT = `
   const ask = (socket, word) => new Promise((resolve) => {
     socket.once('data', () => resolve());
     socket.write(word);
@@ -42,7 +42,7 @@ const ASKER = `
   setTimeout(() => { console.log('and no more'); process.exit(); }, 10_000);
   run();`;
 
-describe('a client that asks several nodes from the same port', { skip: skipReason() }, () => {
+describe('a client that connects to several nodes from the same port', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
 
   before(() => {
@@ -51,7 +51,7 @@ describe('a client that asks several nodes from the same port', { skip: skipReas
 
   after(() => overlay.remove());
 
-  it('keeps a connection for each, though one task answers them all, and all are forgotten with the task', async () => {
+  it('has separate connections, even to one task, and all are removed with that task', async () => {
     const ports = [{ protocol: 'tcp', targetPort: PORT, publishedPort: PORT }] as const;
     const vips = [{ networkId: 'ingress', address: '10.77.0.100' }];
     const balancers = [balancerOf('echo', '10.77.1.100', ports, vips)];
@@ -61,30 +61,30 @@ describe('a client that asks several nodes from the same port', { skip: skipReas
     };
     await apply();
     const task = await overlay.addTask(overlay.hosts[2], 'echo1', { ingress: TASK });
-    const server = overlay.start(task.namespace, [process.execPath, '-e', ECHOER]);
+    const server = overlay.start(task.namespace, [process.execPath, '-e', ECHO_SERVER]);
     await new Promise((resolve) => server.stdout?.once('data', resolve));
     await apply(backendOf(task, 'echo'));
 
     const addresses = overlay.hosts.map(({ address }) => address);
-    const said = await inside(overlay.client, process.execPath, '-e', ASKER, ...addresses);
-    assert.deepEqual(said.trim().split('\n'), [
+    const output = await inside(overlay.client, process.execPath, '-e', CLIENT, ...addresses);
+    assert.deepEqual(output.trim().split('\n'), [
       ...addresses.map((address) => `${address} new`),
       ...addresses.map((address) => `${address} still`),
     ]);
 
     assert.deepEqual(await tracked(), [1, 1, 3]);
     await apply();
-    // They are ended right after the rules.
+    // The connections are removed soon after the rules.
     for (let attempt = 0; attempt < 100 && (await tracked()).some((count) => count > 0); attempt++) {
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
     assert.deepEqual(await tracked(), [0, 0, 0]);
   });
 
-  /** How many connections to the task each host tracks. */
+  /** Returns the number of tracked connections to the task on each host. */
   function tracked(): Promise<readonly number[]> {
     const filter = { family: null, answeringAddress: TASK, protocol: null, askedPort: null };
-    const looks = overlay.hosts.map(async ({ send }) => (await readConnections(send, [filter])).length);
-    return Promise.all(looks);
+    const counts = overlay.hosts.map(async ({ send }) => (await readConnections(send, [filter])).length);
+    return Promise.all(counts);
   }
 });

@@ -41,22 +41,22 @@ describe('SCTP through the mesh', { skip }, () => {
 
   before(async () => {
     folder = makeFolder();
-    program = join(folder, 'sctp-asker');
-    const source = join(projectRoot(), 'test/agent/network/sctp-asker.c');
+    program = join(folder, 'sctp-client');
+    const source = join(projectRoot(), 'test/agent/network/sctp-client.c');
     execFileSync('gcc', ['-O1', '-o', program, source]);
     overlay = createOverlay();
-    const tell = async (tasks: readonly TestTask[]): Promise<void> => {
+    const applyTasks = async (tasks: readonly TestTask[]): Promise<void> => {
       const backends = tasks.map((task) => backendOf(task, task === caller ? 'caller' : 'diameter'));
       for (const { network } of overlay.hosts) network.apply(networkStateOf(overlay, [DIAMETER], backends));
       for (const { network } of overlay.hosts) await network.applied();
     };
-    await tell([]);
+    await applyTasks([]);
     const [, two, three] = overlay.hosts;
-    // An address of its own each: SCTP tells the other side of all that a host has.
+    // Each task has one address, because SCTP sends all addresses of a host to the peer.
     published = await overlay.addTask(two, 'published', { ingress: '10.77.0.11' });
     internal = await overlay.addTask(two, 'internal', { front: '10.77.1.12' });
     caller = await overlay.addTask(three, 'caller', { front: '10.77.1.13' });
-    await tell([published, internal, caller]);
+    await applyTasks([published, internal, caller]);
     for (const task of [published, internal]) {
       const server = overlay.start(task.namespace, [program, 'serve', String(TARGET_PORT), task.id]);
       if (server.stdout !== null) await once(server.stdout, 'data');
@@ -66,14 +66,14 @@ describe('SCTP through the mesh', { skip }, () => {
     overlay?.remove();
   });
 
-  it('reaches a task through the published port of any node, which sees the client', async () => {
+  it('connects to a task through the published port of any node, and the task receives the client address', async () => {
     for (const host of overlay.hosts) {
       const answer = await ask(overlay.client, host.address, PUBLISHED_PORT);
       assert.equal(answer, `published ${overlay.clientAddress}`);
     }
   });
 
-  it('reaches a task on another node by the virtual address of its service', async () => {
+  it('connects to a task on another node by VIP', async () => {
     assert.equal(await ask(caller.namespace, VIP, TARGET_PORT), 'internal 10.77.1.13');
   });
 });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { BackendItem, BalancerItem } from '../../../lib/domain/assignment.ts';
-import { createAskers } from './asker.ts';
+import { createClients } from './connector.ts';
 import {
   backendOf,
   balancerOf,
@@ -20,14 +20,14 @@ const TCP = { protocol: 'tcp', targetPort: 80, publishedPort: 8080 } as const;
 const UDP = { protocol: 'udp', targetPort: 9000, publishedPort: 9000 } as const;
 const WEB = balancerOf('web', VIP, [TCP, UDP], [INGRESS]);
 const OTHER = balancerOf('other', '10.77.1.101', [{ ...TCP, publishedPort: 8181 }]);
-/** Answers each connection, and each datagram, as long as somebody says something. */
+/** Responds to connections and to each message. */
 const SERVER = `
   require('net').createServer((s) => s.on('error', () => {}).on('data', () => s.write('yes')).write('yes')).listen(80);
   const udp = require('dgram').createSocket('udp4');
   udp.on('message', (_, from) => udp.send('yes', from.port, from.address));
   udp.bind(9000, () => console.log('up'));`;
-/** One connection, or one port that datagrams are sent from, over which there are a hundred questions and answers. */
-const TALKER = `
+/** Exchanges a hundred messages over one connection, or from one UDP port. */
+const CLIENT = `
   const [kind, host, port] = process.argv.slice(1);
   let answers = 0;
   const more = (ask) => { if (++answers === 100) { console.log('done'); process.exit(); } ask(); };
@@ -41,7 +41,7 @@ const TALKER = `
     s.bind(0, ask);
   }`;
 
-describe('new connections to services, as each node counts them', { skip: skipReason() }, () => {
+describe('the counters of new connections to services', { skip: skipReason() }, () => {
   let overlay: TestOverlay;
   let web: readonly TestTask[];
   let caller: TestTask;
@@ -54,13 +54,13 @@ describe('new connections to services, as each node counts them', { skip: skipRe
     await Promise.all(overlay.hosts.map(({ network }) => network.applied()));
   };
   const backends = (count = 2) => web.slice(0, count).map((task) => backendOf(task, 'web'));
-  /** By host, in their order. */
+  /** Returns the counters of all hosts. */
   const counted = (serviceId = 'web') =>
     Promise.all(
       overlay.hosts.map(async ({ network }) => (await network.serviceConnections()).get(serviceId)),
     );
-  const talk = async (namespace: string, kind: 'tcp' | 'udp', host: string, port: number) =>
-    assert.equal(await inside(namespace, process.execPath, '-e', TALKER, kind, host, String(port)), 'done\n');
+  const exchange = async (namespace: string, kind: 'tcp' | 'udp', host: string, port: number) =>
+    assert.equal(await inside(namespace, process.execPath, '-e', CLIENT, kind, host, String(port)), 'done\n');
 
   before(async () => {
     overlay = createOverlay();
@@ -79,32 +79,32 @@ describe('new connections to services, as each node counts them', { skip: skipRe
 
   after(() => overlay.remove());
 
-  it('counts a connection once, where it begins, whatever is said over it', async () => {
+  it('count a connection once, on the node where it starts, for any number of messages', async () => {
     const [one, , three] = overlay.hosts;
     assert.deepEqual(await counted(), [0, 0, 0]);
-    await talk(caller.namespace, 'tcp', VIP, 80);
-    await talk(caller.namespace, 'udp', VIP, 9000);
-    assert.deepEqual(await counted(), [2, 0, 0], 'by way of the VIP');
-    await talk(overlay.client, 'tcp', three.address, 8080);
-    await talk(overlay.client, 'udp', three.address, 9000);
-    assert.deepEqual(await counted(), [2, 0, 2], 'by way of a published port');
-    await talk(one.namespace, 'tcp', '127.0.0.1', 8080);
+    await exchange(caller.namespace, 'tcp', VIP, 80);
+    await exchange(caller.namespace, 'udp', VIP, 9000);
+    assert.deepEqual(await counted(), [2, 0, 0], 'connections through the VIP');
+    await exchange(overlay.client, 'tcp', three.address, 8080);
+    await exchange(overlay.client, 'udp', three.address, 9000);
+    assert.deepEqual(await counted(), [2, 0, 2], 'connections through a published port');
+    await exchange(one.namespace, 'tcp', '127.0.0.1', 8080);
     assert.deepEqual(await counted(), [3, 0, 2], "from the node's own programs");
     assert.deepEqual(await counted('other'), [0, 0, 0]);
     assert.deepEqual(await one.network.serviceConnections(['gone', 'web']), new Map([['web', 3]]));
   });
 
-  it('leaves out what does not ask for the service: its tasks themselves, and nobody at all', async () => {
+  it('do not count direct connections to tasks, and refused ones', async () => {
     const found = await counted();
-    await talk(caller.namespace, 'tcp', '10.77.1.12', 80);
-    const ask = createAskers(overlay);
+    await exchange(caller.namespace, 'tcp', '10.77.1.12', 80);
+    const ask = createClients(overlay);
     const refused = await ask(overlay.client, { host: overlay.hosts[2].address, port: 8181, times: 2 });
     assert.deepEqual(refused, ['ECONNREFUSED', 'ECONNREFUSED']);
     assert.deepEqual(await counted(), found);
     assert.deepEqual(await counted('other'), [0, 0, 0]);
   });
 
-  it('goes on when tasks come and go, when ports change, and when a table is made anew', async () => {
+  it('keep their values when tasks or ports change, and when a table is created again', async () => {
     const found = await counted();
     const [one] = overlay.hosts;
     await apply(backends(1));
@@ -114,19 +114,19 @@ describe('new connections to services, as each node counts them', { skip: skipRe
     await inside(one.namespace, 'nft', 'flush', 'table', 'ip', 'skep');
     await one.network.compare();
     assert.deepEqual(await counted(), found);
-    await talk(overlay.client, 'tcp', one.address, 8090);
+    await exchange(overlay.client, 'tcp', one.address, 8090);
     assert.deepEqual(await counted(), [(found[0] ?? 0) + 1, found[1], found[2]]);
   });
 
-  it('forgets a service with its counters', async () => {
+  it('are removed with their service', async () => {
     await apply([], [OTHER]);
     assert.deepEqual(await counted(), [undefined, undefined, undefined]);
-    const left = await inside(overlay.hosts[0].namespace, 'nft', 'list', 'counters');
-    assert.deepEqual(left.match(/service_\w+/g), ['service_other', 'service_other']);
+    const counters = await inside(overlay.hosts[0].namespace, 'nft', 'list', 'counters');
+    assert.deepEqual(counters.match(/service_\w+/g), ['service_other', 'service_other']);
     for (const { network, logged } of overlay.hosts) {
       await network.compare();
       assert.deepEqual(
-        logged.filter((line) => /tried again/.test(line)),
+        logged.filter((line) => /retrying/.test(line)),
         [],
       );
     }

@@ -28,7 +28,7 @@ const networkState = (
 ): NetworkState => ({ peers: [], networks, balancers: [], backends });
 
 describe('the networks of a network state', () => {
-  it('come with all their subnets in canonical form', () => {
+  it('have subnets in canonical form', () => {
     const { networks, problems } = usableNetworks(
       networkState([
         network('a', { subnet: '10.1.0.7/24', subnet6: 'FD01:0::9/64', moreSubnets: ['10.1.1.1/24'] }),
@@ -40,7 +40,7 @@ describe('the networks of a network state', () => {
     ]);
   });
 
-  it('lose what overlaps an earlier network or is malformed, by name, and keep the rest', () => {
+  it('lose invalid subnets and those that overlap an earlier network, which are reported', () => {
     const { networks, problems } = usableNetworks(
       networkState([
         network('a', { subnet: '10.1.0.0/24', subnet6: 'fd01::/64' }),
@@ -65,7 +65,7 @@ describe('the networks of a network state', () => {
     assert.ok(problems.every((problem) => /network [bcd] /.test(problem)));
   });
 
-  it("that grew concern this node's containers on them, and with no network state before, those on grown ones", () => {
+  it('get new subnets in running containers of this node, and after a restart all additional ones', () => {
     const small = networkState([
       network('a', { subnet: '10.1.0.0/24' }),
       network('b', { subnet: '10.2.0.0/24' }),
@@ -84,7 +84,7 @@ describe('the networks of a network state', () => {
     assert.deepEqual(ids(null, grown), ['x']);
     assert.deepEqual(ids(grown, grown), []);
     assert.deepEqual(ids(null, { ...small, backends }), []);
-    // A network that is new to the node: whoever is on it starts with all of it.
+    // Containers on a new network start with all its subnets.
     assert.deepEqual(ids(networkState([]), grown), []);
   });
 });

@@ -1,6 +1,6 @@
 /*
- * `read DEVICE` writes every packet of a device, as it is on the wire, to standard output until it is ended.
- * `send ADDRESS PORT BYTES` sends one datagram of that many letters, which must not be cut into fragments.
+ * `read DEVICE` writes every packet of a network device to standard output until it is killed.
+ * `send ADDRESS PORT BYTES` sends a datagram with the number of bytes, without fragmentation.
  */
 #include <arpa/inet.h>
 #include <linux/if_ether.h>

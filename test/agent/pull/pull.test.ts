@@ -28,7 +28,7 @@ interface Node {
   pull(reference: string, signal?: AbortSignal): ReturnType<ImagePuller['pull']>;
 }
 
-/** A node with an empty store. */
+/** Creates a node with an empty store. */
 function makeNode(test: TestContext, architecture = 'amd64'): Node {
   const clock = createQuickClock();
   const client = quickClient({}, clock);
@@ -88,26 +88,26 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     await registry?.close();
   });
 
-  function assertHeld(node: Node): void {
+  function assertLayers(node: Node): void {
     for (const { diffId } of image.layers) assert.ok(node.store.holds(diffId));
   }
 
-  async function assertWhole(node: Node): Promise<void> {
-    assertHeld(node);
-    // Files go a moment after the answer.
-    for (let look = 0; look < 200 && node.store.downloads().length > 0; look++) {
+  async function assertComplete(node: Node): Promise<void> {
+    assertLayers(node);
+    // Temporary files are removed shortly after the response.
+    for (let attempt = 0; attempt < 200 && node.store.downloads().length > 0; attempt++) {
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     assert.deepEqual(node.store.downloads(), []);
   }
 
-  it('brings every layer, and names the image by tag and digest', async (test) => {
+  it('stores all layers, and names the image by tag and digest', async (test) => {
     const node = makeNode(test);
     const pulled = await node.pull(name);
     assert.equal(pulled.image.id, image.id);
     assert.equal(pulled.digest, image.digest);
     assert.equal(pulled.isNew, true);
-    await assertWhole(node);
+    await assertComplete(node);
     const received = node.store.received(name);
     assert.deepEqual(received?.references, [name]);
     assert.deepEqual(received?.digests, [`${proxy.host}/web@${image.digest}`]);
@@ -116,7 +116,7 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     assert.deepEqual(done.toSorted(), image.layers.map(({ digest }) => digest).toSorted());
   });
 
-  it('fetches no blob of an image that is here', async (test) => {
+  it('downloads no blob of an existing image', async (test) => {
     const node = makeNode(test);
     await node.pull(name);
     proxy.seen.length = 0;
@@ -127,7 +127,7 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     );
   });
 
-  it('tells of another name for an image that is here', async (test) => {
+  it('reports a new name for an existing image', async (test) => {
     const node = makeNode(test);
     await node.pull(name);
     await fill(`${registry.host}/web:10`, [image]);
@@ -135,11 +135,11 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     assert.equal((await node.pull(`${name}0`)).isNew, false);
   });
 
-  it('fetches a layer that no registry keeps from where its maker does', async (test) => {
+  it('downloads a foreign layer from its external address', async (test) => {
     const node = makeNode(test);
     const manifest = JSON.parse(image.manifest.toString()) as { layers: { digest: string }[] };
     const mediaType = 'application/vnd.docker.image.rootfs.foreign.diff.tar.gzip';
-    const elsewhere = `http://${registry.host}/v2/web/blobs/${biggest.digest}`;
+    const external = `http://${registry.host}/v2/web/blobs/${biggest.digest}`;
     const place = (urls: readonly string[]) => {
       const layers = manifest.layers.map((layer) =>
         layer.digest === biggest.digest ? { ...layer, mediaType, urls } : layer,
@@ -155,12 +155,12 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     await assert.rejects(node.pull(name), {
       message: /from its registry or from the addresses in the image: .*"ftp:.* is not an HTTP address/,
     });
-    place(['file:///etc/hostname', elsewhere]);
+    place(['file:///etc/hostname', external]);
     assert.equal((await node.pull(name)).image.id, image.id);
-    await assertWhole(node);
+    await assertComplete(node);
   });
 
-  it('takes the image of its platform from an index, and keeps the index', async (test) => {
+  it('selects the image of its platform from an index, and stores the index', async (test) => {
     const node = makeNode(test, 'arm64');
     const pulled = await node.pull(`${proxy.host}/multi:1`);
     assert.equal(pulled.image.id, other.id);
@@ -168,7 +168,7 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     assert.equal(node.store.received(`${proxy.host}/multi:1`)?.manifests.length, 2);
   });
 
-  it('lists the platforms that an index has when its own is not among them', async (test) => {
+  it('lists the available platforms if its own is missing', async (test) => {
     const node = makeNode(test, 's390x');
     await assert.rejects(node.pull(`${proxy.host}/multi:1`), {
       code: 'NOT_FOUND',
@@ -177,63 +177,63 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     });
   });
 
-  it('takes an image by digest, without a tag', async (test) => {
+  it('stores an image without a tag if it was pulled by digest', async (test) => {
     const node = makeNode(test);
     const pulled = await node.pull(`${proxy.host}/web@${image.digest}`);
     assert.deepEqual(pulled.image.references, []);
     assert.deepEqual(pulled.image.digests, [`${proxy.host}/web@${image.digest}`]);
   });
 
-  it('goes on where a connection broke', async (test) => {
+  it('continues a download after a lost connection', async (test) => {
     const node = makeNode(test);
     let cuts = 0;
     proxy.decide = (request) =>
       isBlob(request, biggest.digest) && cuts++ < 3 ? { kind: 'cut', afterBytes: 200_000 } : { kind: 'none' };
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
     const ranges = proxy.seen.flatMap((request) =>
       isBlob(request, biggest.digest) ? [request.headers.range] : [],
     );
-    // What was on its way when the connection broke may be lost, so the places are not known.
+    // Some data can be lost with the connection, so the exact position is unknown.
     assert.equal(ranges.length, 4);
     assert.equal(ranges[0], undefined);
     for (const range of ranges.slice(1)) assert.match(String(range), /^bytes=[1-9][0-9]*-$/);
-    assert.ok(node.progress.some(({ message }) => message.includes('going on at byte')));
+    assert.ok(node.progress.some(({ message }) => message.includes('continuing at byte')));
   });
 
-  it('begins anew where a connection broke when the registry knows no parts', async (test) => {
+  it('repeats a download after a lost connection if the registry does not support ranges', async (test) => {
     const node = makeNode(test);
-    let asked = 0;
+    let requests = 0;
     proxy.decide = (request) => {
       if (!isBlob(request, biggest.digest)) return { kind: 'none' };
-      return asked++ < 1 ? { kind: 'cut', afterBytes: 200_000 } : { kind: 'ignoreRange' };
+      return requests++ < 1 ? { kind: 'cut', afterBytes: 200_000 } : { kind: 'ignoreRange' };
     };
     await node.pull(name);
-    await assertWhole(node);
-    assert.equal(asked, 2, 'not taken for a wrong digest');
+    await assertComplete(node);
+    assert.equal(requests, 2, 'the download was repeated once');
   });
 
-  it('goes on where an earlier daemon left off', async (test) => {
+  it('continues a download of an earlier daemon', async (test) => {
     const node = makeNode(test);
     const part = join(node.store.exchange.downloadFolder, `${biggest.digest.slice(7)}.part`);
     writeFileSync(part, biggest.bytes.subarray(0, 600_000));
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
     assert.equal(
       proxy.seen.find((request) => isBlob(request, biggest.digest))?.headers.range,
       'bytes=600000-',
     );
   });
 
-  it('drops what an earlier daemon left when it is not a part of the blob', async (test) => {
+  it('repeats a download of an earlier daemon with different content', async (test) => {
     const node = makeNode(test);
     const part = join(node.store.exchange.downloadFolder, `${biggest.digest.slice(7)}.part`);
     writeFileSync(part, Buffer.alloc(600_000, 'x'));
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
   });
 
-  it('leaves a connection that brings nothing, and goes on', async (test) => {
+  it('continues after a stalled connection', async (test) => {
     const node = makeNode(test);
     let stalls = 0;
     proxy.decide = (request) =>
@@ -241,11 +241,11 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
         ? { kind: 'stall', afterBytes: 300_000 }
         : { kind: 'none' };
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
     assert.equal(stalls, 2);
   });
 
-  it('leaves a connection that brings almost no data, and goes on', async (test) => {
+  it('continues after a very slow connection', async (test) => {
     const node = makeNode(test);
     node.clock.watchMs = 200;
     let drips = 0;
@@ -254,12 +254,12 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
         ? { kind: 'drip', afterBytes: 300_000 }
         : { kind: 'none' };
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
     assert.equal(drips, 2);
     assert.ok(node.progress.some(({ message }) => message.includes('almost no data')));
   });
 
-  it('gives up on a connection that always breaks at the same place, and keeps what came', async (test) => {
+  it('fails if the connection is always lost at the same position, and keeps the received data', async (test) => {
     const node = makeNode(test);
     proxy.decide = (request) =>
       isBlob(request, biggest.digest) ? { kind: 'cut', afterBytes: 0 } : { kind: 'none' };
@@ -267,22 +267,22 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
       code: 'UNAVAILABLE',
       message: /cannot get the blob .*: the connection to registry .* was lost/,
     });
-    // Another layer may have been on its way as well.
+    // Another layer can also be incomplete.
     assert.ok(node.store.downloads().includes(`${biggest.digest.slice(7)}.part`));
     assert.equal(node.store.holds(biggest.diffId), false);
   });
 
-  it('fetches a layer once more when its bytes are wrong', async (test) => {
+  it('repeats the download of a corrupt layer', async (test) => {
     const node = makeNode(test);
     let spoiled = 0;
     proxy.decide = (request) =>
       isBlob(request, biggest.digest) && spoiled++ < 1 ? { kind: 'corrupt', atByte: 1000 } : { kind: 'none' };
     await node.pull(name);
-    await assertWhole(node);
+    await assertComplete(node);
     assert.equal(spoiled, 2);
   });
 
-  it('refuses a layer whose bytes stay wrong, and shows nothing of the image', async (test) => {
+  it('fails if a layer remains corrupt, and stores no part of the image', async (test) => {
     const node = makeNode(test);
     proxy.decide = (request) =>
       isBlob(request, biggest.digest) ? { kind: 'corrupt', atByte: 1000 } : { kind: 'none' };
@@ -291,48 +291,48 @@ describe('pulling an image from a registry', { skip: reasonToSkip() }, () => {
     for (const { diffId } of image.layers) assert.equal(node.store.holds(diffId), false);
   });
 
-  it('refuses a configuration whose bytes are wrong', async (test) => {
+  it('fails if the configuration is corrupt', async (test) => {
     const node = makeNode(test);
     proxy.decide = (request) =>
       isBlob(request, image.id) ? { kind: 'corrupt', atByte: 5 } : { kind: 'none' };
     await assert.rejects(node.pull(name), { code: 'DATA_LOSS', message: /configuration/ });
   });
 
-  it('shares the downloads of two pulls at once', async (test) => {
+  it('shares the downloads of two parallel pulls', async (test) => {
     const node = makeNode(test);
-    let asked = 0;
-    // It lasts long enough for the other pull to come to the same layer.
+    let requests = 0;
+    // The stall gives the other pull enough time to reach the same layer.
     proxy.decide = (request) =>
-      isBlob(request, biggest.digest) && asked++ < 1
+      isBlob(request, biggest.digest) && requests++ < 1
         ? { kind: 'stall', afterBytes: 300_000 }
         : { kind: 'none' };
     const [one, two] = await Promise.all([node.pull(name), node.pull(name)]);
     assert.equal(one.image.id, two.image.id);
-    await assertWhole(node);
-    assert.equal(asked, 2, 'once, and once more for the rest');
+    await assertComplete(node);
+    assert.equal(requests, 2, 'one request, and one for the remaining part');
   });
 
-  it('goes on for one pull when the other one is given up', async (test) => {
+  it('continues one pull if the other one is cancelled', async (test) => {
     const node = makeNode(test);
-    const giveUp = new AbortController();
-    let asked = false;
+    const cancellation = new AbortController();
+    let requests = false;
     proxy.decide = (request) => {
-      if (isBlob(request, biggest.digest) && !asked) {
-        asked = true;
-        setTimeout(() => giveUp.abort(), 50);
+      if (isBlob(request, biggest.digest) && !requests) {
+        requests = true;
+        setTimeout(() => cancellation.abort(), 50);
         return { kind: 'stall', afterBytes: 300_000 };
       }
       return { kind: 'none' };
     };
-    const given = node.pull(name, giveUp.signal);
+    const given = node.pull(name, cancellation.signal);
     const kept = node.pull(name);
     await assert.rejects(given, { code: 'CANCELLED' });
     assert.equal((await kept).image.id, image.id);
-    // What the other one had begun alone stays for the next time.
-    assertHeld(node);
+    // Layers that only the cancelled pull had started remain for the next pull.
+    assertLayers(node);
   });
 
-  it('says that a name is not there', async (test) => {
+  it('reports a missing tag', async (test) => {
     const node = makeNode(test);
     await assert.rejects(node.pull(`${proxy.host}/web:2`), {
       code: 'NOT_FOUND',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { candidatesOf, ownManifest, planManifest } from '../../../agent/pull/core/push-plan.ts';
+import { candidatesOf, originalManifest, planManifest } from '../../../agent/pull/core/push-plan.ts';
 import { parseReference } from '../../../lib/images/image-reference.ts';
 import {
   DOCKER_LAYER,
@@ -38,23 +38,23 @@ const documents = (manifests: readonly Uint8Array[]) => ({
   digests: [],
 });
 
-describe('the manifest that is pushed', () => {
+describe('the manifest of a pushed image', () => {
   const own = manifestOf([blob('1')]);
 
-  it("is the image's own, byte for byte, when the registry has exactly its blobs", () => {
-    const plan = planManifest(CONFIG, [blob('1')], ownManifest(documents([own])));
+  it('is the original one if the registry has exactly its blobs', () => {
+    const plan = planManifest(CONFIG, [blob('1')], originalManifest(documents([own])));
     assert.equal(plan.bytes, own);
     assert.equal(plan.mediaType, OCI_MANIFEST);
   });
 
-  it('is one of Docker when a layer was compressed anew', () => {
-    const plan = planManifest(CONFIG, [blob('2')], ownManifest(documents([own])));
+  it('has the Docker format if a layer was compressed again', () => {
+    const plan = planManifest(CONFIG, [blob('2')], originalManifest(documents([own])));
     const document = JSON.parse(Buffer.from(plan.bytes).toString());
     assert.equal(plan.mediaType, DOCKER_MANIFEST);
     assert.deepEqual(document.layers, [{ mediaType: DOCKER_LAYER, size: 5, digest: digestOf('2') }]);
   });
 
-  it('is one of OCI when a layer is of zstd, which Docker has no name for', () => {
+  it('has the OCI format if a layer uses zstd, which Docker manifests do not support', () => {
     const plan = planManifest(CONFIG, [blob('2'), blob('3', OCI_LAYER_ZSTD)], null);
     const document = JSON.parse(Buffer.from(plan.bytes).toString());
     assert.equal(plan.mediaType, OCI_MANIFEST);
@@ -64,7 +64,7 @@ describe('the manifest that is pushed', () => {
     );
   });
 
-  it('leaves layers where their makers keep them', () => {
+  it('keeps the external addresses of foreign layers', () => {
     const urls = ['https://maker.example/layer'];
     const docker = 'application/vnd.docker.image.rootfs.foreign.diff.tar.gzip';
     const oci = 'application/vnd.oci.image.layer.nondistributable.v1.tar+gzip';
@@ -76,17 +76,17 @@ describe('the manifest that is pushed', () => {
     assert.deepEqual(layersOf(blob('3', OCI_LAYER_ZSTD))[0], { mediaType: oci, ...kept });
   });
 
-  it('is not taken from another image, or from what cannot be read', () => {
-    assert.equal(ownManifest({ ...documents([own]), id: digestOf('e') }), null);
-    assert.equal(ownManifest({ ...documents([own]), diffIds: [] }), null);
-    assert.equal(ownManifest(documents([Buffer.from('{'), Buffer.from('{"schemaVersion":1}')])), null);
+  it('is not taken from another image or an invalid manifest', () => {
+    assert.equal(originalManifest({ ...documents([own]), id: digestOf('e') }), null);
+    assert.equal(originalManifest({ ...documents([own]), diffIds: [] }), null);
+    assert.equal(originalManifest(documents([Buffer.from('{'), Buffer.from('{"schemaVersion":1}')])), null);
   });
 });
 
-describe('the blobs that a registry is asked about', () => {
+describe('the blobs that may already exist in a registry', () => {
   const known = (digit: string, repository: string) => ({ ...blob(digit), repository });
 
-  it('are those of the manifest, of the repository, and of others of the same registry', () => {
+  it('are those of the manifest, then of the repository, then of other repositories in the registry', () => {
     const layer = {
       diffId: digestOf('d'),
       tarBytes: 9,
@@ -108,7 +108,7 @@ describe('the blobs that a registry is asked about', () => {
     );
   });
 
-  it('are five at most', () => {
+  it('are limited to five', () => {
     const blobs = Array.from('123456789', (digit) => known(digit, 'r.example/team/web'));
     assert.equal(candidatesOf({ diffId: '', tarBytes: 0, blobs }, undefined, reference).length, 5);
   });

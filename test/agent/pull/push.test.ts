@@ -32,8 +32,8 @@ function makeNode(test: TestContext): Node {
   };
 }
 
-/** Puts an image into a node's store as a build or a load would. */
-async function keep({ store }: Node, image: SampleImage, references: readonly string[]): Promise<void> {
+/** Adds an image to the store of a node, like a build. */
+async function addImage({ store }: Node, image: SampleImage, references: readonly string[]): Promise<void> {
   const intake = store.exchange.openIntake();
   for (const { diffId, bytes } of image.layers) {
     await intake.add({ diffId, content: { kind: 'stream', bytes: inPieces(bytes) } }, () => {}, forever());
@@ -66,15 +66,15 @@ describe('pushing an image to a registry', { skip: reasonToSkip() }, () => {
   const uploads = () =>
     proxy.seen.filter(({ method, url }) => method === 'POST' && !url.includes('mount=')).length;
 
-  it('sends what skopeo reads and copies, of the same image', async (test) => {
+  it('uploads an image that skopeo can read and copy', async (test) => {
     const node = makeNode(test);
     const image = makeImage([50_000, 20_000]);
     const name = `${registry.host}/made:1`;
-    await keep(node, image, [name]);
+    await addImage(node, image, [name]);
     const pushed = await node.push(name);
-    const seen = await inspect(name);
-    assert.equal(seen.Digest, pushed.digest);
-    assert.equal(seen.Layers.length, 2);
+    const inspected = await inspect(name);
+    assert.equal(inspected.Digest, pushed.digest);
+    assert.equal(inspected.Layers.length, 2);
     const raw = await skopeo('inspect', '--raw', '--tls-verify=false', `docker://${name}`);
     assert.equal(JSON.parse(raw).mediaType, DOCKER_MANIFEST);
     await skopeo(
@@ -95,7 +95,7 @@ describe('pushing an image to a registry', { skip: reasonToSkip() }, () => {
     assert.equal(pulled.image.id, image.id);
   });
 
-  it('sends a layer once that an image holds twice', async (test) => {
+  it('uploads a repeated layer only once', async (test) => {
     const node = makeNode(test);
     const [layer] = makeImage([5000]).layers;
     assert.ok(layer);
@@ -112,58 +112,58 @@ describe('pushing an image to a registry', { skip: reasonToSkip() }, () => {
       layers: [layer, ...single.layers],
       document: Buffer.from(JSON.stringify(document)),
     };
-    await keep(node, image, [`${proxy.host}/twice:1`]);
+    await addImage(node, image, [`${proxy.host}/twice:1`]);
     await node.push(`${proxy.host}/twice:1`);
     assert.equal(uploads(), 3, 'two layers and the configuration');
     assert.equal((await inspect(`${proxy.host}/twice:1`)).Layers.length, 3);
   });
 
-  it('sends nothing again that the registry has', async (test) => {
+  it('uploads no blobs that the registry has', async (test) => {
     const node = makeNode(test);
-    await keep(node, makeImage([9000]), [`${proxy.host}/known:1`]);
+    await addImage(node, makeImage([9000]), [`${proxy.host}/known:1`]);
     const first = await node.push(`${proxy.host}/known:1`);
     proxy.seen.length = 0;
     assert.equal((await node.push(`${proxy.host}/known:1`)).digest, first.digest);
     assert.equal(uploads(), 0);
   });
 
-  it('lets the registry take layers over from another repository', async (test) => {
+  it('reuses layers of another repository in the registry', async (test) => {
     const node = makeNode(test);
-    await keep(node, makeImage([9000]), [`${proxy.host}/one:1`, `${proxy.host}/two:1`]);
+    await addImage(node, makeImage([9000]), [`${proxy.host}/one:1`, `${proxy.host}/two:1`]);
     await node.push(`${proxy.host}/one:1`);
     proxy.seen.length = 0;
     await node.push(`${proxy.host}/two:1`);
-    assert.equal(uploads(), 1, 'the configuration alone');
+    assert.equal(uploads(), 1, 'only the configuration');
     assert.ok(proxy.seen.some(({ url }) => url.includes('mount=') && url.includes('from=one')));
   });
 
-  it('keeps the digest of an image that it pulled', async (test) => {
+  it('keeps the digest of a pulled image', async (test) => {
     const node = makeNode(test);
     const maker = makeNode(test);
-    await keep(maker, makeImage([9000, 100]), [`${proxy.host}/origin:1`]);
+    await addImage(maker, makeImage([9000, 100]), [`${proxy.host}/origin:1`]);
     const { digest } = await maker.push(`${proxy.host}/origin:1`);
     const options = { onProgress: () => {}, signal: forever() };
     const platform = { os: 'linux', architecture: 'amd64', variant: '' };
     await node.puller.pull({ reference: `${proxy.host}/origin:1`, login: null, platform }, options);
     assert.equal((await node.push(`${proxy.host}/origin:1`)).digest, digest);
-    assert.equal(uploads(), 3, 'those of the first push');
+    assert.equal(uploads(), 3, 'only the uploads of the first push');
   });
 
-  it('sends on, or anew, when a connection breaks in the middle of an upload', async (test) => {
+  it('continues or repeats an upload after a lost connection', async (test) => {
     const node = makeNode(test);
     let cuts = 0;
     proxy.decide = ({ method }) =>
       method === 'PUT' && cuts++ < 2 ? { kind: 'cutRequest', afterBytes: 400_000 } : { kind: 'none' };
-    await keep(node, makeImage([2_000_000]), [`${proxy.host}/broken:1`]);
+    await addImage(node, makeImage([2_000_000]), [`${proxy.host}/broken:1`]);
     await node.push(`${proxy.host}/broken:1`);
     assert.ok(cuts > 2);
     assert.equal((await inspect(`${proxy.host}/broken:1`)).Layers.length, 1);
     assert.deepEqual(node.store.downloads(), []);
   });
 
-  it('says what the registry said when it takes no upload', async (test) => {
+  it('reports the error of a registry that refuses uploads', async (test) => {
     const node = makeNode(test);
-    await keep(node, makeImage([1000]), [`${proxy.host}/full:1`]);
+    await addImage(node, makeImage([1000]), [`${proxy.host}/full:1`]);
     proxy.decide = ({ method }) =>
       method === 'POST'
         ? {
@@ -179,7 +179,7 @@ describe('pushing an image to a registry', { skip: reasonToSkip() }, () => {
     assert.deepEqual(node.store.downloads(), []);
   });
 
-  it('refuses to push what is not here, or by digest', async (test) => {
+  it('refuses missing images and references by digest', async (test) => {
     const node = makeNode(test);
     await assert.rejects(node.push(`${proxy.host}/nothing:1`), { code: 'NOT_FOUND' });
     const byDigest = `${proxy.host}/a@sha256:${'0'.repeat(64)}`;

@@ -18,15 +18,15 @@ const run = promisify(execFile);
 
 export interface TestExchange {
   readonly exchange: ImageExchange;
-  /** Whether a layer is in the store for good. */
+  /** Returns whether the store contains a layer. */
   holds(diffId: string): boolean;
-  /** Names of what lies in the folder of downloads. */
+  /** Returns the file names in the download folder. */
   downloads(): readonly string[];
   received(reference: string): ReceivedImage | undefined;
   close(): void;
 }
 
-interface Kept extends ImageDocuments {
+interface Stored extends ImageDocuments {
   readonly received: ReceivedImage;
 }
 
@@ -50,8 +50,8 @@ function imageOf(id: string, received: ReceivedImage): Image {
   return image({ id, references, architecture, os, config, layers, digests });
 }
 
-/** What the store keeps: each layer a tar in a folder. */
-function createShelves(folder: string) {
+/** Creates a folder with a tar for each layer. */
+function createFolders(folder: string) {
   const layers = join(folder, 'layers');
   const downloadFolder = join(folder, 'downloads');
   mkdirSync(layers);
@@ -60,8 +60,8 @@ function createShelves(folder: string) {
   return { layers, downloadFolder, pathOf };
 }
 
-function openIntake(shelves: ReturnType<typeof createShelves>, images: Map<string, Kept>): ImageIntake {
-  const { pathOf } = shelves;
+function openIntake(folders: ReturnType<typeof createFolders>, images: Map<string, Stored>): ImageIntake {
+  const { pathOf } = folders;
   const added = new Map<string, Buffer>();
   return {
     missing: (diffIds) => diffIds.filter((diffId) => !existsSync(pathOf(diffId))),
@@ -87,15 +87,12 @@ function openIntake(shelves: ReturnType<typeof createShelves>, images: Map<strin
   };
 }
 
-/**
- * The one place that says which store the tests of pull and push use: a small one that keeps each layer as a tar and
- * checks its digest.
- */
+/** Creates a small image store for tests of pull and push, which keeps layers as tars and checks their digests. */
 export function createTestExchange(): TestExchange {
   const folder = makeFolder();
-  const shelves = createShelves(folder);
-  const { pathOf, downloadFolder } = shelves;
-  const images = new Map<string, Kept>();
+  const folders = createFolders(folder);
+  const { pathOf, downloadFolder } = folders;
+  const images = new Map<string, Stored>();
   const known = new Map<string, KnownBlob[]>();
   const find = (reference: string) =>
     images.get(reference) ??
@@ -106,16 +103,13 @@ export function createTestExchange(): TestExchange {
     return image;
   };
   const exchange: ImageExchange = {
-    openIntake: () => openIntake(shelves, images),
+    openIntake: () => openIntake(folders, images),
     downloadFolder,
     documents: async (reference) => found(reference),
     layer: (diffId) =>
       existsSync(pathOf(diffId))
         ? { diffId, tarBytes: readFileSync(pathOf(diffId)).length, blobs: known.get(diffId) ?? [] }
         : null,
-    readLayer: () => {
-      throw new Error('not asked for by pull and push');
-    },
     openParts: () => {
       throw new Error('not asked for by pull and push');
     },

@@ -39,23 +39,23 @@ function request(task: Task) {
 }
 
 describe('the container of a task', () => {
-  it('runs the image’s entrypoint with its default arguments', () => {
+  it('runs the entrypoint of the image with the default arguments', () => {
     assert.deepEqual(request(sampleTask()).argv, ['/entry', 'serve']);
   });
 
-  it('replaces the arguments, or entrypoint and arguments together', () => {
+  it('can replace the arguments, or both entrypoint and arguments', () => {
     assert.deepEqual(request(withContainer({ args: ['once'] })).argv, ['/entry', 'once']);
     assert.deepEqual(request(withContainer({ command: ['/other'] })).argv, ['/other']);
   });
 
-  it('is confined as the service asks, by the default filter when it asks for nothing', () => {
+  it('has the security options of the service, and the default seccomp profile', () => {
     const plain = request(sampleTask());
     assert.deepEqual([plain.seccompProfile, plain.noNewPrivileges], [undefined, false]);
-    const asked = request(withContainer({ seccompProfile: 'unconfined', noNewPrivileges: true }));
-    assert.deepEqual([asked.seccompProfile, asked.noNewPrivileges], ['unconfined', true]);
+    const requested = request(withContainer({ seccompProfile: 'unconfined', noNewPrivileges: true }));
+    assert.deepEqual([requested.seccompProfile, requested.noNewPrivileges], ['unconfined', true]);
   });
 
-  it('is refused when neither image nor service name a program', () => {
+  it('is refused if neither the image nor the service has a command', () => {
     const bare = {
       ...IMAGE,
       image: { ...IMAGE.image, config: { ...IMAGE.image.config, entrypoint: [], cmd: [] } },
@@ -66,7 +66,7 @@ describe('the container of a task', () => {
     );
   });
 
-  it('lets the service’s environment win over the image’s, and expands templates', () => {
+  it('prefers environment variables of the service to those of the image, and expands templates', () => {
     const { env } = request(
       withContainer({ env: ['A=service', 'WHO={{.Task.Name}} on {{.Node.Hostname}}'] }),
     );
@@ -75,14 +75,14 @@ describe('the container of a task', () => {
     assert.ok(env.includes('WHO=web.3.task1 on h1'));
   });
 
-  it('is refused with the known names when a template does not exist', () => {
+  it('is refused if a template has an unknown field', () => {
     assert.throws(
       () => request(withContainer({ env: ['A={{.Nothing}}'] })),
       /invalid template \{\{\.Nothing\}\} in "A=\{\{\.Nothing\}\}": unknown field/,
     );
   });
 
-  it('asks the node’s resolver, or on the host’s network the host’s', () => {
+  it('uses the DNS server of the node, or that of the host on the host network', () => {
     const files = (task: Task, kind: 'none' | 'host') => containerRequest(task, IMAGE, { kind }, FACTS).files;
     const resolv = (kind: 'none' | 'host') =>
       files(sampleTask(), kind).find(({ target }) => target === '/etc/resolv.conf')?.content ?? '';
@@ -90,7 +90,7 @@ describe('the container of a task', () => {
     assert.equal(resolv('host'), FACTS.hostResolvConf);
   });
 
-  it('asks the name servers that it names, after its node where that knows names of its networks', () => {
+  it('uses its configured DNS servers, after the node if that resolves names on its networks', () => {
     const servers = (task: Task, kind: 'none' | 'host') =>
       containerRequest(task, IMAGE, { kind }, FACTS)
         .files.find(({ target }) => target === '/etc/resolv.conf')
@@ -102,25 +102,25 @@ describe('the container of a task', () => {
     assert.deepEqual(servers(attached, 'none'), ['169.254.1.1', '9.9.9.10', '9.9.9.11']);
   });
 
-  it('names itself in its hosts file by its own address', () => {
+  it('has its own address in /etc/hosts', () => {
     const task = sampleTask({ attachments: [{ networkId: 'n', address: '10.0.0.9', aliases: [] }] });
     const hosts = request(task).files.find(({ target }) => target === '/etc/hosts')?.content ?? '';
     assert.match(hosts, /^10\.0\.0\.9 task1$/m);
   });
 
-  it('asks for groups, limits, kernel settings, OOM score and /dev/shm as the service does', () => {
-    const asked = {
+  it('has the groups, limits, kernel settings, OOM score and /dev/shm size of the service', () => {
+    const requested = {
       groups: ['wheel'],
       ulimits: [{ name: 'nofile', soft: 1, hard: 2 }],
       sysctls: { 'net.core.somaxconn': '1' },
       oomScoreAdj: -5,
       shmSizeBytes: 4_096,
     };
-    const { groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes } = request(withContainer(asked));
-    assert.deepEqual({ groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes }, asked);
+    const { groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes } = request(withContainer(requested));
+    assert.deepEqual({ groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes }, requested);
   });
 
-  it('sees the node’s folder of each volume at its target, and no volume that was not prepared', () => {
+  it('mounts prepared volumes at their targets', () => {
     const task = withContainer({
       mounts: [
         { kind: 'volume', source: 'db', target: '/db', readOnly: true },
@@ -135,27 +135,27 @@ describe('the container of a task', () => {
     ]);
     const { binds } = containerRequest(task, IMAGE, { kind: 'none' }, { ...FACTS, volumeFolders });
     assert.deepEqual(binds, [
-      { source: '/volumes/db/data', target: '/db', readOnly: true, propagation: 'rprivate', ofNode: true },
+      { source: '/volumes/db/data', target: '/db', readOnly: true, propagation: 'rprivate', isManaged: true },
       {
         source: '/volumes/task1-1/data',
         target: '/own',
         readOnly: false,
         propagation: 'rprivate',
-        ofNode: true,
+        isManaged: true,
       },
       {
         source: '/volumes/db/data',
         target: '/part',
         readOnly: true,
         propagation: 'rprivate',
-        ofNode: true,
+        isManaged: true,
         below: 'a/b',
       },
     ]);
     assert.throws(() => request(task), /volume at \/db was not prepared/);
   });
 
-  it('has the node’s name where it shares that, and what the node says of every container', () => {
+  it('has the hostname of the node with the host UTS namespace, and the defaults of the node', () => {
     const task = withContainer({ utsMode: 'host', ipcMode: 'none' });
     const defaults = { noNewPrivileges: true };
     const { hostname, env, files, utsNamespace, ipcSharing, noNewPrivileges } = containerRequest(
@@ -172,33 +172,41 @@ describe('the container of a task', () => {
     assert.equal(files.find(({ target }) => target === '/etc/hostname')?.content, 'h1\n');
   });
 
-  it('takes user and folder from the image unless the service says otherwise', () => {
+  it('has a TERM variable with a terminal, which the user can replace', () => {
+    const terms = (changes: Partial<ContainerSpec>) =>
+      request(withContainer(changes)).env.filter((variable) => variable.startsWith('TERM='));
+    assert.deepEqual(terms({ tty: true }), ['TERM=xterm']);
+    assert.deepEqual(terms({ tty: true, env: ['TERM=screen'] }), ['TERM=screen']);
+    assert.deepEqual(terms({}), []);
+  });
+
+  it('has the user and working directory of the image, unless the service sets others', () => {
     assert.equal(request(sampleTask()).user, 'nobody');
     assert.equal(request(sampleTask()).workdir, '/srv');
     assert.equal(request(withContainer({ user: 'root', workdir: '/' })).user, 'root');
   });
 
-  it('gets the rights, devices and control group that its service asks for', () => {
+  it('has the privileges, devices and control group of its service', () => {
     const limits = controlGroup({ cpuShares: 512 });
     const mapping = { pathOnHost: '/dev/fuse', pathInContainer: '/dev/fuse', permissions: 'rw' };
     const devices = { mappings: [mapping], rules: ['c 10:* r'] };
-    const asked = request(withContainer({ privileged: true, devices, controlGroup: limits }));
-    assert.equal(asked.privileged, true);
-    assert.deepEqual([asked.devices, asked.deviceRules], [[mapping], ['c 10:* r']]);
-    assert.deepEqual(asked.controlGroup, limits);
+    const requested = request(withContainer({ privileged: true, devices, controlGroup: limits }));
+    assert.equal(requested.privileged, true);
+    assert.deepEqual([requested.devices, requested.deviceRules], [[mapping], ['c 10:* r']]);
+    assert.deepEqual(requested.controlGroup, limits);
     const plain = request(sampleTask());
     for (const key of ['privileged', 'devices', 'deviceRules', 'controlGroup'])
       assert.ok(!(key in plain), key);
   });
 
-  it('is reserved the memory that its service reserves', () => {
+  it('has the memory reservation of its service', () => {
     const { spec } = sampleTask();
     const task = sampleTask({ spec: { ...spec, reservations: { memoryBytes: 8 << 20 } } });
     assert.equal(request(task).memoryReservationBytes, 8 << 20);
     assert.equal(request(sampleTask()).memoryReservationBytes, null);
   });
 
-  it('hears which generic resources it was given, and gets their devices', () => {
+  it('has environment variables and devices for its generic resources', () => {
     const items = [
       { kind: 'GPU', name: 'B', count: 1 },
       { kind: 'SSD', count: 2 },
@@ -213,11 +221,11 @@ describe('the container of a task', () => {
       made.devices?.map(({ pathOnHost, permissions }) => `${pathOnHost} ${permissions}`),
       ['/dev/b rwm', '/dev/all rwm'],
     );
-    const told = made.env.filter((line) => line.startsWith('DOCKER_RESOURCE'));
-    assert.deepEqual(told, ['DOCKER_RESOURCE_GPU=B', 'DOCKER_RESOURCE_SSD=2']);
+    const variables = made.env.filter((line) => line.startsWith('DOCKER_RESOURCE'));
+    assert.deepEqual(variables, ['DOCKER_RESOURCE_GPU=B', 'DOCKER_RESOURCE_SSD=2']);
   });
 
-  it('has a volume where its image declares one, and a bind as recursive as asked', () => {
+  it('has volumes for those of its image, and binds with the requested recursion', () => {
     const config = { ...IMAGE.image.config, volumes: ['/data', '/taken'] };
     const image = { ...IMAGE, image: { ...IMAGE.image, config } };
     const task = withContainer({
@@ -227,7 +235,7 @@ describe('the container of a task', () => {
     const { binds } = containerRequest(task, image, { kind: 'none' }, { ...FACTS, volumeFolders });
     assert.deepEqual(binds, [
       { source: '/a', target: '/taken', readOnly: true, propagation: 'rprivate', recursive: 'writable' },
-      { source: '/volumes/1', target: '/data', readOnly: false, propagation: 'rprivate', ofNode: true },
+      { source: '/volumes/1', target: '/data', readOnly: false, propagation: 'rprivate', isManaged: true },
     ]);
   });
 });

@@ -18,8 +18,8 @@ const strict: ContainerDefaults = {
   privateIdMap: idMap,
 };
 
-describe('what a node says of every container', () => {
-  it('holds for a container that says nothing, and yields to one that does', () => {
+describe('the container defaults of a node', () => {
+  it('apply only to options that the container does not set', () => {
     assert.deepEqual(confinementOf(container, strict), { seccompProfile: '{}', noNewPrivileges: true });
     assert.deepEqual(confinementOf(container, NO_DEFAULTS), { noNewPrivileges: false });
     const own = { ...container, noNewPrivileges: false, seccompProfile: 'unconfined' };
@@ -27,7 +27,7 @@ describe('what a node says of every container', () => {
     assert.equal(confinementOf({ ...container, noNewPrivileges: true }, NO_DEFAULTS).noNewPrivileges, true);
   });
 
-  it('gives a privileged container no profile that it did not ask for', () => {
+  it('do not include the seccomp profile for a privileged container', () => {
     const privileged = { ...container, privileged: true };
     assert.deepEqual(confinementOf(privileged, strict), { noNewPrivileges: true });
     assert.equal(
@@ -36,7 +36,7 @@ describe('what a node says of every container', () => {
     );
   });
 
-  it('maps users by default, never where the container refuses, and elsewhere where it asks', () => {
+  it('map users, unless the container refuses, or if it requests that', () => {
     const mapOf = (usernsMode: string | undefined, defaults: ContainerDefaults) =>
       namespaceOptions({ ...container, ...(usernsMode === undefined ? {} : { usernsMode }) }, defaults).idMap;
     assert.deepEqual(mapOf(undefined, strict), idMap);
@@ -49,9 +49,9 @@ describe('what a node says of every container', () => {
     });
   });
 
-  it('leaves namespaces as the container asks for them', () => {
-    const asked = { pidMode: 'host', ipcMode: 'container:abc', utsMode: 'host' };
-    assert.deepEqual(namespaceOptions({ ...container, ...asked }, NO_DEFAULTS), {
+  it('do not change requested namespaces', () => {
+    const modes = { pidMode: 'host', ipcMode: 'container:abc', utsMode: 'host' };
+    assert.deepEqual(namespaceOptions({ ...container, ...modes }, NO_DEFAULTS), {
       pidNamespace: { kind: 'host' },
       ipcNamespace: { kind: 'container', id: 'abc' },
       ipcSharing: 'private',

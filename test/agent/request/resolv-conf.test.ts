@@ -7,7 +7,7 @@ const HOST =
 const NOTHING = { nameServers: ['169.254.1.1'], search: [], options: [] };
 
 describe('the resolv.conf of a container', () => {
-  it('has the search domains and options of the node, and asks for names as they are first', () => {
+  it('contains search domains and options of the node, and resolves short names without domains first', () => {
     assert.equal(
       resolvConfText(NOTHING, HOST),
       'nameserver 169.254.1.1\nsearch corp.example lab.example\noptions edns0 trust-ad ndots:0\n',
@@ -15,7 +15,7 @@ describe('the resolv.conf of a container', () => {
     assert.equal(resolvConfText(NOTHING, 'domain a.example\n').split('\n')[1], 'search a.example');
   });
 
-  it('has the options of all lines, the later one of two, and the domains of the last line', () => {
+  it('contains all options, the last value of each, and only the last search domains', () => {
     const host = [
       '# options debug',
       '; search comment.example',
@@ -35,7 +35,7 @@ describe('the resolv.conf of a container', () => {
     assert.match(resolvConfText({ ...NOTHING, options: ['ndots:1', 'ndots:2'] }, ''), /^options ndots:2$/m);
   });
 
-  it('has what the container names instead', () => {
+  it('contains the settings of the container instead of those of the node', () => {
     const spec = { nameServers: ['a', 'b'], search: ['x.example'], options: ['timeout:1'] };
     assert.equal(
       resolvConfText(spec, HOST),
@@ -43,14 +43,14 @@ describe('the resolv.conf of a container', () => {
     );
   });
 
-  it('has no search domain when that is named "."', () => {
+  it('contains no search domain if the container sets "."', () => {
     assert.equal(
       resolvConfText({ ...NOTHING, search: ['.'] }, HOST),
       'nameserver 169.254.1.1\noptions edns0 trust-ad ndots:0\n',
     );
   });
 
-  it('leaves another number of dots as it is', () => {
+  it('keeps a configured ndots option', () => {
     assert.match(resolvConfText({ ...NOTHING, options: ['ndots:2'] }, HOST), /^options ndots:2$/m);
     assert.match(resolvConfText(NOTHING, 'options ndots:5\n'), /^options ndots:5$/m);
   });

@@ -3,8 +3,12 @@ import { existsSync } from 'node:fs';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { type ContentOf, createContentOf } from '../../../agent/secret/ask-content.ts';
-import { createTaskSecrets, mountMemory } from '../../../agent/secret/task-secrets.ts';
+import {
+  type ContentOf,
+  createContentOf,
+  createTaskSecrets,
+  mountMemory,
+} from '../../../agent/secret/task-secrets.ts';
 import type { FileReference, Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { makeFolder } from '../../harness/folder.ts';
@@ -23,7 +27,7 @@ function taskWith(secrets: readonly FileReference[], configs: readonly FileRefer
 }
 
 function secretsIn(test: TestContext, contentOf: ContentOf) {
-  // Before the folder itself goes, which cannot as long as something is mounted there.
+  // The folder can be removed only after its files are unmounted.
   test.after(() => secrets.close());
   const folder = join(makeFolder(test), 'secrets');
   const secrets = createTaskSecrets({ folder, hostname: 'n1', contentOf, log: () => undefined });
@@ -36,13 +40,13 @@ describe('the secrets and configs of a task', { skip }, () => {
       ? { data: Buffer.from('on {{.Node.Hostname}}'), templateDriver: 'golang' }
       : { data: Buffer.from(`value of ${id}`) };
 
-  it('lie in memory that is never swapped, with owner and mode, while the container is started', async (test) => {
+  it('are in memory without swap while the container starts, with their owner and mode', async (test) => {
     const { folder, secrets } = secretsIn(test, contentOf);
     const task = taskWith(
       [reference('pass', { uid: '7', gid: '8', mode: 0o400 }), reference('key', { target: '/etc/key' })],
       [reference('site')],
     );
-    const seen = await secrets.lend(task, async (files) => {
+    const mounted = await secrets.lend(task, async (files) => {
       const mounts = await readFile('/proc/mounts', 'utf8');
       assert.match(mounts.split('\n').find((line) => line.includes(folder)) ?? '', /noswap| ramfs /);
       const { uid, gid, mode } = await stat(files[0]?.source ?? '');
@@ -51,17 +55,17 @@ describe('the secrets and configs of a task', { skip }, () => {
       assert.ok(files.every(({ readOnly }) => readOnly));
       return Promise.all(texts);
     });
-    assert.deepEqual(seen, [
+    assert.deepEqual(mounted, [
       ['/run/secrets/pass', 'value of pass'],
       ['/etc/key', 'value of key'],
       ['/site', 'on n1'],
     ]);
-    assert.deepEqual(await readdir(folder), [], 'nothing is left when the last has been started');
+    assert.deepEqual(await readdir(folder), [], 'no files remain after the last start');
     await secrets.close();
-    assert.ok(!existsSync(folder), 'the memory goes with the daemon');
+    assert.ok(!existsSync(folder), 'the mount is removed on close');
   });
 
-  it('are gone when the start fails, and stay for another task that is started', async (test) => {
+  it('are removed after a failed start, but not while another task starts', async (test) => {
     const { folder, secrets } = secretsIn(test, contentOf);
     const fail = () => Promise.reject(new Error('no container'));
     await secrets.lend(taskWith([reference('pass')]), async ([held]) => {
@@ -74,10 +78,10 @@ describe('the secrets and configs of a task', { skip }, () => {
     assert.ok(!existsSync(folder));
   });
 
-  it('are asked for once by all tasks that start together, and anew by later ones', async (test) => {
-    const asked: string[] = [];
+  it('are requested once for parallel starts, and again for later ones', async (test) => {
+    const requests: string[] = [];
     const { secrets } = secretsIn(test, (taskId, id) => {
-      asked.push(id);
+      requests.push(id);
       return contentOf(taskId, id);
     });
     const startTen = async () => {
@@ -101,12 +105,12 @@ describe('the secrets and configs of a task', { skip }, () => {
       await Promise.all(tasks.map(start));
     };
     await startTen();
-    assert.deepEqual(asked, ['pass', 'site']);
+    assert.deepEqual(requests, ['pass', 'site']);
     await startTen();
-    assert.deepEqual(asked, ['pass', 'site', 'pass', 'site']);
+    assert.deepEqual(requests, ['pass', 'site', 'pass', 'site']);
   });
 
-  it('are files of their own where users are mapped, as those have other owners', async (test) => {
+  it('have separate files for containers with mapped users, because of other owners', async (test) => {
     const { secrets } = secretsIn(test, contentOf);
     const plain = taskWith([reference('pass')]);
     const container = { ...plain.spec.container, usernsMode: 'private' };
@@ -116,9 +120,9 @@ describe('the secrets and configs of a task', { skip }, () => {
     );
   });
 
-  it('are given to one task though another one was refused them', async (test) => {
+  it('are available for a task if they are refused to another one', async (test) => {
     const { secrets } = secretsIn(test, async (taskId, id) => {
-      if (taskId === 'over') throw new SkepError('PERMISSION_DENIED', 'it is over');
+      if (taskId === 'over') throw new SkepError('PERMISSION_DENIED', 'the task has ended');
       return contentOf(taskId, id);
     });
     const lend = (id: string) =>
@@ -130,7 +134,7 @@ describe('the secrets and configs of a task', { skip }, () => {
     assert.deepEqual(other, { status: 'fulfilled', value: 'value of pass' });
   });
 
-  it('are cleared away that a killed daemon left', async (test) => {
+  it('are removed if a killed daemon left them', async (test) => {
     const { folder, secrets } = secretsIn(test, contentOf);
     await mountMemory(folder);
     await secrets.clear();
@@ -140,14 +144,14 @@ describe('the secrets and configs of a task', { skip }, () => {
 });
 
 describe('a task without secrets', () => {
-  it('mounts nothing and asks nobody', async (test) => {
+  it('mounts no folder and sends no request', async (test) => {
     const { folder, secrets } = secretsIn(test, () => assert.fail('it asked'));
     assert.deepEqual(await secrets.lend(sampleTask(), async (files) => files), []);
     assert.ok(!existsSync(folder));
   });
 });
 
-describe('a leader that gives no content', () => {
+describe('a request for secrets that fails', () => {
   const ask = (code: 'PERMISSION_DENIED' | 'NOT_FOUND' | 'DEADLINE_EXCEEDED' | null) => {
     const taskFile = () => Promise.reject(new SkepError(code ?? 'INTERNAL', 'no'));
     const calls = { taskFile } as unknown as NonNullable<
@@ -156,7 +160,7 @@ describe('a leader that gives no content', () => {
     return createContentOf({ current: () => (code === null ? null : { calls, sessionId: 's' }) })('t', 'f');
   };
 
-  it('is asked again, unless it refuses', async () => {
+  it('can be repeated, unless the leader refuses it', async () => {
     await assert.rejects(ask(null), { code: 'UNAVAILABLE' });
     await assert.rejects(ask('NOT_FOUND'), { code: 'UNAVAILABLE' });
     await assert.rejects(ask('DEADLINE_EXCEEDED'), { code: 'UNAVAILABLE' });

@@ -5,6 +5,7 @@ import {
   networkStateOf,
   tasksOf,
   touchesNetwork,
+  webPortsOf,
 } from '../../../agent/session/core/assignment-state.ts';
 import type { AssignmentMessage, NetworkItem } from '../../../lib/domain/assignment.ts';
 import { sampleTask } from '../worker/sample-task.ts';
@@ -26,7 +27,7 @@ const COMPLETE: AssignmentMessage = {
 };
 
 describe('the assignments of a node', () => {
-  it('begin with a complete set and go on with differences', () => {
+  it('start with a complete set, followed by changes', () => {
     const first = applyAssignments(null, COMPLETE);
     assert.ok(first !== null);
     assert.deepEqual([...tasksOf(first).keys()], ['task1']);
@@ -43,17 +44,35 @@ describe('the assignments of a node', () => {
       networkStateOf(next).networks.map(({ id }) => id),
       ['n', 'm'],
     );
-    assert.equal(tasksOf(first).size, 1, 'the earlier set is left as it was');
+    assert.equal(tasksOf(first).size, 1, 'the earlier set is unchanged');
   });
 
-  it('are refused when a message is missing in between', () => {
+  it('show the ports that the web requests for each task arrive at', () => {
+    const routes = [
+      { host: 'shop.example', path: '', port: 80 },
+      { host: 'shop.example', path: '/api', port: 3_000 },
+      { host: 'www.shop.example', path: '', port: 80 },
+    ];
+    const balancer = { kind: 'balancer', id: 's', name: 'shop', mode: 'vip', vips: [], ports: [] } as const;
+    const tasks = ['s', 'other'].map((serviceId) => ({
+      kind: 'task' as const,
+      id: `${serviceId}-task`,
+      task: { ...sampleTask(), id: `${serviceId}-task`, serviceId },
+    }));
+    const updates = [{ ...balancer, routing: { routes, redirects: [] } }, ...tasks];
+    const state = applyAssignments(null, { ...COMPLETE, updates });
+    assert.ok(state !== null);
+    assert.deepEqual([...webPortsOf(state)], [['s-task', [80, 3_000]]]);
+  });
+
+  it('are refused if a message is missing', () => {
     const first = applyAssignments(null, COMPLETE);
     const gap = { kind: 'incremental', appliesTo: '7', resultsIn: '8', updates: [], removals: [] } as const;
     assert.equal(applyAssignments(first, gap), null);
     assert.equal(applyAssignments(null, { ...gap, appliesTo: '' }), null);
   });
 
-  it('tell whether the network is concerned', () => {
+  it('show whether a message changes the network', () => {
     const onlyTasks = {
       ...COMPLETE,
       kind: 'incremental',

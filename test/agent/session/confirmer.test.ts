@@ -4,8 +4,8 @@ import { createConfirmer } from '../../../agent/session/session.ts';
 
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-describe('an agent that is asked to confirm', () => {
-  it('does so once the network state is in force, the newest of those that came meanwhile only', async () => {
+describe('the confirmation of a network state', () => {
+  it('is sent after the state is applied, and only for the newest one', async () => {
     const confirmed: string[] = [];
     const waits: (() => void)[] = [];
     const applied = () => new Promise<void>((resolve) => void waits.push(resolve));
@@ -15,7 +15,7 @@ describe('an agent that is asked to confirm', () => {
     assert.deepEqual(confirmed, []);
     waits.shift()?.();
     await settle();
-    assert.deepEqual(confirmed, ['1'], 'what came later may not be in force yet');
+    assert.deepEqual(confirmed, ['1'], 'later states may not be applied yet');
     waits.shift()?.();
     await settle();
     assert.deepEqual(confirmed, ['1', '3']);

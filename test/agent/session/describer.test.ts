@@ -4,8 +4,8 @@ import { createDescriber } from '../../../agent/session/session.ts';
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
-describe('what a node says of itself', () => {
-  it('goes out at once, and what changes meanwhile goes out together after it', async () => {
+describe('the description of a node', () => {
+  it('is sent immediately, and later changes are sent together', async () => {
     const timers: (() => void)[] = [];
     const clock = {
       nowMs: () => 0,
@@ -23,17 +23,17 @@ describe('what a node says of itself', () => {
     assert.equal(sendings.length, 1);
     for (let change = 0; change < 10; change++) describeNode();
     await turn();
-    assert.deepEqual([sendings.length, timers.length], [1, 0], 'one is on its way');
+    assert.deepEqual([sendings.length, timers.length], [1, 0], 'only one request at a time');
     sendings[0]?.();
     await turn();
     describeNode();
-    assert.deepEqual([sendings.length, timers.length], [1, 1], 'the pause has begun');
+    assert.deepEqual([sendings.length, timers.length], [1, 1], 'the delay has started');
     timers.shift()?.();
     assert.equal(sendings.length, 2);
     sendings[1]?.();
     await turn();
     timers.shift()?.();
-    assert.equal(sendings.length, 2, 'nothing changed since');
+    assert.equal(sendings.length, 2, 'no changes to send');
     describeNode();
     assert.equal(sendings.length, 3);
 
@@ -44,7 +44,7 @@ describe('what a node says of itself', () => {
     });
     sendings[2]?.();
     await turn();
-    assert.deepEqual([sendings.length, isKnown], [4, false], 'nobody waits for the pause');
+    assert.deepEqual([sendings.length, isKnown], [4, false], 'a waiting caller skips the delay');
     sendings[3]?.();
     await known;
   });

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../lib/seams.ts';
 
-/** Time passes as fast as nobody does anything in it. */
+/** Returns a clock that advances to the next timer whenever the program is idle. */
 export function fastClock(): Clock {
   let nowMs = 0;
   const waiting = new Set<{ readonly atMs: number; readonly run: () => void }>();

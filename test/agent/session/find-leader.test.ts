@@ -4,18 +4,18 @@ import { findLeader, type LeaderSearch, managersToAsk } from '../../../agent/ses
 import { SkepError } from '../../../lib/errors.ts';
 import { fastClock } from './fast-clock.ts';
 
-type Word = { readonly isSelf: boolean; readonly address: string } | SkepError | 'silent';
+type Answer = { readonly isSelf: boolean; readonly address: string } | SkepError | 'silent';
 
-const LEADS: Word = { isSelf: true, address: '' };
-const says = (address: string): Word => ({ isSelf: false, address });
+const IS_LEADER: Answer = { isSelf: true, address: '' };
+const names = (address: string): Answer => ({ isSelf: false, address });
 
-/** Asks managers of which each has one word to say; silent ones have lost their power. */
-async function search(words: Readonly<Record<string, Word>>, lost = '') {
+/** Asks managers with the given answers. Silent ones do not respond. */
+async function search(answers: Readonly<Record<string, Answer>>, lost = '') {
   const clock = fastClock();
   const open = new Set<string>();
   const connectTo = (address: string) => {
     open.add(address);
-    const word = words[address] ?? 'silent';
+    const word = answers[address] ?? 'silent';
     const answer =
       word === 'silent'
         ? new Promise((_, reject) =>
@@ -27,7 +27,7 @@ async function search(words: Readonly<Record<string, Word>>, lost = '') {
     return { call: { leader: () => answer }, close: () => open.delete(address) };
   };
   const options: LeaderSearch = {
-    managers: Object.keys(words),
+    managers: Object.keys(answers),
     lost,
     connectTo: connectTo as unknown as LeaderSearch['connectTo'],
     timeoutMs: 2_000,
@@ -40,32 +40,32 @@ async function search(words: Readonly<Record<string, Word>>, lost = '') {
 }
 
 describe('the search for the leader', () => {
-  it('takes the word of the first manager that knows, and waits for none that is gone', async () => {
-    assert.deepEqual(await search({ a: 'silent', b: LEADS, c: 'silent' }), { outcome: 'b', tookMs: 0 });
-    assert.deepEqual(await search({ a: 'silent', b: says('c'), c: 'silent' }), { outcome: 'c', tookMs: 0 });
+  it('uses the first answer with a leader, and does not wait for silent managers', async () => {
+    assert.deepEqual(await search({ a: 'silent', b: IS_LEADER, c: 'silent' }), { outcome: 'b', tookMs: 0 });
+    assert.deepEqual(await search({ a: 'silent', b: names('c'), c: 'silent' }), { outcome: 'c', tookMs: 0 });
   });
 
-  it('believes nobody but itself that the manager which was lost leads', async () => {
-    assert.equal((await search({ a: 'silent', b: says('a'), c: says('a') }, 'a')).outcome, 'NOT_LEADER');
-    assert.equal((await search({ a: LEADS, b: says('a') }, 'a')).outcome, 'a');
+  it('trusts only the lost manager itself if others name it as leader', async () => {
+    assert.equal((await search({ a: 'silent', b: names('a'), c: names('a') }, 'a')).outcome, 'NOT_LEADER');
+    assert.equal((await search({ a: IS_LEADER, b: names('a') }, 'a')).outcome, 'a');
   });
 
-  it('finds a leader again that it knew by the word of a follower alone, and lost for a moment', async () => {
-    const words: Readonly<Record<string, Word>> = { follower: says('leader'), leader: LEADS };
-    const asked = managersToAsk(['follower'], 'leader');
-    assert.deepEqual(asked, ['leader', 'follower']);
-    const heard = Object.fromEntries(asked.map((name) => [name, words[name] ?? 'silent']));
-    assert.equal((await search(heard, 'leader')).outcome, 'leader');
+  it('finds a leader again after a short disconnection, even if only a follower named it', async () => {
+    const answers: Readonly<Record<string, Answer>> = { follower: names('leader'), leader: IS_LEADER };
+    const order = managersToAsk(['follower'], 'leader');
+    assert.deepEqual(order, ['leader', 'follower']);
+    const received = Object.fromEntries(order.map((name) => [name, answers[name] ?? 'silent']));
+    assert.equal((await search(received, 'leader')).outcome, 'leader');
     assert.deepEqual(managersToAsk(['a', 'b'], 'b'), ['b', 'a']);
   });
 
-  it('ends soon when those that answer know no leader, so that they can be asked again', async () => {
-    const { outcome, tookMs } = await search({ a: 'silent', b: says(''), c: says('') });
+  it('fails soon if no manager knows a leader, so that it can be repeated', async () => {
+    const { outcome, tookMs } = await search({ a: 'silent', b: names(''), c: names('') });
     assert.equal(outcome, 'NOT_LEADER');
     assert.ok(tookMs < 500, `${tookMs} ms`);
   });
 
-  it('tells that the node was removed rather than that a manager is silent', async () => {
+  it('reports that the node was removed rather than a timeout', async () => {
     const removed = new SkepError('PERMISSION_DENIED', 'the node was removed');
     assert.equal((await search({ a: 'silent', b: removed })).outcome, 'PERMISSION_DENIED');
     assert.equal((await search({ a: 'silent' })).outcome, 'DEADLINE_EXCEEDED');

@@ -1,36 +1,38 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createConnectionRates } from '../../../agent/session/connection-rates.ts';
-import { type HeartbeatOptions, heartbeats } from '../../../agent/session/session.ts';
+import { createLoadReports } from '../../../agent/session/load-reports.ts';
+import { createNeededServices, type HeartbeatOptions, heartbeats } from '../../../agent/session/session.ts';
+import { pause } from '../../../platform/system-clock.ts';
 import type { SessionReference } from '../../../proto/messages.ts';
 import { fastClock } from './fast-clock.ts';
 
 type Connection = ReturnType<HeartbeatOptions['connectTo']>;
 type Leader = { readonly isSelf: boolean; readonly address: string };
 
-/** Heartbeats with `a`, which answers the first `beats` of them; the others say what `words` has for them. */
-function beating(
+/** Sends heartbeats to `a`, which answers the first `beats`. The other managers answer with `words`. */
+function startHeartbeats(
   beats: number,
   words: Readonly<Record<string, Leader>>,
   read: () => Promise<ReadonlyMap<string, number>> = () => assert.fail('nobody asked for connections'),
   countedServices: readonly (readonly string[])[] = [],
 ) {
   const clock = fastClock();
-  const asked: string[] = [];
-  const told: unknown[] = [];
-  let beaten = 0;
+  const requests: string[] = [];
+  const rates: unknown[] = [];
+  let sentCount = 0;
   const call = {
     heartbeat: ({ serviceRates }: SessionReference) => {
-      told.push(serviceRates?.map(({ serviceId, perSecond }) => `${serviceId} ${perSecond}`).join());
-      return beaten++ < beats
-        ? Promise.resolve({ periodMs: 1_000, countedServices: countedServices[beaten - 1] })
+      rates.push(serviceRates?.map(({ serviceId, perSecond }) => `${serviceId} ${perSecond}`).join());
+      return sentCount++ < beats
+        ? Promise.resolve({ periodMs: 1_000, countedServices: countedServices[sentCount - 1] })
         : new Promise((_, reject) => clock.schedule(2_000, () => reject(new Error('no answer'))));
     },
   };
   const connectTo = (address: string) => ({
     call: {
       leader: () => {
-        asked.push(address);
+        requests.push(address);
         const word = words[address];
         return word === undefined ? Promise.reject(new Error('gone')) : Promise.resolve(word);
       },
@@ -46,55 +48,101 @@ function beating(
       managers: () => ['a', 'b', 'c'],
       connectTo: connectTo as unknown as HeartbeatOptions['connectTo'],
       connections: createConnectionRates(read, clock),
+      loads: createLoadReports(async () => [], clock),
+      needed: createNeededServices(),
       clock,
     },
     new AbortController().signal,
   );
-  return { result, asked, told, beaten: () => beaten, clock };
+  return { result, requests, rates, sentCount: () => sentCount, clock };
 }
 
-describe('the heartbeats of an agent', () => {
-  it('ask nobody else while they are answered', async () => {
-    const { result, asked, beaten } = beating(5, {});
-    await assert.rejects(result, /no answer/);
-    assert.equal(beaten(), 6);
-    assert.ok(asked.length > 0 && !asked.includes('a'), 'the sixth had no answer');
+describe('the load reports in heartbeats', () => {
+  it('are measured shortly before each heartbeat, only while the leader requests them', async () => {
+    const clock = fastClock();
+    const requests: string[] = [];
+    const loads = createLoadReports(async (serviceIds) => {
+      requests.push(`${serviceIds} ${clock.nowMs()}`);
+      return [{ serviceId: 'web', tasks: [] }];
+    }, clock);
+    const beat = async (serviceIds: readonly string[]) => {
+      loads.ask(serviceIds, 1_000);
+      await pause(clock, 1_000);
+      const taken = loads.take().load;
+      return taken && `${taken.services[0]?.serviceId} ${taken.sampledAtMs}`;
+    };
+    const rates = [await beat([]), await beat(['web']), await beat(['web']), await beat([]), await beat([])];
+    assert.deepEqual(rates, [undefined, 'web 1900', 'web 2900', 'web 3900', undefined]);
+    assert.deepEqual(requests, ['web 1900', 'web 2900', ' 3900']);
   });
 
-  it('find the new leader by the word of any other manager, long before they are given up', async () => {
-    const { result, clock } = beating(0, { c: { isSelf: false, address: 'b' } });
+  it('are omitted if the measurement is late', async () => {
+    const clock = fastClock();
+    const loads = createLoadReports(() => new Promise(() => undefined), clock);
+    loads.ask(['web'], 1_000);
+    await pause(clock, 2_000);
+    assert.deepEqual(loads.take(), {});
+  });
+});
+
+describe('a service that is needed for a web request', () => {
+  it('is sent immediately, in only one heartbeat', async () => {
+    const clock = fastClock();
+    const needed = createNeededServices();
+    const { signal } = new AbortController();
+    clock.schedule(100, () => needed.add('web'));
+    await needed.pause(clock, 1_000, signal);
+    assert.equal(clock.nowMs(), 100);
+    needed.add('web');
+    needed.add('api');
+    await needed.pause(clock, 1_000, signal);
+    assert.deepEqual([clock.nowMs(), needed.take()], [100, { neededServices: ['web', 'api'] }]);
+    assert.deepEqual(needed.take(), {});
+  });
+});
+
+describe('the heartbeats of an agent', () => {
+  it('contact only the leader while it answers', async () => {
+    const { result, requests, sentCount } = startHeartbeats(5, {});
+    await assert.rejects(result, /no answer/);
+    assert.equal(sentCount(), 6);
+    assert.ok(requests.length > 0 && !requests.includes('a'), 'the sixth heartbeat had no answer');
+  });
+
+  it('find a new leader through another manager before they time out', async () => {
+    const { result, clock } = startHeartbeats(0, { c: { isSelf: false, address: 'b' } });
     assert.equal(await result, 'b');
     assert.ok(clock.nowMs() < 2_000);
-    assert.equal(await beating(0, { b: { isSelf: true, address: '' } }).result, 'b');
+    assert.equal(await startHeartbeats(0, { b: { isSelf: true, address: '' } }).result, 'b');
   });
 
-  it('stay with a slow leader that the others still name', async () => {
-    const { result, asked } = beating(0, {
+  it('continue with a slow leader that other managers confirm', async () => {
+    const { result, requests } = startHeartbeats(0, {
       b: { isSelf: false, address: 'a' },
       c: { isSelf: false, address: '' },
     });
     await assert.rejects(result, /no answer/);
-    assert.ok(asked.length >= 4, 'they are asked again and again');
+    assert.ok(requests.length >= 4, 'the other managers are asked repeatedly');
   });
 
-  it('tell how many connections a second began, of the services that the leader asks for', async () => {
+  it('contain the new connections per second of requested services', async () => {
     const reads = [10, 14, 2, 5].map((web) => new Map([['web', web]]).set('other', 7));
     const read = async () => reads.shift() ?? new Map();
     const asks = [[], ['web'], ['web', 'gone'], ['web'], ['web'], []];
-    const { result, told } = beating(7, {}, read, asks);
+    const { result, rates } = startHeartbeats(7, {}, read, asks);
     await assert.rejects(result, /no answer/);
-    // One reading says nothing yet, and one that begins anew has lost what was before.
-    assert.deepEqual(told, ['', '', '', 'web 4', 'web 0', 'web 3', '', '']);
+    // The first reading gives no rate, and a reset counter starts at zero.
+    assert.deepEqual(rates, ['', '', '', 'web 4', 'web 0', 'web 3', '', '']);
   });
 
-  it('wait for no reading of connections, and tell none that is late', async () => {
-    const { result, told, beaten } = beating(3, {}, () => new Promise(() => undefined), [
+  it('do not wait for a late reading of connections', async () => {
+    const { result, rates, sentCount } = startHeartbeats(3, {}, () => new Promise(() => undefined), [
       ['web'],
       ['web'],
       ['web'],
     ]);
     await assert.rejects(result, /no answer/);
-    assert.equal(beaten(), 4);
-    assert.deepEqual(told, ['', '', '', '']);
+    assert.equal(sentCount(), 4);
+    assert.deepEqual(rates, ['', '', '', '']);
   });
 });

@@ -5,11 +5,11 @@ import { SkepError } from '../../../lib/errors.ts';
 import { untilAborted } from '../../../platform/system-clock.ts';
 import { fastClock } from './fast-clock.ts';
 
-/** Timers fire a little after their time. */
+/** Timers run a little late. */
 const LATE_MS = 1;
 
 describe('the session with a manager', () => {
-  it('is tried less and less often while managers are too slow to answer in time', async () => {
+  it('is retried with increasing delays if managers respond too slowly', async () => {
     const clock = fastClock();
     const askedAtMs: number[] = [];
     const connectTo = () => ({
@@ -38,7 +38,7 @@ describe('the session with a manager', () => {
     assert.deepEqual(pausesMs, [100, 200, 400, 800, 1_600, 2_000, 2_000]);
   });
 
-  it('tells that the managers do not have this node any more', async () => {
+  it('reports that the node was removed from the swarm', async () => {
     const removed = new SkepError('PERMISSION_DENIED', 'node a was removed from the cluster');
     const dependencies = {
       managers: () => [{ nodeId: 'a', address: 'a' }],
@@ -47,14 +47,14 @@ describe('the session with a manager', () => {
       log: () => undefined,
     };
     let session: Session | undefined;
-    const told = await new Promise((onRejected) => {
+    const reason = await new Promise((onRejected) => {
       session = openSession({ ...dependencies, onRejected } as unknown as SessionDependencies);
     });
     await session?.close();
-    assert.equal(told, removed);
+    assert.equal(reason, removed);
   });
 
-  it('lets all that goes on in it listen for its end without a warning of a leak', async () => {
+  it('allows many abort listeners without a warning about leaks', async () => {
     const warnings: string[] = [];
     const onWarning = ({ message }: Error) => void warnings.push(message);
     process.on('warning', onWarning);
@@ -79,6 +79,7 @@ describe('the session with a manager', () => {
       describeNode: () => undefined,
       onSession: () => undefined,
       reporter: { waiting: () => [], run: never },
+      ingress: { onNeeded: () => () => undefined },
     };
     let session: Session | undefined;
     await new Promise<void>((resolve) => {
@@ -89,7 +90,7 @@ describe('the session with a manager', () => {
       };
       session = openSession({ ...dependencies, whileOpen } as unknown as SessionDependencies);
     });
-    // Warnings are told in a turn of their own.
+    // Node.js emits warnings asynchronously.
     await new Promise((resolve) => setImmediate(resolve));
     process.off('warning', onWarning);
     await session?.close();

@@ -9,10 +9,10 @@ import { healthCheck } from '../../samples/container.ts';
 const CHECK = healthCheck();
 const CONTAINERS = 1_000;
 
-/** A pump over a clock that stands still until it is told to go on, and programs that end when they are told to. */
-function world() {
+/** Creates a pump with a clock and programs that the test controls. */
+function createPump() {
   const { clock, advance } = steppedClock();
-  const underWay: { readonly id: string; readonly end: (result: ExecResult) => void }[] = [];
+  const runningProbes: { readonly id: string; readonly end: (result: ExecResult) => void }[] = [];
   const probed: string[] = [];
   const paused = new Set<string>();
   let most = 0;
@@ -21,8 +21,8 @@ function world() {
       list: async () => [...paused].map((id) => ({ ...running(id), paused: true })),
       exec: (id) =>
         new Promise((resolve) => {
-          underWay.push({ id, end: resolve });
-          most = Math.max(most, underWay.length);
+          runningProbes.push({ id, end: resolve });
+          most = Math.max(most, runningProbes.length);
         }),
     },
     clock,
@@ -33,13 +33,13 @@ function world() {
     pump,
     probed,
     paused,
-    underWay,
+    runningProbes,
     most: () => most,
     advance,
-    /** Ends everything that runs, and what begins after it, until nothing does. */
+    /** Ends all running probes and those that start afterwards. */
     finish: async () => {
-      while (underWay.length > 0) {
-        for (const { id, end } of underWay.splice(0)) {
+      while (runningProbes.length > 0) {
+        for (const { id, end } of runningProbes.splice(0)) {
           probed.push(id);
           end({ exitCode: 0, timedOut: false, output: '' });
         }
@@ -57,9 +57,9 @@ function record(id: string): ProbedRecord & { container: ContainerState | undefi
   return { container: running(id), health: null, healthLog: [], cancelProbe: () => {} };
 }
 
-describe('the probes of many containers', () => {
-  it('that start together run in turns, each once', async () => {
-    const { pump, advance, finish, most, probed } = world();
+describe('the health checks of many containers', () => {
+  it('run with limited parallelism, and each only once', async () => {
+    const { pump, advance, finish, most, probed } = createPump();
     const records = Array.from({ length: CONTAINERS }, (_, index) => record(`c${index}`));
     for (const each of records) pump.watch(each, CHECK, false);
     advance(20);
@@ -71,8 +71,8 @@ describe('the probes of many containers', () => {
     assert.ok(records.every(({ health }) => health?.status === 'healthy'));
   });
 
-  it('that an earlier agent saw healthy are spread over one interval, and stay healthy meanwhile', async () => {
-    const { pump, advance, finish, probed } = world();
+  it('are distributed over one interval after a restart of the agent, and the containers remain healthy', async () => {
+    const { pump, advance, finish, probed } = createPump();
     const records = Array.from({ length: CONTAINERS }, (_, index) => record(`c${index}`));
     for (const each of records) pump.watch(each, CHECK, true);
     assert.ok(records.every(({ health }) => health?.status === 'healthy'));
@@ -87,28 +87,28 @@ describe('the probes of many containers', () => {
     assert.equal(new Set(probed).size, CONTAINERS);
   });
 
-  it('do not count while the container is paused', async () => {
-    const { pump, advance, underWay, paused } = world();
+  it('are ignored while the container is paused', async () => {
+    const { pump, advance, runningProbes, paused } = createPump();
     const one = record('c');
     pump.watch(one, { ...CHECK, retries: 1 }, true);
     paused.add('c');
     for (let round = 0; round < 3; round++) {
       advance(CHECK.intervalMs);
       await turn();
-      for (const { end } of underWay.splice(0)) end({ exitCode: -1, timedOut: true, output: '' });
+      for (const { end } of runningProbes.splice(0)) end({ exitCode: -1, timedOut: true, output: '' });
       await turn();
     }
     assert.equal(one.health?.status, 'healthy');
     paused.clear();
     advance(CHECK.intervalMs);
     await turn();
-    for (const { end } of underWay.splice(0)) end({ exitCode: 1, timedOut: false, output: '' });
+    for (const { end } of runningProbes.splice(0)) end({ exitCode: 1, timedOut: false, output: '' });
     await turn();
     assert.equal(one.health?.status, 'unhealthy');
   });
 
-  it('are kept, the last five of a run', async () => {
-    const { pump, advance, finish } = world();
+  it('are logged, but only the last five of a run', async () => {
+    const { pump, advance, finish } = createPump();
     const one = record('c');
     pump.watch(one, CHECK, false);
     for (let round = 0; round < 8; round++) {
@@ -124,16 +124,16 @@ describe('the probes of many containers', () => {
     assert.deepEqual(one.healthLog, []);
   });
 
-  it('wait without a place for what was stopped meanwhile, and count for no later run of it', async () => {
-    const { pump, advance, finish, probed, underWay } = world();
+  it('are skipped if the container stopped while they were waiting, and ignored after its restart', async () => {
+    const { pump, advance, finish, probed, runningProbes } = createPump();
     const first = Array.from({ length: MAX_PROBES }, (_, index) => record(`c${index}`));
     for (const each of first) pump.watch(each, CHECK, false);
     const last = record('last');
     pump.watch(last, CHECK, false);
     advance(20);
     await turn();
-    assert.ok(!underWay.some(({ id }) => id === 'last'), 'it waits');
-    // Stopped and started again: its first probe is under way once more, not twice.
+    assert.ok(!runningProbes.some(({ id }) => id === 'last'), 'the last check is waiting');
+    // After the restart, the first check must run only once.
     last.container = running('last', 2);
     pump.watch(last, CHECK, false);
     await finish();

@@ -19,46 +19,46 @@ const CHECK = healthCheck({
 const FAILED = { healthy: false, output: 'first\nconnection refused\n' };
 const PASSED = { healthy: true, output: '' };
 
-/** Probes at each moment that the state asks for, until `untilMs`. */
+/** Runs failing probes at all scheduled times until `untilMs`. */
 function failUntil(health: Health, check: HealthCheck, untilMs: number): Health {
-  let now = health;
-  while (now.nextProbeAtMs <= untilMs && now.status !== 'unhealthy')
-    now = afterProbe(now, check, FAILED, now.nextProbeAtMs);
-  return now;
+  let current = health;
+  while (current.nextProbeAtMs <= untilMs && current.status !== 'unhealthy')
+    current = afterProbe(current, check, FAILED, current.nextProbeAtMs);
+  return current;
 }
 
 describe('the health of a container', () => {
-  it('is none without a check, and with the check NONE', () => {
+  it('is unknown without a check, or with the check NONE', () => {
     assert.equal(initialHealth(undefined, 0).status, 'none');
     assert.equal(initialHealth({ ...CHECK, test: ['NONE'] }, 0).status, 'none');
   });
 
-  it('is looked at again and again within the first interval, so that a quick start is seen at once', () => {
+  it('is checked often within the first interval, so that a quick start is detected soon', () => {
     const first = initialHealth(CHECK, 0);
     const second = afterProbe(first, CHECK, FAILED, first.nextProbeAtMs);
     assert.ok(second.nextProbeAtMs < 100);
     assert.equal(afterProbe(second, CHECK, PASSED, second.nextProbeAtMs).status, 'healthy');
   });
 
-  it('counts failures once an interval: quick probes do not use up the retries', () => {
+  it('counts at most one failure per interval, although early checks are more frequent', () => {
     const health = failUntil(initialHealth(CHECK, 0), CHECK, 25_000);
     assert.equal(health.status, 'starting');
     assert.equal(health.failingStreak, 2);
   });
 
-  it('is unhealthy after `retries` failures in a row, and says why', () => {
+  it('is unhealthy after `retries` consecutive failures, with the output of the check', () => {
     const health = failUntil(initialHealth(CHECK, 0), CHECK, 60_000);
     assert.equal(health.status, 'unhealthy');
     assert.equal(health.output, 'connection refused');
   });
 
-  it('forgives failures within the start period', () => {
+  it('ignores failures during the start period', () => {
     const slow = { ...CHECK, startPeriodMs: 50_000 };
     assert.equal(failUntil(initialHealth(slow, 0), slow, 49_000).failingStreak, 0);
     assert.equal(failUntil(initialHealth(slow, 0), slow, 200_000).status, 'unhealthy');
   });
 
-  it('is never looked at less often than the start interval says within the start period', () => {
+  it('is checked at least once per start interval during the start period', () => {
     const slow = { ...CHECK, startPeriodMs: 60_000, startIntervalMs: 2_000 };
     let health = initialHealth(slow, 0);
     let longestMs = 0;
@@ -70,14 +70,14 @@ describe('the health of a container', () => {
     assert.equal(longestMs, slow.startIntervalMs);
   });
 
-  it('forgets earlier failures after a success', () => {
+  it('resets the failures after a success', () => {
     const healthy = afterProbe(initialHealth(CHECK, 0), CHECK, PASSED, 20);
     const failing = afterProbe(afterProbe(healthy, CHECK, FAILED, 10_020), CHECK, FAILED, 20_020);
     assert.equal(failing.failingStreak, 2);
     assert.equal(afterProbe(failing, CHECK, PASSED, 30_020).failingStreak, 0);
   });
 
-  it('is looked at at a place of its own in the interval, so that a thousand are not at once', () => {
+  it('is checked at different times for different containers', () => {
     const moments = Array.from({ length: 1_000 }, (_, index) => {
       const phase = phaseOf(`container-${index}`);
       assert.equal(phase, phaseOf(`container-${index}`));
@@ -98,7 +98,7 @@ describe('the health of a container', () => {
     }
   });
 
-  it('runs a shell command through the shell of the image', () => {
+  it('runs shell commands with /bin/sh', () => {
     assert.deepEqual(probeArgv({ ...CHECK, test: ['CMD', '/probe', '-x'] }), ['/probe', '-x']);
     assert.equal(probeArgv(CHECK)[0], '/bin/sh');
   });

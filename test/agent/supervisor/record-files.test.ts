@@ -3,25 +3,25 @@ import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { createRecordWriter } from '../../../agent/supervisor/record-files.ts';
 
-/** A disk that ends a write when it is told to. */
+/** Simulates a disk whose writes end when the test says so. */
 function slowDisk() {
-  const underWay: { readonly text: string; readonly end: () => void; readonly fail: (why: Error) => void }[] =
+  const writes: { readonly text: string; readonly end: () => void; readonly fail: (why: Error) => void }[] =
     [];
   const write = (id: string, content: string) =>
     new Promise<void>((resolve, reject) => {
-      underWay.push({ text: `${id}: ${content}`, end: resolve, fail: reject });
+      writes.push({ text: `${id}: ${content}`, end: resolve, fail: reject });
     });
-  const next = () => underWay.shift() ?? assert.fail('nothing is being written');
-  return { write, next, texts: () => underWay.map(({ text }) => text) };
+  const next = () => writes.shift() ?? assert.fail('nothing is being written');
+  return { write, next, texts: () => writes.map(({ text }) => text) };
 }
 
-describe('the writer of records', () => {
-  it('writes one after the other, and of those that wait only the newest', async () => {
+describe('the writer of container records', () => {
+  it('writes one record at a time, and only the newest of those that wait', async () => {
     const disk = slowDisk();
     const writer = createRecordWriter(disk.write);
     const all = Promise.all(['first', 'second', 'third'].map((content) => writer.write('a', content)));
     const other = writer.write('b', 'only');
-    assert.deepEqual(disk.texts(), ['a: first', 'b: only'], 'containers do not wait for each other');
+    assert.deepEqual(disk.texts(), ['a: first', 'b: only'], 'different containers are written in parallel');
     disk.next().end();
     disk.next().end();
     await other;
@@ -32,7 +32,7 @@ describe('the writer of records', () => {
     assert.deepEqual(disk.texts(), []);
   });
 
-  it('joins what waits with what is newer', async () => {
+  it('can merge waiting records', async () => {
     const disk = slowDisk();
     const writer = createRecordWriter(disk.write, (waiting, newer) => `${waiting}+${newer}`);
     const all = Promise.all(['1', '2', '3'].map((content) => writer.write('a', content)));
@@ -43,7 +43,7 @@ describe('the writer of records', () => {
     await all;
   });
 
-  it('tells of a write that failed, and writes again after it', async () => {
+  it('reports a failed write, and continues with the next one', async () => {
     const disk = slowDisk();
     const writer = createRecordWriter(disk.write);
     const failing = writer.write('a', 'first');

@@ -8,31 +8,31 @@ import {
 
 const NEW: ContainerStop = { signal: 15, graceMs: 10_000, signalledAtMs: null, killedAtMs: null };
 
-describe('a container that is being stopped', () => {
+describe('a container that is stopping', () => {
   const cases: readonly (readonly [
     string,
     Partial<ContainerStop>,
     number,
     ReturnType<typeof nextStopStep>,
   ])[] = [
-    ['gets its signal first', {}, 0, { kind: 'signal', signal: 15 }],
-    ['has its grace period', { signalledAtMs: 5 }, 6, { kind: 'wait', untilMs: 10_005 }],
-    ['is killed at the end of that', { signalledAtMs: 5 }, 10_005, { kind: 'kill' }],
+    ['first gets its stop signal', {}, 0, { kind: 'signal', signal: 15 }],
+    ['then has a grace period', { signalledAtMs: 5 }, 6, { kind: 'wait', untilMs: 10_005 }],
+    ['is killed after the grace period', { signalledAtMs: 5 }, 10_005, { kind: 'kill' }],
     [
-      'is never killed without a bound',
+      'waits with a limit, even if its grace period is endless',
       { signalledAtMs: 5, graceMs: null },
       1e9,
       { kind: 'wait', untilMs: null },
     ],
-    ['is killed at once when that is its signal', { signal: 9 }, 0, { kind: 'kill' }],
+    ['is killed immediately if its stop signal is SIGKILL', { signal: 9 }, 0, { kind: 'kill' }],
     [
-      'is given time to die',
+      'has time to exit after it was killed',
       { signal: 9, killedAtMs: 7 },
       8,
       { kind: 'wait', untilMs: 7 + KILL_AGAIN_AFTER_MS },
     ],
     [
-      'is killed again when it hangs',
+      'is killed again if it does not exit',
       { killedAtMs: 7, signalledAtMs: 5 },
       7 + KILL_AGAIN_AFTER_MS,
       { kind: 'kill' },

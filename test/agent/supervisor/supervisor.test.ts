@@ -17,15 +17,15 @@ function state(id: string, exitCode?: number): ContainerState {
   return { id, pid: 7, startedAtMs: 1, exit };
 }
 
-/** An owner of containers with ids like `box-1`, whose steps only note what they see, over a keeper without kernel. */
-function world(...containers: readonly ContainerState[]) {
+/** Creates a supervisor of containers like `box-1`, whose steps only record their state, and a simulated keeper. */
+function setUp(...containers: readonly ContainerState[]) {
   const time = createManualClock();
   const keeper = new Map(containers.map((container) => [container.id, container]));
   const listeners = new Set<(state: ContainerState) => void>();
   const records = new Map<string, Box>();
-  const seen = new Map<string, string>();
+  const lastStates = new Map<string, string>();
   const notes: string[] = [];
-  const wordOf = ({ container }: Box): string =>
+  const stateOf = ({ container }: Box): string =>
     container === undefined ? 'gone' : container.exit === null ? 'runs' : `exit ${container.exit.exitCode}`;
   const executor = {
     list: async () => [...keeper.values()],
@@ -45,23 +45,23 @@ function world(...containers: readonly ContainerState[]) {
     { executor, clock: time.clock, log: () => undefined },
     {
       records,
-      recordWord: 'record',
+      recordNoun: 'record',
       isOwnId: (id) => id.startsWith('box-'),
       load: async (found) => {
         for (const id of onDisk) records.set(id, { ...supervisionOf(found.get(id)), id });
       },
       next: (box) =>
-        seen.get(box.id) === wordOf(box)
+        lastStates.get(box.id) === stateOf(box)
           ? { kind: 'wait', untilMs: null }
-          : { kind: 'note', what: wordOf(box) },
+          : { kind: 'note', what: stateOf(box) },
       perform: async ({ id }, { what }) => {
-        seen.set(id, what);
+        lastStates.set(id, what);
         notes.push(`${id} ${what}`);
       },
       describe: () => ({ message: 'A step failed.', fields: {} }),
       settingOf: () => ({ env: [], workdir: '/', user: '' }),
       healthChanged: () => undefined,
-      isOver: ({ id }) => over.has(id),
+      mustNotRun: ({ id }) => over.has(id),
     },
   );
   const end = (id: string, exitCode: number): void => {
@@ -71,19 +71,19 @@ function world(...containers: readonly ContainerState[]) {
   return { supervisor, time, keeper, listeners, records, notes, onDisk, over, end };
 }
 
-describe('the supervisor of an owner’s containers', () => {
-  let present: ReturnType<typeof world> | undefined;
-  const begin = async (around: ReturnType<typeof world>, ...onDisk: readonly string[]) => {
-    present = around;
-    around.onDisk.push(...onDisk);
-    await around.supervisor.restore();
-    around.supervisor.begin();
-    for (const box of around.records.values()) await around.supervisor.drive(box);
-    return around;
+describe('the supervisor of containers', () => {
+  let present: ReturnType<typeof setUp> | undefined;
+  const begin = async (world: ReturnType<typeof setUp>, ...onDisk: readonly string[]) => {
+    present = world;
+    world.onDisk.push(...onDisk);
+    await world.supervisor.restore();
+    world.supervisor.begin();
+    for (const box of world.records.values()) await world.supervisor.drive(box);
+    return world;
   };
   afterEach(() => present?.supervisor.close());
 
-  it('finds again what an earlier daemon left, and clears away only its own leftovers', async () => {
+  it('continues with the containers of an earlier daemon, and removes only its own unknown ones', async () => {
     const left = [
       state('box-1'),
       state('box-2', 3),
@@ -92,7 +92,7 @@ describe('the supervisor of an owner’s containers', () => {
       state('task-1'),
       state('task-2', 1),
     ];
-    const { notes, keeper } = await begin(world(...left), 'box-1', 'box-2', 'box-5');
+    const { notes, keeper } = await begin(setUp(...left), 'box-1', 'box-2', 'box-5');
     assert.deepEqual([...notes].sort(), [
       'box-1 runs',
       'box-2 exit 3',
@@ -100,11 +100,11 @@ describe('the supervisor of an owner’s containers', () => {
       'kill box-3',
       'remove box-4',
     ]);
-    assert.ok(keeper.has('task-1') && keeper.has('task-2'), 'other owners have their own supervisors');
+    assert.ok(keeper.has('task-1') && keeper.has('task-2'), 'other containers have another supervisor');
   });
 
-  it('decides anew when a container ends, and removes one that ends without a record', async () => {
-    const { notes, end } = await begin(world(state('box-1'), state('box-3')), 'box-1');
+  it('runs the next step after an exit, and removes a container without a record after its exit', async () => {
+    const { notes, end } = await begin(setUp(state('box-1'), state('box-3')), 'box-1');
     notes.length = 0;
     end('box-1', 5);
     end('box-3', 137);
@@ -113,8 +113,8 @@ describe('the supervisor of an owner’s containers', () => {
     assert.deepEqual([...notes].sort(), ['box-1 exit 5', 'remove box-3']);
   });
 
-  it('notices at the next comparison what the keeper never told', async () => {
-    const { notes, keeper, time } = await begin(world(state('box-1'), state('box-2')), 'box-1', 'box-2');
+  it('detects missed events by regular comparison', async () => {
+    const { notes, keeper, time } = await begin(setUp(state('box-1'), state('box-2')), 'box-1', 'box-2');
     notes.length = 0;
     keeper.delete('box-1');
     keeper.set('box-2', state('box-2', 4));
@@ -123,17 +123,17 @@ describe('the supervisor of an owner’s containers', () => {
     assert.deepEqual([...notes].sort(), ['box-1 gone', 'box-2 exit 4', 'kill box-6']);
   });
 
-  it('notes a container that came about although its start was given up', async () => {
-    const { notes, keeper, time, over } = await begin(world(), 'box-1', 'box-2');
+  it('detects a container that started after its start was cancelled', async () => {
+    const { notes, keeper, time, over } = await begin(setUp(), 'box-1', 'box-2');
     notes.length = 0;
     for (const id of ['box-1', 'box-2']) keeper.set(id, state(id));
     over.add('box-1');
     await time.advance(COMPARE_PERIOD_MS);
-    assert.deepEqual(notes, ['box-1 runs'], 'the other one is still to be started, which finds it');
+    assert.deepEqual(notes, ['box-1 runs'], 'the other record is still waiting for its start');
   });
 
-  it('leaves a record alone while a step of it is under way', async () => {
-    const { notes, keeper, time, records } = await begin(world(state('box-1')), 'box-1');
+  it('does not change a record while one of its steps runs', async () => {
+    const { notes, keeper, time, records } = await begin(setUp(state('box-1')), 'box-1');
     const box = records.get('box-1') ?? assert.fail();
     notes.length = 0;
     box.busy = true;
@@ -145,8 +145,8 @@ describe('the supervisor of an owner’s containers', () => {
     assert.deepEqual(notes, ['box-1 gone']);
   });
 
-  it('touches nothing once it is closed', async () => {
-    const { notes, keeper, time, supervisor, listeners } = await begin(world(state('box-1')), 'box-1');
+  it('does nothing after it was closed', async () => {
+    const { notes, keeper, time, supervisor, listeners } = await begin(setUp(state('box-1')), 'box-1');
     notes.length = 0;
     supervisor.close();
     keeper.delete('box-1');

@@ -23,182 +23,182 @@ const PINNED: SupplyRequest = {
   taskId: 't1',
 };
 
-interface World {
-  readonly here?: readonly Image[];
+interface Setup {
+  readonly images?: readonly Image[];
   readonly sources?: readonly ImageSource[];
   readonly login?: RegistryLogin | Error | null;
   readonly pull?: (request: PullRequest, options: TransferOptions) => Promise<Image>;
   readonly fetch?: (request: FetchRequest, signal: AbortSignal) => Promise<Image>;
-  /** What the registry has under every tag; absent = it does not answer. */
+  /** The digest of every tag in the registry; without it, the registry does not answer. */
   readonly newest?: string;
 }
 
-/** A supply whose other nodes and registry do what the test says, with a list of what was asked of them. */
-function open({ here = [], sources = [], login = null, pull, fetch, newest }: World) {
-  const asked: unknown[][] = [];
+/** Creates a supply with simulated nodes and registry, and a list of the requests to them. */
+function open({ images = [], sources = [], login = null, pull, fetch, newest }: Setup) {
+  const requests: unknown[][] = [];
   const supply = createImageSupply({
     images: {
-      list: () => here,
-      inspect: (id) => here.find((each) => each.id === id) ?? assert.fail(`${id} is not here`),
+      list: () => images,
+      inspect: (id) => images.find((each) => each.id === id) ?? assert.fail(`${id} is not here`),
     },
     puller: {
       pull: async (request, options) => {
-        asked.push(['pull', request.reference, request.login?.username ?? null]);
+        requests.push(['pull', request.reference, request.login?.username ?? null]);
         if (pull === undefined) throw new SkepError('UNAVAILABLE', 'connection refused');
         return { image: await pull(request, options), digest: DIGEST, isNew: true };
       },
     },
     fetcher: {
       fetch: async (request, { signal }) => {
-        asked.push(['fetch', request.digest, request.reference]);
-        if (fetch === undefined) throw new SkepError('NOT_FOUND', 'n2 has it no more');
+        requests.push(['fetch', request.digest, request.reference]);
+        if (fetch === undefined) throw new SkepError('NOT_FOUND', 'n2 has no such image');
         return fetch(request, signal);
       },
     },
     locate: async ({ digest, reference }) => {
-      asked.push(['locate', digest || reference]);
+      requests.push(['locate', digest || reference]);
       return sources;
     },
     resolve: async (reference, own) => {
-      asked.push(['resolve', reference, own?.username ?? null]);
+      requests.push(['resolve', reference, own?.username ?? null]);
       if (newest === undefined) throw new SkepError('UNAVAILABLE', 'connection refused');
       return newest;
     },
     loginOf: async (taskId) => {
-      asked.push(['login', taskId]);
+      requests.push(['login', taskId]);
       if (login instanceof Error) throw login;
       return login;
     },
     log: () => undefined,
   });
-  return { supply, asked };
+  return { supply, requests };
 }
 
-function waiting(signal: AbortSignal = new AbortController().signal) {
-  const heard: ImageProgress[] = [];
-  return { heard, options: { onProgress: (event: ImageProgress) => void heard.push(event), signal } };
+function listener(signal: AbortSignal = new AbortController().signal) {
+  const events: ImageProgress[] = [];
+  return { events, options: { onProgress: (event: ImageProgress) => void events.push(event), signal } };
 }
 
 const never = (signal: AbortSignal): Promise<Image> =>
   new Promise((_resolve, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
-describe('an image that a task needs', () => {
-  it('is taken from this node without asking anybody', async () => {
-    const { supply, asked } = open({ here: [image({ localReferences: ['web:1'] })] });
-    const got = await supply.obtain({ ...PINNED, reference: 'web:1', imageId: ID }, waiting().options);
-    assert.equal(got.image.id, ID);
-    assert.equal(got.origin, 'local');
-    assert.deepEqual(asked, []);
+describe('the image of a task', () => {
+  it('is used from this node without any request', async () => {
+    const { supply, requests } = open({ images: [image({ localReferences: ['web:1'] })] });
+    const result = await supply.obtain({ ...PINNED, reference: 'web:1', imageId: ID }, listener().options);
+    assert.equal(result.image.id, ID);
+    assert.equal(result.origin, 'local');
+    assert.deepEqual(requests, []);
   });
 
-  it('comes from another node that has it, without a login', async () => {
-    const { supply, asked } = open({ sources: [N2], fetch: async () => image({ id: OTHER_ID }) });
-    const { options, heard } = waiting();
+  it('is fetched from another node that has it, without a login', async () => {
+    const { supply, requests } = open({ sources: [N2], fetch: async () => image({ id: OTHER_ID }) });
+    const { options, events } = listener();
     assert.equal((await supply.obtain(PINNED, options)).image.id, OTHER_ID);
-    assert.deepEqual(asked, [
+    assert.deepEqual(requests, [
       ['locate', DIGEST],
       ['fetch', DIGEST, 'registry.example/web:1'],
     ]);
-    assert.equal(heard[0]?.message, `getting ${PINNED.reference} from node n2`);
+    assert.equal(events[0]?.message, `getting ${PINNED.reference} from node n2`);
   });
 
-  it('comes from its registry when no node gives it, with the login of its service', async () => {
-    const { supply, asked } = open({ sources: [N2], login: LOGIN, pull: async () => image() });
-    const { options, heard } = waiting();
-    const got = await supply.obtain(PINNED, options);
-    assert.equal(got.origin, 'registry');
-    assert.deepEqual(asked.slice(2), [
+  it('is pulled from its registry if no node can provide it, with the login of the service', async () => {
+    const { supply, requests } = open({ sources: [N2], login: LOGIN, pull: async () => image() });
+    const { options, events } = listener();
+    const result = await supply.obtain(PINNED, options);
+    assert.equal(result.origin, 'registry');
+    assert.deepEqual(requests.slice(2), [
       ['login', 't1'],
       ['pull', PINNED.reference, 'bee'],
     ]);
-    assert.equal(heard.at(-1)?.message, `pulling ${PINNED.reference} from registry.example`);
+    assert.equal(events.at(-1)?.message, `pulling ${PINNED.reference} from registry.example`);
   });
 
-  it('is pulled without the login when that is for another registry, or cannot be had', async () => {
+  it('is pulled without a login if that is for another registry or not available', async () => {
     for (const login of [
       { ...LOGIN, server: 'elsewhere.example' },
       new SkepError('UNAVAILABLE', 'no leader'),
     ]) {
-      const { supply, asked } = open({ login, pull: async () => image() });
-      await supply.obtain(PINNED, waiting().options);
-      assert.deepEqual(asked.at(-1), ['pull', PINNED.reference, null]);
+      const { supply, requests } = open({ login, pull: async () => image() });
+      await supply.obtain(PINNED, listener().options);
+      assert.deepEqual(requests.at(-1), ['pull', PINNED.reference, null]);
     }
   });
 
-  it('asks for the login anew at every try', async () => {
-    const { supply, asked } = open({ login: LOGIN });
-    for (let count = 0; count < 2; count++) await assert.rejects(supply.obtain(PINNED, waiting().options));
-    assert.equal(asked.filter(([what]) => what === 'login').length, 2);
+  it('has its login requested for each attempt', async () => {
+    const { supply, requests } = open({ login: LOGIN });
+    for (let count = 0; count < 2; count++) await assert.rejects(supply.obtain(PINNED, listener().options));
+    assert.equal(requests.filter(([what]) => what === 'login').length, 2);
   });
 
-  it('that nobody gives is refused with what its registry said, in one line', async () => {
+  it('gives the error of the registry if no source can provide it', async () => {
     const { supply } = open({ sources: [N2] });
-    await assert.rejects(supply.obtain(PINNED, waiting().options), (error: SkepError) => {
+    await assert.rejects(supply.obtain(PINNED, listener().options), (error: SkepError) => {
       assert.equal(error.code, 'UNAVAILABLE');
       assert.equal(error.message, `cannot pull ${PINNED.reference}: connection refused`);
       return true;
     });
   });
 
-  it('that was pinned by id and is nowhere is no such image, and no registry is asked', async () => {
-    const { supply, asked } = open({ pull: async () => image() });
+  it('is not requested from a registry if it is pinned by ID and no node has it', async () => {
+    const { supply, requests } = open({ pull: async () => image() });
     const wanted = { ...PINNED, reference: 'web:1', imageId: ID };
-    await assert.rejects(supply.obtain(wanted, waiting().options), {
+    await assert.rejects(supply.obtain(wanted, listener().options), {
       code: 'NOT_FOUND',
       message: 'No such image: web:1 (no node has it)',
     });
-    assert.deepEqual(asked, [['locate', ID]]);
+    assert.deepEqual(requests, [['locate', ID]]);
   });
 
-  it('is the newest that its tag stands for, or the one here while the registry is away', async () => {
+  it('is the newest one of its tag, or the local one while the registry does not answer', async () => {
     const wanted = { ...PINNED, reference: 'registry.example/web:1' };
-    const here = [image({ references: ['registry.example/web:1'], localReferences: [] })];
-    const away = open({ here, login: LOGIN });
-    assert.equal((await away.supply.obtain(wanted, waiting().options)).image.id, ID);
-    assert.deepEqual(away.asked, [
+    const images = [image({ references: ['registry.example/web:1'], localReferences: [] })];
+    const withoutRegistry = open({ images, login: LOGIN });
+    assert.equal((await withoutRegistry.supply.obtain(wanted, listener().options)).image.id, ID);
+    assert.deepEqual(withoutRegistry.requests, [
       ['login', 't1'],
       ['resolve', 'registry.example/web:1', 'bee'],
     ]);
-    const moved = open({ here, newest: DIGEST, pull: async () => image({ id: OTHER_ID }) });
-    assert.equal((await moved.supply.obtain(wanted, waiting().options)).image.id, OTHER_ID);
+    const withNewTag = open({ images, newest: DIGEST, pull: async () => image({ id: OTHER_ID }) });
+    assert.equal((await withNewTag.supply.obtain(wanted, listener().options)).image.id, OTHER_ID);
   });
 
-  it('that is asked for at each start is refused while its registry is away, though it is here', async () => {
-    const here = [image({ references: ['web:1'] })];
+  it('is refused with the policy "always" while the registry does not answer, even if it is on this node', async () => {
+    const images = [image({ references: ['web:1'] })];
     const wanted = { ...PINNED, reference: 'web:1', policy: 'always' as const };
-    const { supply } = open({ here });
-    await assert.rejects(supply.obtain(wanted, waiting().options), {
+    const { supply } = open({ images });
+    await assert.rejects(supply.obtain(wanted, listener().options), {
       code: 'UNAVAILABLE',
       message: /policy "always" requires at each start: connection refused/,
     });
-    const fresh = open({ here, pull: async () => image({ id: OTHER_ID }) });
-    assert.equal((await fresh.supply.obtain(wanted, waiting().options)).image.id, OTHER_ID);
+    const withRegistry = open({ images, pull: async () => image({ id: OTHER_ID }) });
+    assert.equal((await withRegistry.supply.obtain(wanted, listener().options)).image.id, OTHER_ID);
   });
 });
 
-describe('tasks that wait for the same image', () => {
-  it('get it once, and all hear how far it is', async () => {
-    let deliver: (got: Image) => void = () => undefined;
-    let tell: (progress: ImageProgress) => void = () => undefined;
-    const { supply, asked } = open({
+describe('an image that several tasks need', () => {
+  it('is pulled once, and all tasks get its progress', async () => {
+    let finishPull: (result: Image) => void = () => undefined;
+    let reportProgress: (progress: ImageProgress) => void = () => undefined;
+    const { supply, requests } = open({
       pull: (_request, { onProgress }) => {
-        tell = onProgress;
+        reportProgress = onProgress;
         return new Promise((resolve) => {
-          deliver = resolve;
+          finishPull = resolve;
         });
       },
     });
-    const both = [waiting(), waiting()];
+    const both = [listener(), listener()];
     const results = both.map(({ options }, at) => supply.obtain({ ...PINNED, taskId: `t${at}` }, options));
-    while (asked.at(-1)?.[0] !== 'pull') await turn();
-    tell({ layer: DIGEST, phase: 'downloading', currentBytes: 5, totalBytes: 9, message: '' });
-    tell({ layer: '', phase: 'waiting', currentBytes: 0, totalBytes: 0, message: 'trying again' });
-    deliver(image());
-    for (const { image: got } of await Promise.all(results)) assert.equal(got.id, ID);
-    assert.equal(asked.filter(([what]) => what === 'pull').length, 1);
-    for (const { heard } of both) {
+    while (requests.at(-1)?.[0] !== 'pull') await turn();
+    reportProgress({ layer: DIGEST, phase: 'downloading', currentBytes: 5, totalBytes: 9, message: '' });
+    reportProgress({ layer: '', phase: 'waiting', currentBytes: 0, totalBytes: 0, message: 'trying again' });
+    finishPull(image());
+    for (const { image: result } of await Promise.all(results)) assert.equal(result.id, ID);
+    assert.equal(requests.filter(([what]) => what === 'pull').length, 1);
+    for (const { events } of both) {
       assert.deepEqual(
-        heard.slice(-2).map(({ currentBytes, message }) => [currentBytes, message]),
+        events.slice(-2).map(({ currentBytes, message }) => [currentBytes, message]),
         [
           [5, ''],
           [0, `pulling ${PINNED.reference} from registry.example (trying again)`],
@@ -207,7 +207,7 @@ describe('tasks that wait for the same image', () => {
     }
   });
 
-  it('end it when the last of them gives up, and the next begins anew', async () => {
+  it('is no longer pulled after all tasks cancelled, and is pulled again for the next task', async () => {
     const signals: AbortSignal[] = [];
     const { supply } = open({
       pull: (_request, { signal }) => {
@@ -215,28 +215,28 @@ describe('tasks that wait for the same image', () => {
         return never(signal);
       },
     });
-    const stops = [new AbortController(), new AbortController()];
-    const results = stops.map(({ signal }) => supply.obtain(PINNED, waiting(signal).options));
+    const cancellations = [new AbortController(), new AbortController()];
+    const results = cancellations.map(({ signal }) => supply.obtain(PINNED, listener(signal).options));
     while (signals.length === 0) await turn();
-    stops[0]?.abort(new SkepError('CANCELLED', 'the task is being stopped'));
+    cancellations[0]?.abort(new SkepError('CANCELLED', 'the task is being stopped'));
     await assert.rejects(results[0] ?? Promise.resolve(), /the task is being stopped/);
     assert.equal(signals[0]?.aborted, false);
-    stops[1]?.abort(new SkepError('CANCELLED', 'the task is being stopped'));
+    cancellations[1]?.abort(new SkepError('CANCELLED', 'the task is being stopped'));
     await assert.rejects(results[1] ?? Promise.resolve(), /the task is being stopped/);
     assert.equal(signals[0]?.aborted, true);
 
     const last = new AbortController();
-    const again = supply.obtain(PINNED, waiting(last.signal).options);
+    const again = supply.obtain(PINNED, listener(last.signal).options);
     while (signals.length === 1) await turn();
     assert.equal(signals[1]?.aborted, false);
     last.abort(new SkepError('CANCELLED', 'enough'));
     await assert.rejects(again, /enough/);
   });
 
-  it('is refused at once to a task that gave up before', async () => {
-    const { supply, asked } = open({});
+  it('is not requested for a task that was already cancelled', async () => {
+    const { supply, requests } = open({});
     const signal = AbortSignal.abort(new SkepError('CANCELLED', 'too late'));
-    await assert.rejects(supply.obtain(PINNED, waiting(signal).options), /too late/);
-    assert.deepEqual(asked, []);
+    await assert.rejects(supply.obtain(PINNED, listener(signal).options), /too late/);
+    assert.deepEqual(requests, []);
   });
 });

@@ -12,18 +12,18 @@ const layer = (name: string, changes: Partial<ImageProgress> = {}): ImageProgres
   ...changes,
 });
 const headline = (message: string) => layer('', { phase: 'waiting', message });
-const said = (...events: readonly ImageProgress[]) => progressText(events.reduce(afterProgress, NO_PROGRESS));
+const text = (...events: readonly ImageProgress[]) => progressText(events.reduce(afterProgress, NO_PROGRESS));
 
-describe('what is told of an image on its way', () => {
-  it('is nothing before there is something to tell', () => {
-    assert.equal(said(), '');
-    assert.equal(said(headline('')), '');
-    assert.equal(said(headline('getting web:1 from node n1')), 'getting web:1 from node n1');
+describe('the progress text of an image', () => {
+  it('is empty without progress, and then the current source', () => {
+    assert.equal(text(), '');
+    assert.equal(text(headline('')), '');
+    assert.equal(text(headline('getting web:1 from node n1')), 'getting web:1 from node n1');
   });
 
-  it('is layers and bytes, those that were here before not counted among the bytes', () => {
+  it('shows finished layers and megabytes, without the size of layers that existed before', () => {
     assert.equal(
-      said(
+      text(
         headline('pulling web:1 from registry.example'),
         layer('a', { phase: 'present', totalBytes: 500_000_000 }),
         layer('b', { currentBytes: 1_000_000, totalBytes: 20_000_000 }),
@@ -35,23 +35,23 @@ describe('what is told of an image on its way', () => {
     );
   });
 
-  it('counts a layer that is being unpacked as here, but not as done', () => {
-    assert.equal(said(layer('a', { phase: 'unpacking', totalBytes: 4_000 })), '0 of 1 layers, 4 of 4 kB');
+  it('counts a layer that is being unpacked as downloaded, but not as finished', () => {
+    assert.equal(text(layer('a', { phase: 'unpacking', totalBytes: 4_000 })), '0 of 1 layers, 4 of 4 kB');
   });
 
-  it('has what was said meanwhile, until there is other news', () => {
+  it('shows the latest message until the next progress', () => {
     const events = [
       headline('pulling web:1'),
       layer('a', { phase: 'done' }),
       headline('pulling web:1 (trying again)'),
     ];
-    assert.equal(said(...events), 'pulling web:1: 1 of 1 layers (trying again)');
-    assert.equal(said(...events, layer('b')), 'pulling web:1: 1 of 2 layers');
+    assert.equal(text(...events), 'pulling web:1: 1 of 1 layers (trying again)');
+    assert.equal(text(...events, layer('b')), 'pulling web:1: 1 of 2 layers');
   });
 
-  it('begins anew when the image is tried from elsewhere', () => {
+  it('starts again when the image comes from another source', () => {
     assert.equal(
-      said(
+      text(
         headline('getting web:1 from node n1'),
         layer('a', { phase: 'done' }),
         headline('pulling web:1 from registry.example'),

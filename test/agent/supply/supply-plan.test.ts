@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { planSupply, registryQuestion } from '../../../agent/supply/core/supply-plan.ts';
+import { nameToResolve, planSupply } from '../../../agent/supply/core/supply-plan.ts';
 import type { SupplyRequest } from '../../../agent/supply/image-supply.ts';
 import { DIGEST, ID, image, OTHER_ID } from '../../samples/image.ts';
 
@@ -16,32 +16,32 @@ const PULLED = image({ id: OTHER_ID, references: [], digests: [`registry.example
 
 const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeof image>[], unknown])[] = [
   [
-    'an image pinned by its id is here',
+    'uses the local image if its ID is pinned',
     request('web:1', { imageId: ID }),
     [WEB],
     [{ kind: 'here', imageId: ID }],
   ],
   [
-    'one that is not here is asked of nodes alone: a registry has another under that name',
+    'requests a missing image with a pinned ID only from nodes',
     request('web:1', { imageId: ID }),
     [],
     [{ kind: 'nodes', digest: ID, name: 'web:1' }],
   ],
   [
-    'a name that stands for another image here stays that image’s',
+    'does not move a name from another local image',
     request('web:1', { imageId: OTHER_ID }),
     [WEB],
     [{ kind: 'nodes', digest: OTHER_ID, name: '' }],
   ],
-  ['an id instead of a name', request(ID), [], [{ kind: 'nodes', digest: ID, name: '' }]],
+  ['accepts an ID as name', request(ID), [], [{ kind: 'nodes', digest: ID, name: '' }]],
   [
-    'one pinned by digest is here, whatever it is called',
+    'uses a local image with the pinned digest under any name',
     request(`registry.example/db:5@${DIGEST}`),
     [WEB, PULLED],
     [{ kind: 'here', imageId: OTHER_ID }],
   ],
   [
-    'one pinned by digest comes from nodes, then from its registry, though its tag is here',
+    'requests a pinned digest from nodes, then from its registry, even if the tag is local',
     request(`web:1@${DIGEST}`),
     [WEB],
     [
@@ -50,7 +50,7 @@ const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeo
     ],
   ],
   [
-    'one pinned by digest gets its name',
+    'gives an image with a pinned digest its name',
     request(`registry.example/db:5@${DIGEST}`, { policy: 'track' }),
     [],
     [
@@ -59,7 +59,7 @@ const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeo
     ],
   ],
   [
-    'a digest without a tag gives no name',
+    'gives no name for a digest without a tag',
     request(`db@${DIGEST}`),
     [],
     [
@@ -67,9 +67,9 @@ const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeo
       { kind: 'registry', reference: `db@${DIGEST}`, server: 'docker.io' },
     ],
   ],
-  ['a name left open is here', request('web:1'), [WEB], [{ kind: 'here', imageId: ID }]],
+  ['uses a local tag', request('web:1'), [WEB], [{ kind: 'here', imageId: ID }]],
   [
-    'a name left open and not here is asked of the nodes and its registry',
+    'requests a missing tag from nodes and its registry',
     request('web:2'),
     [WEB],
     [
@@ -78,37 +78,37 @@ const ROWS: readonly (readonly [string, SupplyRequest, readonly ReturnType<typeo
     ],
   ],
   [
-    'with the policy always, the registry is asked though it is here',
+    'requests a local tag from the registry with the policy "always"',
     request('web:1', { policy: 'always' }),
     [WEB],
     [{ kind: 'registry', reference: 'web:1', server: 'docker.io' }],
   ],
 ];
 
-describe('where an image comes from', () => {
+describe('the sources of an image', () => {
   for (const [title, asked, images, steps] of ROWS) {
     it(title, () => assert.deepEqual(planSupply(asked, images), steps));
   }
 
-  describe('when a name is left open', () => {
-    const held = image({ references: ['web:1'], localReferences: [], digests: [`web@${DIGEST}`] });
+  describe('a tag without a digest', () => {
+    const localImage = image({ references: ['web:1'], localReferences: [], digests: [`web@${DIGEST}`] });
 
-    it('is asked of the registry unless a user gave the name to an image here', () => {
-      assert.equal(registryQuestion(request('docker.io/library/web:1'), [held]), 'web:1');
-      assert.equal(registryQuestion(request('web:1'), [WEB]), undefined);
-      assert.equal(registryQuestion(request(`web:1@${DIGEST}`), [held]), undefined);
-      assert.equal(registryQuestion(request('web:1', { imageId: ID }), [held]), undefined);
-      assert.equal(registryQuestion(request('web:1', { policy: 'always' }), [held]), undefined);
+    it('is resolved by the registry, unless a user gave it to a local image', () => {
+      assert.equal(nameToResolve(request('docker.io/library/web:1'), [localImage]), 'web:1');
+      assert.equal(nameToResolve(request('web:1'), [WEB]), undefined);
+      assert.equal(nameToResolve(request(`web:1@${DIGEST}`), [localImage]), undefined);
+      assert.equal(nameToResolve(request('web:1', { imageId: ID }), [localImage]), undefined);
+      assert.equal(nameToResolve(request('web:1', { policy: 'always' }), [localImage]), undefined);
     });
 
-    it('is this node while the tag stands for what is here, or nobody says what it does', () => {
+    it('is served by this node if its digest is unchanged or unknown', () => {
       for (const newest of [DIGEST, undefined])
-        assert.deepEqual(planSupply(request('web:1'), [held], newest), [{ kind: 'here', imageId: ID }]);
+        assert.deepEqual(planSupply(request('web:1'), [localImage], newest), [{ kind: 'here', imageId: ID }]);
     });
 
-    it('is elsewhere once the tag has moved, and this node when nobody gives the new image', () => {
+    it('is served by other sources if its digest changed, and by this node if they fail', () => {
       const newest = `sha256:${'7'.repeat(64)}`;
-      assert.deepEqual(planSupply(request('web:1'), [held], newest), [
+      assert.deepEqual(planSupply(request('web:1'), [localImage], newest), [
         { kind: 'nodes', digest: newest, name: 'web:1' },
         { kind: 'registry', reference: 'web:1', server: 'docker.io' },
         { kind: 'here', imageId: ID },
@@ -116,7 +116,7 @@ describe('where an image comes from', () => {
     });
   });
 
-  it('is not asked for what is no reference', () => {
+  it('is refused if it is not a valid reference', () => {
     assert.throws(() => planSupply(request('No Such'), []), { code: 'INVALID_ARGUMENT' });
   });
 });

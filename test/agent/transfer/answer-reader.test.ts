@@ -11,10 +11,10 @@ function headOf(...lines: readonly string[]) {
   return parseAnswerHead(lines.join('\r\n'));
 }
 
-/** What came of an answer in these pieces: its status and body, "incomplete", or the error. */
+/** Returns the status and body of a response in several chunks, "incomplete", or the error. */
 function outcomeOf(pieces: readonly Uint8Array[]): string {
   const reader = createAnswerReader(({ bodyBytes }) => new Uint8Array(bodyBytes));
-  // As a connection does: the piece is written over once it was read.
+  // A connection reuses its buffer after each chunk.
   const shared = new Uint8Array(Math.max(0, ...pieces.map(({ length }) => length)));
   try {
     let outcome = 'incomplete';
@@ -36,8 +36,8 @@ function split(bytes: Uint8Array, places: readonly number[]): Uint8Array[] {
   return cuts.slice(1).map((cut, index) => bytes.subarray(cuts[index], cut));
 }
 
-describe('the head of an answer', () => {
-  it('tells the status, the headers by lower-case name, and the size of the body', () => {
+describe('the head of an HTTP response', () => {
+  it('contains the status, the headers with lowercase names, and the length of the body', () => {
     const head = headOf(OK, 'Content-Length: 12', 'Skep-Tar-Bytes:  99 ', 'X:');
     assert.deepEqual(
       [head.status, head.bodyBytes, head.staysOpen, [...head.headers]],
@@ -55,7 +55,7 @@ describe('the head of an answer', () => {
     assert.equal(headOf('HTTP/1.1 503', 'content-length: 0').status, 503);
   });
 
-  it('says whether the connection takes another question', () => {
+  it('shows whether the connection can be reused', () => {
     const staysOpen = (value: string) => headOf(OK, 'content-length: 0', `Connection: ${value}`).staysOpen;
     assert.deepEqual(['keep-alive', 'Keep-Alive', 'close', 'Close', 'upgrade'].map(staysOpen), [
       true,
@@ -67,35 +67,35 @@ describe('the head of an answer', () => {
   });
 
   for (const [what, lines] of [
-    ['of another version', ['HTTP/1.0 200 OK', 'content-length: 0']],
-    ['that only prepares another', ['HTTP/1.1 100 Continue', 'content-length: 0']],
-    ['whose status is no number', ['HTTP/1.1 2OO OK', 'content-length: 0']],
-    ['whose status is too long', ['HTTP/1.1 2000 OK', 'content-length: 0']],
-    ['that is something else', ['SSH-2.0-OpenSSH_9.2', 'content-length: 0']],
+    ['with another version', ['HTTP/1.0 200 OK', 'content-length: 0']],
+    ['with an informational status', ['HTTP/1.1 100 Continue', 'content-length: 0']],
+    ['with an invalid status', ['HTTP/1.1 2OO OK', 'content-length: 0']],
+    ['with a status that is too long', ['HTTP/1.1 2000 OK', 'content-length: 0']],
+    ['with another protocol', ['SSH-2.0-OpenSSH_9.2', 'content-length: 0']],
     ['without a length', [OK]],
     ['in chunks', [OK, 'transfer-encoding: chunked', 'content-length: 0']],
     ['with two lengths', [OK, 'content-length: 1', 'Content-Length: 1']],
     ['with a negative length', [OK, 'content-length: -1']],
-    ['with a length that is a sum', [OK, 'content-length: +1']],
-    ['with a length in base 16', [OK, 'content-length: 0x10']],
-    ['with a length that no number holds', [OK, 'content-length: 9999999999999999']],
+    ['with a plus sign in its length', [OK, 'content-length: +1']],
+    ['with a hexadecimal length', [OK, 'content-length: 0x10']],
+    ['with a length that is too large', [OK, 'content-length: 9999999999999999']],
     ['with an empty length', [OK, 'content-length:']],
     ['with a header over two lines', [OK, 'content-length: 0', ' folded']],
-    ['with a blank before the colon', [OK, 'content-length : 0']],
+    ['with a space before a colon', [OK, 'content-length : 0']],
     ['with a header without a name', [OK, 'content-length: 0', ': x']],
     ['with a header without a colon', [OK, 'content-length: 0', 'x']],
     ['with a single line feed', [OK, 'content-length: 0\nx: y']],
     ['with a zero byte', [OK, 'content-length: 0', 'x: \0']],
   ] as const) {
-    it(`is refused for an answer ${what}`, () => assert.throws(() => headOf(...lines), UNREADABLE));
+    it(`is refused for a response ${what}`, () => assert.throws(() => headOf(...lines), UNREADABLE));
   }
 });
 
-describe('the reader of answers', () => {
+describe('the reader of HTTP responses', () => {
   const bodies = fc.uint8Array({ maxLength: 300 });
   const places = fc.array(fc.nat(), { maxLength: 12 });
 
-  it('reads the same whatever pieces an answer comes in', () => {
+  it('returns the same result for any chunk sizes', () => {
     const values = fc.string({ maxLength: 20 }).map((value) => value.replace(/[^\x20-\x7e]/g, '').trim());
     fc.assert(
       fc.property(bodies, values, fc.constantFrom(200, 404, 503), places, (body, value, status, cuts) => {
@@ -108,7 +108,7 @@ describe('the reader of answers', () => {
     );
   });
 
-  it('comes to the same end with any bytes, whatever pieces they come in', () => {
+  it('has the same result for invalid responses with any chunk sizes', () => {
     const lines = fc.constantFrom(
       OK,
       '\r\n',
@@ -123,40 +123,40 @@ describe('the reader of answers', () => {
       fc.property(fc.array(lines, { maxLength: 9 }), places, (words, cuts) => {
         const whole = Buffer.from(words.join(''));
         const outcome = outcomeOf([whole]);
-        // What comes after an answer is noticed with its last piece or as a piece of its own, by whoever asks.
+        // Data after the response is detected with its last chunk or the next one.
         fc.pre(outcome !== 'the response is longer than its content-length');
         assert.equal(outcomeOf(split(whole, cuts)), outcome);
       }),
     );
   });
 
-  it('finds the end of a head after a line that begins as one', () => {
-    // The second CR is the first of the pair that counts.
+  it('finds the end of the head after a partial line end', () => {
+    // The second CR starts the CR LF that ends the head.
     const pieces = [Buffer.from(`${OK}\r\ncontent-length: 0\r\n\r\r\n\r\n`)];
     assert.match(outcomeOf(pieces), /malformed header/);
   });
 
-  it('asks for a place for the body once, with its length', () => {
-    const asked: number[] = [];
+  it('requests a buffer for the body once', () => {
+    const lengths: number[] = [];
     const reader = createAnswerReader(({ bodyBytes }) => {
-      asked.push(bodyBytes);
+      lengths.push(bodyBytes);
       return new Uint8Array(bodyBytes);
     });
     assert.equal(reader.read(Buffer.from(`${OK}\r\ncontent-length: 5\r\n\r\nab`)), null);
     assert.equal(reader.read(Buffer.from('cd')), null);
     assert.equal(reader.body()?.length, 5);
     assert.equal(Buffer.from(reader.read(Buffer.from('e'))?.body ?? []).toString(), 'abcde');
-    assert.deepEqual(asked, [5]);
+    assert.deepEqual(lengths, [5]);
   });
 
-  it('takes no byte beyond the body', () => {
+  it('refuses data after the body', () => {
     const text = `${OK}\r\ncontent-length: 2\r\n\r\n`;
     assert.match(outcomeOf([Buffer.from(`${text}abc`)]), /longer than its content-length/);
     assert.match(outcomeOf([Buffer.from(`${text}a`), Buffer.from('bc')]), /longer than its content-length/);
     assert.match(outcomeOf([Buffer.from(`${text}ab`), Buffer.from('c')]), /longer than its content-length/);
   });
 
-  it('takes a head up to its bound, and none above it', () => {
+  it('accepts a head up to the maximum length', () => {
     const frame = `${OK}\r\ncontent-length: 0\r\nx: \r\n\r\n`.length;
     const head = (bytes: number) =>
       Buffer.from(`${OK}\r\ncontent-length: 0\r\nx: ${'y'.repeat(bytes - frame)}\r\n\r\n`);

@@ -12,7 +12,7 @@ function uses(count: number, peer: (index: number) => string, isBusy = true): Co
 }
 
 describe('the choice of a connection', () => {
-  it('uses one to the same node that is free', () => {
+  it('uses an idle connection to the same node', () => {
     const [other, busy, free] = [
       { peer: 'b', isBusy: false },
       { peer: 'a', isBusy: true },
@@ -21,7 +21,7 @@ describe('the choice of a connection', () => {
     assert.deepEqual(chooseConnection([other, busy, free], 'a'), { kind: 'use', connection: free });
   });
 
-  it('opens another while a node has fewer than its share, and waits then', () => {
+  it('opens a connection up to the limit per node, and then waits', () => {
     const below = uses(CONNECTIONS_PER_NODE - 1, () => 'a');
     assert.deepEqual(chooseConnection(below, 'a'), { kind: 'open', closing: null });
     assert.deepEqual(
@@ -33,7 +33,7 @@ describe('the choice of a connection', () => {
     );
   });
 
-  it('closes an idle one of another node when all together are too many, and waits when none is idle', () => {
+  it('closes an idle connection to another node at the total limit, or waits', () => {
     const idle = { peer: 'b', isBusy: false };
     const busy = uses(MAX_CONNECTIONS - 1, String);
     assert.deepEqual(chooseConnection([...busy, idle], 'a'), { kind: 'open', closing: idle });

@@ -12,8 +12,8 @@ import {
   LAYERS_AT_ONCE,
   type LayerState,
   MAX_FAILURES,
+  nextCheckMs,
   nextFlights,
-  nextLookMs,
   PART_BYTES,
   PARTS_AHEAD,
   SLOW_PART_MS,
@@ -41,14 +41,14 @@ function state(changes: Partial<FetchState>): FetchState {
   return { layers: [], sources: [], flights: [], ...changes };
 }
 
-function say(flights: readonly Flight[]): readonly string[] {
+function summaryOf(flights: readonly Flight[]): readonly string[] {
   return flights.map(({ layer: number, part, nodeId }) => `${number}.${part} ${nodeId}`);
 }
 
 const [A, B] = [source('a'), source('b')];
 
-describe('the plan of a fetch', () => {
-  it('cuts a layer into parts without a gap', () => {
+describe('the plan of an image transfer', () => {
+  it('splits a layer into consecutive parts', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 20 * PART_BYTES }), (tarBytes) => {
         const parts = cutLayer(tarBytes);
@@ -62,12 +62,12 @@ describe('the plan of a fetch', () => {
     );
   });
 
-  it('asks the source with the least to do, for what the store needs first', () => {
+  it('selects the source with the fewest requests, and the part that the store needs first', () => {
     const flights = nextFlights(state({ layers: [layer(9), layer(1)], sources: [A, B] }), 0);
-    assert.deepEqual(say(flights), ['0.0 a', '1.0 b', '0.1 a']);
+    assert.deepEqual(summaryOf(flights), ['0.0 a', '1.0 b', '0.1 a']);
   });
 
-  it('does not go far ahead of what the store has taken', () => {
+  it('limits the number of parts that wait for the store', () => {
     const sources = ['a', 'b', 'c', 'd', 'e'].map((nodeId) => source(nodeId));
     const waiting = new Map([[2, true]]);
     const flights = nextFlights(state({ layers: [layer(9, { delivered: 2, waiting })], sources }), 0);
@@ -77,38 +77,38 @@ describe('the plan of a fetch', () => {
     );
   });
 
-  it('begins a few layers at a time, in their order', () => {
+  it('starts a limited number of layers in order', () => {
     const layers = [layer(1, { isDone: true }), ...Array.from({ length: 5 }, () => layer(1))];
     assert.deepEqual(activeLayers(layers), [1, 2, 3]);
     const sources = ['a', 'b', 'c', 'd', 'e'].map((nodeId) => source(nodeId));
     assert.equal(nextFlights(state({ layers, sources }), 0).length, LAYERS_AT_ONCE);
   });
 
-  it('asks nothing of a source that rests or is lost, nor twice for a part', () => {
-    const sources = [source('a', { restUntilMs: 10 }), source('b', { lostBecause: 'x' }), source('c')];
+  it('skips sources that are paused or failed, and parts that are being fetched', () => {
+    const sources = [source('a', { restUntilMs: 10 }), source('b', { givenUpBecause: 'x' }), source('c')];
     const flights = [{ layer: 0, part: 0, nodeId: 'c', startedAtMs: 0 }];
-    assert.deepEqual(say(nextFlights(state({ layers: [layer(2)], sources, flights }), 9)), ['0.1 c']);
-    assert.deepEqual(say(nextFlights(state({ layers: [layer(2)], sources, flights }), 10)), ['0.1 a']);
+    assert.deepEqual(summaryOf(nextFlights(state({ layers: [layer(2)], sources, flights }), 9)), ['0.1 c']);
+    assert.deepEqual(summaryOf(nextFlights(state({ layers: [layer(2)], sources, flights }), 10)), ['0.1 a']);
   });
 
-  it('takes a layer that must come from one node from no other', () => {
+  it('fetches a layer only from its required source, if it has one', () => {
     const layers = [layer(3, { onlyFrom: 'b' })];
-    assert.deepEqual(say(nextFlights(state({ layers, sources: [A, B] }), 0)), ['0.0 b', '0.1 b']);
+    assert.deepEqual(summaryOf(nextFlights(state({ layers, sources: [A, B] }), 0)), ['0.0 b', '0.1 b']);
   });
 
-  it('keeps within its limits whatever the state', () => {
+  it('respects its limits in any state', () => {
     const layers = fc.array(
       fc.record({ parts: fc.integer({ min: 1, max: 9 }), delivered: fc.nat(9), isDone: fc.boolean() }),
       { maxLength: 6 },
     );
     const rests = fc.array(fc.nat(2), { maxLength: 8 });
     fc.assert(
-      fc.property(layers, rests, (shapes, restsMs) => {
+      fc.property(layers, rests, (shapes, pausesMs) => {
         let current = state({
           layers: shapes.map(({ parts, delivered, isDone }) =>
             layer(parts, { delivered: Math.min(delivered, parts), isDone }),
           ),
-          sources: restsMs.map((restUntilMs, number) => source(`n${number}`, { restUntilMs })),
+          sources: pausesMs.map((restUntilMs, number) => source(`n${number}`, { restUntilMs })),
         });
         for (let nowMs = 0; nowMs < 3; nowMs++) {
           const flights = [...current.flights, ...nextFlights(current, nowMs)];
@@ -126,20 +126,20 @@ describe('the plan of a fetch', () => {
             const { delivered = 0, isDone } = current.layers[flight.layer] ?? {};
             assert.ok(!isDone && flight.part >= delivered && flight.part < delivered + PARTS_AHEAD);
           }
-          // Nothing more can be begun in the same moment.
+          // No further requests can start at the same time.
           assert.deepEqual(nextFlights(current, nowMs), []);
         }
       }),
     );
   });
 
-  it('gives a slow part to a source that has nothing to do, once', () => {
+  it('moves a slow part to an idle source, once', () => {
     const slow = { layer: 0, part: 0, nodeId: 'a', startedAtMs: 0 };
     const both = state({ layers: [layer(1)], sources: [A, B], flights: [slow] });
     assert.deepEqual(slowFlights(both, SLOW_PART_MS - 1), []);
     assert.deepEqual(slowFlights(both, SLOW_PART_MS), [slow]);
     assert.deepEqual(slowFlights({ ...both, sources: [A] }, SLOW_PART_MS), []);
-    assert.deepEqual(slowFlights({ ...both, layers: [layer(2)] }, SLOW_PART_MS), [], 'there is other work');
+    assert.deepEqual(slowFlights({ ...both, layers: [layer(2)] }, SLOW_PART_MS), [], 'another part is left');
     const moved = [layer(1, { moved: new Set([0]) })];
     assert.deepEqual(slowFlights({ ...both, layers: moved }, SLOW_PART_MS), []);
     const resting = [A, source('b', { restUntilMs: SLOW_PART_MS + 1 })];
@@ -149,23 +149,27 @@ describe('the plan of a fetch', () => {
     assert.deepEqual(slowFlights(busy, 2 * SLOW_PART_MS), []);
   });
 
-  it('lets a source that fails rest, for longer each time, and gives it up in the end', () => {
+  it('pauses a failing source with increasing delays, and then stops using it', () => {
     let failing = A;
-    const restsMs: number[] = [];
+    const pausesMs: number[] = [];
     for (let failure = 1; failure < MAX_FAILURES; failure++) {
       failing = afterFailure(failing, 'broken', 1_000);
-      restsMs.push(failing.restUntilMs - 1_000);
-      assert.equal(failing.lostBecause, undefined);
+      pausesMs.push(failing.restUntilMs - 1_000);
+      assert.equal(failing.givenUpBecause, undefined);
     }
-    assert.deepEqual(restsMs, [500, 1_000]);
-    assert.equal(afterFailure(failing, 'broken', 1_000).lostBecause, 'broken');
+    assert.deepEqual(pausesMs, [500, 1_000]);
+    assert.equal(afterFailure(failing, 'broken', 1_000).givenUpBecause, 'broken');
   });
 
-  it('looks again when a rest ends, and when a part has become slow', () => {
+  it('runs again when a pause ends or a part is slow', () => {
     const flights = [{ layer: 0, part: 0, nodeId: 'a', startedAtMs: 7 }];
-    const sources = [A, source('b', { restUntilMs: 50 }), source('c', { restUntilMs: 20, lostBecause: 'x' })];
-    assert.equal(nextLookMs(state({ sources, flights }), 10), 50);
-    assert.equal(nextLookMs(state({ sources, flights }), 50), 7 + SLOW_PART_MS);
-    assert.equal(nextLookMs(state({ sources: [A], flights }), 50), Number.POSITIVE_INFINITY);
+    const sources = [
+      A,
+      source('b', { restUntilMs: 50 }),
+      source('c', { restUntilMs: 20, givenUpBecause: 'x' }),
+    ];
+    assert.equal(nextCheckMs(state({ sources, flights }), 10), 50);
+    assert.equal(nextCheckMs(state({ sources, flights }), 50), 7 + SLOW_PART_MS);
+    assert.equal(nextCheckMs(state({ sources: [A], flights }), 50), Number.POSITIVE_INFINITY);
   });
 });

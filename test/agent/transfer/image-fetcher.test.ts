@@ -20,7 +20,7 @@ import {
 
 const MIB = 1024 * 1024;
 const BIG = 14 * MIB + 17;
-const quiet = () => ({ onProgress: () => undefined, signal: new AbortController().signal });
+const silentOptions = () => ({ onProgress: () => undefined, signal: new AbortController().signal });
 
 let cluster: TransferCluster;
 let nodeCount = 0;
@@ -28,7 +28,7 @@ const image: SampleImage = sampleImage(BIG, 3_000, 5 * MIB);
 
 async function node(...images: readonly SampleImage[]): Promise<TransferNode> {
   const added = await cluster.addNode(`n${++nodeCount}`);
-  for (const held of images) added.exchange.add(held);
+  for (const each of images) added.exchange.add(each);
   return added;
 }
 
@@ -36,7 +36,7 @@ function requestOf(sources: readonly TransferNode[], digest = image.documents.id
   return { digest, reference, sources: sources.map(({ source }) => source) };
 }
 
-function requireWhole(target: TransferNode, expected: SampleImage): void {
+function assertComplete(target: TransferNode, expected: SampleImage): void {
   for (const [diffId, bytes] of expected.layers) {
     assert.ok(Buffer.from(bytes).equals(target.exchange.layers.get(diffId) ?? new Uint8Array()), diffId);
   }
@@ -51,13 +51,13 @@ describe('the fetcher of images', () => {
   });
   after(() => cluster.close());
 
-  it('brings an image over with its name, manifests and origin, byte for byte', async () => {
+  it('copies an image with its name, manifests and origin', async () => {
     const [source, target] = [await node(image), await node()];
     const progress: ImageProgress[] = [];
-    const options = { ...quiet(), onProgress: (next: ImageProgress) => void progress.push(next) };
+    const options = { ...silentOptions(), onProgress: (next: ImageProgress) => void progress.push(next) };
     const fetched = await target.fetcher.fetch(requestOf([source]), options);
     assert.equal(fetched.id, image.documents.id);
-    requireWhole(target, image);
+    assertComplete(target, image);
     const [received] = target.exchange.received;
     assert.deepEqual(received?.documentBytes, image.documents.documentBytes);
     assert.deepEqual(received?.references, ['web:1']);
@@ -74,150 +74,150 @@ describe('the fetcher of images', () => {
     );
   });
 
-  it('asks for an image by the digest of its manifest and of its index', async () => {
+  it('finds an image by the digest of its manifest or index', async () => {
     const source = await node(image);
     for (const digest of [image.manifestDigest, image.indexDigest]) {
       const target = await node();
-      const fetched = await target.fetcher.fetch(requestOf([source], digest, ''), quiet());
+      const fetched = await target.fetcher.fetch(requestOf([source], digest, ''), silentOptions());
       assert.equal(fetched.id, image.documents.id);
       assert.equal(target.exchange.received[0]?.origin, 'registry');
     }
   });
 
-  it('fetches only the layers that are not here', async () => {
+  it('fetches only missing layers', async () => {
     const [source, target] = [await node(image), await node()];
     const [[bigLayer, bytes] = ['', new Uint8Array()]] = image.layers;
     target.exchange.layers.set(bigLayer, bytes);
-    await target.fetcher.fetch(requestOf([source]), quiet());
-    requireWhole(target, image);
+    await target.fetcher.fetch(requestOf([source]), silentOptions());
+    assertComplete(target, image);
     assert.deepEqual(
       source.exchange.reads.filter((read) => read.startsWith(bigLayer)),
       [],
     );
   });
 
-  it('takes parts of one layer from several nodes', async () => {
+  it('fetches parts of a layer from several nodes', async () => {
     const sources = [await node(image), await node(image), await node(image)];
     const target = await node();
-    await target.fetcher.fetch(requestOf(sources), quiet());
-    requireWhole(target, image);
+    await target.fetcher.fetch(requestOf(sources), silentOptions());
+    assertComplete(target, image);
     for (const { exchange } of sources) assert.notEqual(exchange.reads.length, 0);
     const reads = sources.flatMap(({ exchange }) => exchange.reads);
     assert.equal(new Set(reads).size, reads.length, 'no part is read twice');
   });
 
-  it('goes on with another node when one dies in the middle', async () => {
-    const [dying, living, target] = [await node(image), await node(image), await node()];
-    dying.exchange.onRead = async (bytes, { fromByte }) => {
+  it('continues with another node if one fails', async () => {
+    const [failing, working, target] = [await node(image), await node(image), await node()];
+    failing.exchange.onRead = async (bytes, { fromByte }) => {
       if (fromByte === 0) return bytes;
-      void dying.close();
+      void failing.close();
       return new Promise(() => undefined);
     };
-    await target.fetcher.fetch(requestOf([dying, living]), quiet());
-    requireWhole(target, image);
-    assert.notEqual(dying.exchange.reads.length, 0);
+    await target.fetcher.fetch(requestOf([failing, working]), silentOptions());
+    assertComplete(target, image);
+    assert.notEqual(failing.exchange.reads.length, 0);
   });
 
-  it('finds out who has the image by now when the node that had it is gone', async () => {
-    const [dying, late, target] = [await node(image), await node(image), await node()];
+  it('locates the image again if its only source fails', async () => {
+    const [failing, late, target] = [await node(image), await node(image), await node()];
     cluster.located = [late.source];
-    dying.exchange.onRead = async () => {
+    failing.exchange.onRead = async () => {
       throw new SkepError('INTERNAL', 'the disk is broken');
     };
-    await target.fetcher.fetch(requestOf([dying]), quiet());
-    requireWhole(target, image);
+    await target.fetcher.fetch(requestOf([failing]), silentOptions());
+    assertComplete(target, image);
   });
 
-  it('refuses wrong bytes, names the node that gave them, and takes the layer from another', async () => {
-    const [lying, honest, target] = [await node(image), await node(image), await node()];
-    lying.exchange.onRead = async (bytes) => {
+  it('refuses wrong data, logs its source, and fetches the layer from another node', async () => {
+    const [faulty, correct, target] = [await node(image), await node(image), await node()];
+    faulty.exchange.onRead = async (bytes) => {
       const wrong = new Uint8Array(bytes);
       wrong[0] = (wrong[0] ?? 0) ^ 1;
       return wrong;
     };
-    await target.fetcher.fetch(requestOf([lying, honest]), quiet());
-    requireWhole(target, image);
-    assert.match(target.log.text(), new RegExp(`${lying.source.hostname}.*does not match the digest`));
-    assert.doesNotMatch(target.log.text(), new RegExp(`"node":"${honest.source.hostname}"`));
+    await target.fetcher.fetch(requestOf([faulty, correct]), silentOptions());
+    assertComplete(target, image);
+    assert.match(target.log.text(), new RegExp(`${faulty.source.hostname}.*does not match the digest`));
+    assert.doesNotMatch(target.log.text(), new RegExp(`"node":"${correct.source.hostname}"`));
   });
 
-  it('believes no size that the bytes do not bear out', async () => {
-    const [lying, honest, target] = [await node(image), await node(image), await node()];
-    const { layer } = lying.exchange;
-    Object.assign(lying.exchange, {
+  it('refuses a wrong layer size', async () => {
+    const [faulty, correct, target] = [await node(image), await node(image), await node()];
+    const { layer } = faulty.exchange;
+    Object.assign(faulty.exchange, {
       layer: (diffId: string) => {
         const known = layer(diffId);
         return known === null ? null : { ...known, tarBytes: known.tarBytes - 1 };
       },
     });
-    await target.fetcher.fetch(requestOf([lying, honest]), quiet());
-    requireWhole(target, image);
+    await target.fetcher.fetch(requestOf([faulty, correct]), silentOptions());
+    assertComplete(target, image);
   });
 
-  it('fails with the reason of each node when all bytes are wrong, and leaves nothing', async () => {
-    const [lying, target] = [await node(image), await node()];
-    lying.exchange.onRead = async (bytes) => new Uint8Array(bytes.byteLength);
+  it('reports the error of each node if all data is wrong, and stores nothing', async () => {
+    const [faulty, target] = [await node(image), await node()];
+    faulty.exchange.onRead = async (bytes) => new Uint8Array(bytes.byteLength);
     await assert.rejects(
-      target.fetcher.fetch(requestOf([lying]), quiet()),
-      refusal('UNAVAILABLE', new RegExp(`${lying.source.hostname}: it sent data`)),
+      target.fetcher.fetch(requestOf([faulty]), silentOptions()),
+      refusal('UNAVAILABLE', new RegExp(`${faulty.source.hostname}: it sent data`)),
     );
     assert.equal(target.exchange.abandoned(), 1);
     assert.equal(target.exchange.layers.size, 0);
   });
 
-  it('refuses another image than the one that was asked for', async () => {
+  it('refuses another image than requested', async () => {
     const other = sampleImage(10);
-    const [lying, target] = [await node(other), await node()];
-    lying.exchange.documents = async () => other.documents;
+    const [faulty, target] = [await node(other), await node()];
+    faulty.exchange.documents = async () => other.documents;
     await assert.rejects(
-      target.fetcher.fetch(requestOf([lying]), quiet()),
-      refusal('UNAVAILABLE', /is for another image than sha256/),
+      target.fetcher.fetch(requestOf([faulty]), silentOptions()),
+      refusal('UNAVAILABLE', /is for a different image, not sha256/),
     );
   });
 
-  it('says that no node has an image, or that none answers', async () => {
+  it('distinguishes a missing image from unreachable nodes', async () => {
     const [empty, gone, target] = [await node(), await node(), await node()];
     await assert.rejects(
-      target.fetcher.fetch(requestOf([empty]), quiet()),
+      target.fetcher.fetch(requestOf([empty]), silentOptions()),
       refusal('NOT_FOUND', /cannot get image .* from other nodes/),
     );
     await gone.close();
     await assert.rejects(
-      target.fetcher.fetch(requestOf([empty, gone]), quiet()),
+      target.fetcher.fetch(requestOf([empty, gone]), silentOptions()),
       refusal('UNAVAILABLE', new RegExp(`${gone.source.hostname}: .*ECONNREFUSED`)),
     );
   });
 
-  it('waits for a node that serves as many as it will, and for others to have the image', async () => {
+  it('waits for busy nodes, and also uses nodes that have received the image meanwhile', async () => {
     const source = await node(image);
     const targets = await Promise.all(Array.from({ length: 6 }, () => node()));
     await Promise.all(
       targets.map(async (target) => {
-        await target.fetcher.fetch(requestOf([source]), quiet());
+        await target.fetcher.fetch(requestOf([source]), silentOptions());
         target.exchange.add(image);
         cluster.located = [...cluster.located, target.source];
       }),
     );
-    for (const target of targets) requireWhole(target, image);
-    // However many take it, each part is read once while they are close together.
+    for (const target of targets) assertComplete(target, image);
+    // The source reads each part only once for all nodes.
     assert.equal(new Set(source.exchange.reads).size, source.exchange.reads.length);
   });
 
-  it('ends at once when nobody wants the image any more', async () => {
+  it('stops immediately when it is cancelled', async () => {
     const [source, target] = [await node(image), await node()];
     const abort = new AbortController();
     source.exchange.onRead = async () => {
       abort.abort();
       return new Promise(() => undefined);
     };
-    const options = { ...quiet(), signal: abort.signal };
+    const options = { ...silentOptions(), signal: abort.signal };
     await assert.rejects(target.fetcher.fetch(requestOf([source]), options), { name: 'AbortError' });
     assert.equal(target.exchange.abandoned(), 1);
   });
 
-  it('is sent no more than the rate of the node allows', async () => {
+  it('respects the rate limit of the sending node', async () => {
     const pausesMs: number[] = [];
-    // Time stands still there, so that how long it waits does not depend on the machine.
+    // This clock does not advance, so that the delays do not depend on the machine.
     const clock: Clock = {
       nowMs: () => 0,
       schedule(delayMs, callback) {
@@ -229,24 +229,24 @@ describe('the fetcher of images', () => {
     const small = sampleImage(MIB);
     source.exchange.add(small);
     const target = await node();
-    await target.fetcher.fetch(requestOf([source], small.documents.id), quiet());
-    // It goes in quarters, the first of them at once.
+    await target.fetcher.fetch(requestOf([source], small.documents.id), silentOptions());
+    // The data is sent in four pieces, the first without delay.
     for (const pauseMs of [62.5, 125, 187.5]) assert.ok(pausesMs.includes(pauseMs), pausesMs.join());
   });
 
-  it('goes on after the certificates of both were renewed', async () => {
+  it('continues after both nodes have renewed their certificates', async () => {
     const [source, target] = [await node(image), await node()];
     const small = sampleImage(100);
     source.exchange.add(small);
-    await target.fetcher.fetch(requestOf([source], small.documents.id), quiet());
+    await target.fetcher.fetch(requestOf([source], small.documents.id), silentOptions());
     for (const { identities, source: own } of [source, target]) {
       identities.replace(await identityOf(cluster.authority, own.nodeId));
     }
-    await target.fetcher.fetch(requestOf([source]), quiet());
-    requireWhole(target, image);
+    await target.fetcher.fetch(requestOf([source]), silentOptions());
+    assertComplete(target, image);
   });
 
-  it('goes on while the root is replaced, whichever of the two has its certificate by the next one', async () => {
+  it('works while the root certificate is replaced, with either node first', async () => {
     const next = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
     const rootCertificatePem = cluster.authority.certificatePem + next.certificatePem;
     for (const isSourceFirst of [true, false]) {
@@ -255,13 +255,13 @@ describe('the fetcher of images', () => {
         const authority = (own === source.source) === isSourceFirst ? next : cluster.authority;
         identities.replace({ ...(await identityOf(authority, own.nodeId)), rootCertificatePem });
       }
-      await target.fetcher.fetch(requestOf([source]), quiet());
-      requireWhole(target, image);
+      await target.fetcher.fetch(requestOf([source]), silentOptions());
+      assertComplete(target, image);
     }
   });
 });
 
-/** Asks a transfer server with some certificate. Resolves with the status, rejects when there is no connection. */
+/** Sends a request to a transfer server, and returns the status. Fails if there is no connection. */
 function statusOf({ address }: ImageSource, path: string, tls: object, method = 'GET'): Promise<number> {
   const port = Number(address.split(':')[1]);
   return new Promise((resolve, reject) => {
@@ -286,12 +286,12 @@ describe('the transfer server', () => {
   });
   after(() => cluster.close());
 
-  const shown = async (nodeId: string, clusterId?: string) => {
+  const identityFor = async (nodeId: string, clusterId?: string) => {
     const { certificatePem: cert, keyPem: key } = await identityOf(cluster.authority, nodeId, clusterId);
     return { cert, key, rejectUnauthorized: false };
   };
 
-  it('refuses a caller without a certificate, and one of another root', async () => {
+  it('refuses clients without a certificate, or from another root', async () => {
     const path = `/v1/images/${image.documents.id}`;
     await assert.rejects(statusOf(source.source, path, { rejectUnauthorized: false }));
     const authority = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
@@ -299,20 +299,20 @@ describe('the transfer server', () => {
     await assert.rejects(statusOf(source.source, path, { cert, key, rejectUnauthorized: false }));
   });
 
-  it('refuses a caller of another cluster below the same root', async () => {
+  it('refuses clients of another swarm with the same root', async () => {
     const path = `/v1/images/${image.documents.id}`;
-    assert.equal(await statusOf(source.source, path, await shown('n1', 'another')), 401);
-    assert.equal(await statusOf(source.source, path, await shown('n1')), 200);
+    assert.equal(await statusOf(source.source, path, await identityFor('n1', 'another')), 401);
+    assert.equal(await statusOf(source.source, path, await identityFor('n1')), 200);
   });
 
-  it('speaks TLS 1.3 only', async () => {
-    const tls = { ...(await shown('n1')), maxVersion: 'TLSv1.2' };
+  it('requires TLS 1.3', async () => {
+    const tls = { ...(await identityFor('n1')), maxVersion: 'TLSv1.2' };
     await assert.rejects(statusOf(source.source, '/v1/images/x', tls), /protocol version/);
   });
 
-  it('shows a renewed certificate to whoever comes next', async () => {
+  it('uses a renewed certificate for new connections', async () => {
     const shownSerial = async () => {
-      const { cert, key } = await shown('n1');
+      const { cert, key } = await identityFor('n1');
       const socket = connect({ port: source.server.port, cert, key, rejectUnauthorized: false });
       await once(socket, 'secureConnect');
       const { serialNumber } = socket.getPeerCertificate();
@@ -324,8 +324,8 @@ describe('the transfer server', () => {
     assert.notEqual(await shownSerial(), before);
   });
 
-  it('refuses what it does not understand', async () => {
-    const tls = await shown('n1');
+  it('refuses invalid requests', async () => {
+    const tls = await identityFor('n1');
     const part = (query: string) => statusOf(source.source, `/v1/layers/${LAYER}?${query}`, tls);
     assert.equal(await part('from=0&to=3000&compression=none'), 200);
     assert.equal(await part('from=0&to=99999999&compression=none'), 400);
@@ -339,7 +339,7 @@ describe('the transfer server', () => {
     assert.equal(await statusOf(source.source, `/v1/images/${image.documents.id}`, tls, 'POST'), 400);
   });
 
-  it('serves four nodes at once, and tells the others to come again', async () => {
+  it('serves a limited number of nodes at once, and lets others retry later', async () => {
     const giving = await node(image);
     const path = `/v1/layers/${LAYER}?from=0&to=3000&compression=none`;
     let release: () => void = () => undefined;
@@ -352,19 +352,19 @@ describe('the transfer server', () => {
     };
     const statuses: number[] = [];
     const callers = Array.from({ length: 10 }, async (_, caller) => {
-      statuses.push(await statusOf(giving.source, path, await shown(`peer${caller}`)));
-      // Those that are served wait until the last of the others was refused.
+      statuses.push(await statusOf(giving.source, path, await identityFor(`peer${caller}`)));
+      // The accepted requests wait until all others were refused.
       if (statuses.length === 6) release();
     });
     await Promise.all(callers);
     assert.deepEqual(statuses, [503, 503, 503, 503, 503, 503, 200, 200, 200, 200]);
   });
 
-  it('does not give a node of another name what was meant for a node', async () => {
+  it('is not used if it belongs to another node than expected', async () => {
     const target = await node();
     const sources = [{ ...source.source, nodeId: 'someone-else' }];
     await assert.rejects(
-      target.fetcher.fetch({ digest: image.documents.id, reference: '', sources }, quiet()),
+      target.fetcher.fetch({ digest: image.documents.id, reference: '', sources }, silentOptions()),
       refusal('UNAVAILABLE', /this is the address of node/),
     );
   });

@@ -10,7 +10,7 @@ export function digestOf(bytes: Uint8Array): string {
   return `sha256:${createHash('sha256').update(bytes).digest('hex')}`;
 }
 
-/** An image of layers with random content, with the manifest and the index of a registry. */
+/** An image with random layers, and the manifest and index of a registry. */
 export interface SampleImage {
   readonly documents: ImageDocuments;
   readonly layers: ReadonlyMap<string, Uint8Array>;
@@ -37,7 +37,7 @@ export function sampleImage(...layerBytes: readonly number[]): SampleImage {
   const manifestDigest = digestOf(manifest);
   const index = encode({ schemaVersion: 2, manifests: [{ digest: manifestDigest }] });
   const indexDigest = digestOf(index);
-  // The index comes first, so that who reads them cannot rely on an order.
+  // The index comes first, so that callers cannot rely on the order.
   const manifests = [index, manifest];
   const digests = [`web@${indexDigest}`];
   return {
@@ -50,23 +50,21 @@ export function sampleImage(...layerBytes: readonly number[]): SampleImage {
 
 export interface MemoryExchange extends ImageExchange {
   readonly images: { readonly inspect: (reference: string) => Image };
-  /** What was put into the store by intakes. */
+  /** The images that were added. */
   readonly received: readonly ReceivedImage[];
   readonly abandoned: () => number;
   readonly layers: Map<string, Uint8Array>;
-  /** Parts that were read, by layer. */
+  /** The parts that were read, with their layer. */
   readonly reads: string[];
-  /** Layers that were opened for parts, and closed. */
+  /** The layers that were opened and closed. */
   readonly opened: string[];
   readonly closed: string[];
   add(image: SampleImage): void;
-  /** Called before each part is read; may change its bytes, wait, or throw. */
+  /** Called before each part is read. Can change its data, wait, or throw. */
   onRead: (bytes: Uint8Array, part: LayerPart) => Promise<Uint8Array>;
 }
 
-/**
- * The place of the real store in these tests: layers lie in memory as they came, their digest is checked when they come.
- */
+/** Creates an image store in memory, which checks the digest of added layers. */
 export function memoryExchange(): MemoryExchange {
   const layers = new Map<string, Uint8Array>();
   const documents = new Map<string, ImageDocuments>();
@@ -123,9 +121,6 @@ export function memoryExchange(): MemoryExchange {
     layer(diffId) {
       const bytes = layers.get(diffId);
       return bytes === undefined ? null : { diffId, tarBytes: bytes.byteLength, blobs: [] };
-    },
-    readLayer: () => {
-      throw new Error('not asked for by transfers');
     },
     async openParts(diffId, compression) {
       exchange.opened.push(diffId);

@@ -4,8 +4,8 @@ import { createPartBuffers } from '../../../agent/transfer/part-cache.ts';
 
 const MIB = 1024 * 1024;
 
-describe('the buffers for parts', () => {
-  it('are as long as asked for, and used again by whatever fits', () => {
+describe('the buffers of transferred parts', () => {
+  it('have the requested length, and are reused if they are large enough', () => {
     const buffers = createPartBuffers();
     const first = buffers.take(MIB - 5);
     buffers.giveBack(first);
@@ -15,7 +15,7 @@ describe('the buffers for parts', () => {
     assert.notEqual(buffers.take(10).buffer, second.buffer);
   });
 
-  it('are given to one at a time, even when one is given back twice', () => {
+  it('are used only once at a time, even if they are returned twice', () => {
     const buffers = createPartBuffers();
     const first = buffers.take(10);
     buffers.giveBack(first);
@@ -23,7 +23,7 @@ describe('the buffers for parts', () => {
     assert.notEqual(buffers.take(10).buffer, buffers.take(10).buffer);
   });
 
-  it('are not used for what does not fit, nor are those of another', () => {
+  it('are not reused for larger parts, and foreign buffers are ignored', () => {
     const buffers = createPartBuffers();
     const [small, foreign] = [buffers.take(10), Buffer.alloc(2 * MIB)];
     buffers.giveBack(small);
@@ -33,7 +33,7 @@ describe('the buffers for parts', () => {
     assert.ok(large.buffer !== small.buffer && large.buffer !== foreign.buffer);
   });
 
-  it('are forgotten when asked to, except those in use', () => {
+  it('are released on request, except those in use', () => {
     const buffers = createPartBuffers();
     const [kept, used] = [buffers.take(10), buffers.take(10)];
     buffers.giveBack(kept);

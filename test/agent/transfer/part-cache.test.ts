@@ -5,14 +5,14 @@ import type { LayerParts } from '../../../agent/image/image-exchange.ts';
 import {
   createPartCache,
   KEPT_MS,
+  MAX_CACHE_FILE_BYTES,
   MAX_KEPT_BYTES,
-  MAX_SHEAF_BYTES,
 } from '../../../agent/transfer/part-cache.ts';
 import { createManualClock } from '../../manager/dispatcher/cluster-fixture.ts';
 
 const STEP_BYTES = 1_000;
 
-/** A cache over layers of which every part has `partBytes`; what was opened, made and closed. */
+/** Creates a cache whose parts have `partBytes`, and records its actions. */
 function openCache({
   partBytes = 10,
   fails = () => false,
@@ -43,15 +43,15 @@ function openCache({
   return { cache, clock, get, count, events };
 }
 
-describe('the parts that are kept for the next node', () => {
-  it('are made once each, of a layer that is opened once', async () => {
+describe('the cached parts of layers', () => {
+  it('are created once, and their layer is opened once', async () => {
     const { get, count, events } = openCache();
-    const got = await Promise.all([get('a', 0), get('a', 1), get('a', 0), get('a', 1)]);
-    got.push(await get('a', 0));
+    const parts = await Promise.all([get('a', 0), get('a', 1), get('a', 0), get('a', 1)]);
+    parts.push(await get('a', 0));
     assert.deepEqual(events, ['open a', 'make a 0', 'make a 1000']);
     const bytes = new Uint8Array(1);
     const read: number[] = [];
-    for (const part of got) {
+    for (const part of parts) {
       await part.read(bytes, 3);
       read.push(bytes[0] ?? 0);
     }
@@ -60,7 +60,7 @@ describe('the parts that are kept for the next node', () => {
     assert.equal(count('open'), 2);
   });
 
-  it('go when nobody asked for a while, but not while they are sent', async () => {
+  it('are removed when they were unused for a while, but not while they are sent', async () => {
     const { clock, get, count } = openCache();
     const sent = await get('a');
     const idle = await get('b');
@@ -77,30 +77,33 @@ describe('the parts that are kept for the next node', () => {
     assert.equal(count('close a'), 1);
   });
 
-  it('of a large layer are spread over several files, so that the first of them can go', async () => {
-    const { get, count, events } = openCache({ partBytes: MAX_SHEAF_BYTES / 4 });
+  it('are distributed over several files for a large layer, so that old ones can be removed', async () => {
+    const { get, count, events } = openCache({ partBytes: MAX_CACHE_FILE_BYTES / 4 });
     for (let step = 0; step < 40; step++) {
       (await get('a', step)).release();
       const keptFiles = count('open') - count('close');
-      assert.ok(keptFiles * MAX_SHEAF_BYTES <= MAX_KEPT_BYTES + MAX_SHEAF_BYTES, `${keptFiles} are kept`);
+      assert.ok(
+        keptFiles * MAX_CACHE_FILE_BYTES <= MAX_KEPT_BYTES + MAX_CACHE_FILE_BYTES,
+        `${keptFiles} are kept`,
+      );
       await turn();
     }
     assert.deepEqual([count('open'), count('make')], [10, 40]);
-    // The last files are still there.
+    // The newest files still exist.
     (await get('a', 30)).release();
     assert.equal(events.length, 50 + count('close'));
     (await get('a', 0)).release();
     assert.equal(count('make a 0'), 2);
   });
 
-  it('are as many files without a reader as there may be programs', async () => {
+  it('are limited to the number of helper processes', async () => {
     const { get, count } = openCache();
     for (let layer = 0; layer < 30; layer++) (await get(`layer${layer}`)).release();
     await turn();
     assert.ok(count('open') - count('close') <= 9);
   });
 
-  it('are tried anew after a failure', async () => {
+  it('are created again after a failure', async () => {
     let isDamaged = true;
     const { get, count, events } = openCache({ fails: () => isDamaged });
     const both = await Promise.allSettled([get('a', 0), get('a', 0)]);
@@ -115,7 +118,7 @@ describe('the parts that are kept for the next node', () => {
     assert.equal(count('open'), 2);
   });
 
-  it('are closed with the cache, those being sent when they are', async () => {
+  it('are closed with the cache, or after they are sent', async () => {
     const { cache, get, count } = openCache();
     (await get('a')).release();
     const sent = await get('b');

@@ -16,7 +16,7 @@ const DIFF_ID = `sha256:${'a'.repeat(64)}`;
 const PART = { fromByte: 0, toByte: 4, compression: 'none' } as const;
 const GOOD = 'HTTP/1.1 200 OK\r\nskep-tar-bytes: 4\r\ncontent-length: 4\r\n\r\nabcd';
 
-/** Answers the n-th question of all (from 1). */
+/** Handles a request, whose number starts at 1. */
 type Script = (socket: TLSSocket, question: number, text: string) => void;
 
 let server: Server;
@@ -29,7 +29,7 @@ let questions = 0;
 let connections = 0;
 const sockets = new Set<TLSSocket>();
 
-function counted(): PartBuffers & { open: number } {
+function createCountedBuffers(): PartBuffers & { open: number } {
   const buffers = createPartBuffers();
   const count = {
     ...buffers,
@@ -56,7 +56,7 @@ async function askText(): Promise<string> {
   return Buffer.from(answer.bytes).toString();
 }
 
-describe('the client for other nodes', () => {
+describe('the client for image transfers', () => {
   before(async () => {
     const authority = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
     const [{ rootCertificatePem, certificatePem, keyPem }, own] = [
@@ -91,7 +91,7 @@ describe('the client for other nodes', () => {
     await once(server, 'close');
   });
 
-  it('asks again over the same connection', async () => {
+  it('reuses a connection', async () => {
     const texts: string[] = [];
     script = (socket, _question, text) => {
       texts.push(text);
@@ -105,7 +105,7 @@ describe('the client for other nodes', () => {
     );
   });
 
-  it('opens another connection after the certificate changed, and after an answer that ends its own', async () => {
+  it('opens a new connection after a certificate change, and after `Connection: close`', async () => {
     script = (socket, question) =>
       socket.write(question === 2 ? GOOD.replace('200 OK', '200 OK\r\nconnection: close') : GOOD);
     await askText();
@@ -116,7 +116,7 @@ describe('the client for other nodes', () => {
     assert.equal(connections, 3);
   });
 
-  it('does not use a connection again whose certificate changed while it was in use', async () => {
+  it('does not reuse a connection if the certificate changed during a request', async () => {
     script = (socket) => {
       renew();
       socket.write(GOOD);
@@ -125,9 +125,9 @@ describe('the client for other nodes', () => {
     assert.equal(connections, 2);
   });
 
-  it('asks nothing once it is closed, and lets nobody wait', async () => {
-    const asked = Array.from({ length: CONNECTIONS_PER_NODE + 2 }, () => ask());
-    const ends = Promise.allSettled(asked);
+  it('rejects all requests when it is closed', async () => {
+    const requests = Array.from({ length: CONNECTIONS_PER_NODE + 2 }, () => ask());
+    const ends = Promise.allSettled(requests);
     script = (_socket, question) => {
       if (question === 1) client.close();
     };
@@ -138,11 +138,11 @@ describe('the client for other nodes', () => {
     await assert.rejects(ask(), refusal('UNAVAILABLE', /is stopping/));
   });
 
-  it('opens few connections to one node, and serves the questions beyond in their turn', async () => {
-    const held: TLSSocket[] = [];
+  it('limits the connections to a node, and queues further requests', async () => {
+    const waiting: TLSSocket[] = [];
     script = (socket) => {
-      held.push(socket);
-      if (questions === CONNECTIONS_PER_NODE) for (const first of held) first.write(GOOD);
+      waiting.push(socket);
+      if (questions === CONNECTIONS_PER_NODE) for (const first of waiting) first.write(GOOD);
       if (questions > CONNECTIONS_PER_NODE) socket.write(GOOD);
     };
     const all = Array.from({ length: CONNECTIONS_PER_NODE + 3 }, () => askText());
@@ -151,17 +151,17 @@ describe('the client for other nodes', () => {
   });
 
   for (const [what, bytes, code, pattern] of [
-    ['before it answers', '', 'UNAVAILABLE', /./],
+    ['before the response', '', 'UNAVAILABLE', /./],
     ['in the headers', GOOD.slice(0, 30), 'UNAVAILABLE', /./],
     ['in the body', GOOD.slice(0, -1), 'UNAVAILABLE', /./],
   ] as const) {
     for (const how of ['end', 'destroy'] as const) {
-      it(`fails when the other node ends (${how}) ${what}, takes its buffer back, and asks anew`, async () => {
+      it(`returns its buffer and can retry if the other node closes the connection (${how}) ${what}`, async () => {
         script = (socket, question) => {
           if (question > 1) socket.write(GOOD);
           else socket.write(bytes, () => socket[how]());
         };
-        const buffers = counted();
+        const buffers = createCountedBuffers();
         await assert.rejects(ask(buffers), refusal(code, pattern));
         assert.equal(buffers.open, 0);
         assert.equal(await askText(), 'abcd');
@@ -170,18 +170,18 @@ describe('the client for other nodes', () => {
   }
 
   for (const [what, bytes, code, pattern] of [
-    ['more than it says', `${GOOD}e`, 'UNAVAILABLE', /longer than its content-length/],
-    ['more than was asked for', GOOD.replace('h: 4', 'h: 99999'), 'DATA_LOSS', /larger than requested/],
-    ['no HTTP', 'SSH-2.0-x\r\n\r\n', 'UNAVAILABLE', /invalid response/],
-    ['an error of its own', GOOD.replace('200', '500'), 'UNAVAILABLE', /status 500/],
+    ['more data than its length', `${GOOD}e`, 'UNAVAILABLE', /longer than its content-length/],
+    ['more data than requested', GOOD.replace('h: 4', 'h: 99999'), 'DATA_LOSS', /larger than requested/],
+    ['another protocol', 'SSH-2.0-x\r\n\r\n', 'UNAVAILABLE', /invalid response/],
+    ['an error', GOOD.replace('200', '500'), 'UNAVAILABLE', /status 500/],
   ] as const) {
-    it(`refuses a node that answers ${what}`, async () => {
+    it(`refuses a response with ${what}`, async () => {
       script = (socket) => socket.write(bytes);
       await assert.rejects(ask(), refusal(code, pattern));
     });
   }
 
-  it('closes a connection that speaks without being asked', async () => {
+  it('closes a connection after an unexpected response', async () => {
     script = (socket) => socket.write(GOOD);
     await askText();
     const socket = [...sockets].at(-1);
@@ -193,7 +193,7 @@ describe('the client for other nodes', () => {
     assert.equal(connections, 2);
   });
 
-  it('tells when a busy node may be asked again', async () => {
+  it('returns when a busy node can be asked again', async () => {
     script = (socket) =>
       socket.write('HTTP/1.1 503 x\r\nskep-retry-after-ms: 70\r\ncontent-length: 2\r\n\r\n{}');
     const answer = await ask();
@@ -201,7 +201,7 @@ describe('the client for other nodes', () => {
     assert.equal(answer.retryAfterMs, 70);
   });
 
-  it('ends a question that nobody asks any more, with its connection', async () => {
+  it('closes the connection of a cancelled request', async () => {
     const abort = new AbortController();
     const reason = new Error('not wanted');
     let closed: Promise<unknown> = Promise.resolve();
@@ -209,7 +209,7 @@ describe('the client for other nodes', () => {
       closed = new Promise((resolve) => void socket.once('close', resolve));
       socket.write(GOOD.slice(0, -1), () => abort.abort(reason));
     };
-    const buffers = counted();
+    const buffers = createCountedBuffers();
     await assert.rejects(ask(buffers, abort.signal), reason);
     await closed;
     assert.equal(buffers.open, 0);
@@ -217,10 +217,10 @@ describe('the client for other nodes', () => {
     assert.equal(questions, 1);
   });
 
-  it('asks nothing of a node that is not the one which was meant', async () => {
+  it('sends no request to a node with another ID than expected', async () => {
     const other = { ...source, nodeId: 'n3' };
-    const asked = client.part(other, DIFF_ID, PART, createPartBuffers(), new AbortController().signal);
-    await assert.rejects(asked, refusal('UNAVAILABLE', /this is the address of node n1/));
+    const requests = client.part(other, DIFF_ID, PART, createPartBuffers(), new AbortController().signal);
+    await assert.rejects(requests, refusal('UNAVAILABLE', /this is the address of node n1/));
     assert.equal(questions, 0);
   });
 });

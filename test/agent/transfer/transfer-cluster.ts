@@ -17,7 +17,7 @@ import { type MemoryExchange, memoryExchange } from './memory-exchange.ts';
 
 export const CLUSTER_ID = 'cluster1';
 
-/** A node that gives images to others, and can fetch them. */
+/** A node that can send and fetch images. */
 export interface TransferNode {
   readonly exchange: MemoryExchange;
   readonly identities: IdentityHolder;
@@ -25,23 +25,23 @@ export interface TransferNode {
   readonly source: ImageSource;
   readonly fetcher: ImageFetcher;
   readonly log: ReturnType<typeof createLogRecord>;
-  /** Ends what it sends at once. */
+  /** Closes all connections immediately. */
   close(): Promise<void>;
 }
 
 export interface NodeOptions {
   readonly rateBytesPerSecond?: number;
-  /** Of the server. */
+  /** The clock of the server. */
   readonly clock?: Clock;
-  /** A real one, in place of `exchange`. */
+  /** A real store instead of `exchange`. */
   readonly store?: ImageStore & ImageExchange;
   readonly sendVolume?: (path: string, nodeId: string, socket: Duplex) => Promise<void>;
 }
 
-/** Nodes of one cluster on the loopback, over real TLS. */
+/** The nodes of a swarm on the loopback interface, with real TLS. */
 export interface TransferCluster {
   readonly authority: RootAuthority;
-  /** What the managers answer. */
+  /** The sources that the managers return. */
   located: readonly ImageSource[];
   addNode(nodeId: string, options?: NodeOptions): Promise<TransferNode>;
   close(): Promise<void>;

@@ -28,7 +28,7 @@ async function last(steps: AsyncIterable<NodeProgress>): Promise<NodeProgress> {
   return found;
 }
 
-/** A node with a volume `data` that has a file of every kind. */
+/** Creates a node with a volume `data` that contains all kinds of files. */
 async function nodeWithData(test: TestContext) {
   const { place, store } = await openVolumes(test);
   await store.create({ name: 'data', driver: 'local', labels: { tier: 'gold' } });
@@ -61,7 +61,7 @@ async function nodeWithData(test: TestContext) {
   return { place, store, copies, storage, order, restore };
 }
 
-/** Everything about the files of a folder but their inodes. */
+/** Returns all properties of the files in a folder except their inodes. */
 function listing(folder: string): string {
   const format = '%P %y %m %U:%G %s %T@ %n %l\\n';
   const files = execFileSync('find', [folder, '-printf', format], { encoding: 'utf8' });
@@ -82,7 +82,7 @@ describe('backups of a volume', { skip }, () => {
     ['an S3 server', s3Storage],
   ];
   for (const [what, start] of kinds) {
-    it(`come back from ${what} byte by byte`, async (test) => {
+    it(`are restored exactly from ${what}`, async (test) => {
       const { place, copies, storage, order, restore } = await nodeWithData(test);
       const server = await start(makeFolder(test));
       started.push(server);
@@ -102,7 +102,7 @@ describe('backups of a volume', { skip }, () => {
     });
   }
 
-  it('replace the content of a volume, which stays as another one', async (test) => {
+  it('replace the content of a volume, and keep the old content in another volume', async (test) => {
     const { place, store, copies, order, restore } = await nodeWithData(test);
     const before = listing(place.data('data'));
     await last(copies.makeBackup(order, CALL));
@@ -116,10 +116,10 @@ describe('backups of a volume', { skip }, () => {
       snapshots.map(({ name }) => name),
       [former],
     );
-    // The next start finds the same.
-    const again = await place.open();
+    // The volumes are the same after a restart.
+    const reopened = await place.open();
     assert.deepEqual(
-      again
+      reopened
         .list()
         .map(({ name }) => name)
         .sort(),
@@ -128,19 +128,19 @@ describe('backups of a volume', { skip }, () => {
     assert.equal(listing(place.data('data')), before);
   });
 
-  it('leave the former content under its name when the daemon is killed between the two', async (test) => {
+  it('restore the name of the old content if the daemon is killed during the replacement', async (test) => {
     const { place, store } = await nodeWithData(test);
     const record = { name: 'data_former', labels: {}, createdAtMs: 1, taskId: '', returnsTo: 'data' };
     await store.rename('data', 'data_former');
     place.write(join(place.volumes, 'data_former', 'volume.json'), JSON.stringify(record));
-    const again = await place.open();
+    const reopened = await place.open();
     assert.deepEqual(
-      again.list().map(({ name }) => name),
+      reopened.list().map(({ name }) => name),
       ['data'],
     );
     assert.equal(readFileSync(place.data('data', 'one'), 'utf8'), 'one');
-    // Killed a moment later, the new content is there already.
-    await again.create({ name: 'old', driver: 'local', labels: {} });
+    // If it is killed a moment later, the new content already exists.
+    await reopened.create({ name: 'old', driver: 'local', labels: {} });
     place.write(join(place.volumes, 'old', 'volume.json'), JSON.stringify(record));
     const last = await place.open();
     assert.deepEqual(
@@ -152,7 +152,7 @@ describe('backups of a volume', { skip }, () => {
     );
   });
 
-  it('are made once for each run, and removed as the rule says', async (test) => {
+  it('are created once per run, and removed by the retention rule', async (test) => {
     const { copies, order, storage } = await nodeWithData(test);
     const made: string[] = [];
     for (const id of ['run1', 'run2', 'run2', 'run3']) {
@@ -173,10 +173,10 @@ describe('backups of a volume', { skip }, () => {
       env: { ...process.env, RESTIC_REPOSITORY: join(storage.to, 'data'), RESTIC_PASSWORD: storage.key },
       encoding: 'utf8',
     });
-    assert.equal(JSON.parse(all).length, 2, 'nothing partial is left');
+    assert.equal(JSON.parse(all).length, 2, 'no incomplete backup remains');
   });
 
-  it('are not made of a volume in use, and leave nothing after a refusal', async (test) => {
+  it('are refused while the volume is in use, and leave no files after a failure', async (test) => {
     const { store, copies, order, storage, restore } = await nodeWithData(test);
     await last(copies.makeBackup(order, CALL));
     const refused = (steps: AsyncIterable<NodeProgress>, ...what: Parameters<typeof refusal>) =>
@@ -211,7 +211,7 @@ describe('backups of a volume', { skip }, () => {
     clearTimeout(release);
   });
 
-  it('say that the disk is full, and leave no part of a volume', async (test) => {
+  it('report a full disk, and leave no incomplete volume', async (test) => {
     const { place, store, copies, order, storage, restore } = await nodeWithData(test);
     const small = join(place.folder, 'small');
     mkdirSync(small);
@@ -220,7 +220,7 @@ describe('backups of a volume', { skip }, () => {
     const full = copies.makeBackup({ ...order, storage: { ...storage, to: small } }, CALL);
     await assert.rejects(last(full), refusal('RESOURCE_EXHAUSTED', /no space left/));
     await last(copies.makeBackup(order, CALL));
-    // The volumes themselves are on the small disk.
+    // The volumes are also on the small disk.
     rmSync(join(place.volumes, '.temporary'), { recursive: true });
     mkdirSync(join(place.volumes, '.temporary'));
     execFileSync('mount', ['--bind', small, join(place.volumes, '.temporary')]);

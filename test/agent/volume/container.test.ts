@@ -14,7 +14,7 @@ const skip = reasonToSkip() || skipReason;
 describe('a volume in a container', { skip }, () => {
   const node = duringSuite(startTestNode);
 
-  it('lies inside the container when the image has a link at the target that leads out', async (_test) => {
+  it('is mounted inside the container if the image has a link out of its root at the target', async (_test) => {
     const outside = makeFolder();
     writeFileSync(join(outside, 'secret'), 'of the node');
     const links = { absolute: outside, climbing: `../../../../../../../..${outside}` };
@@ -27,12 +27,12 @@ describe('a volume in a container', { skip }, () => {
     for (const [name, link] of Object.entries(links)) {
       const layer = join(node.folder, name);
       buildLayer(layer);
-      // What the link means inside the image.
+      // The target of the link inside the image.
       mkdirSync(join(layer, outside), { recursive: true });
       writeFileSync(join(layer, outside, 'own'), 'of the image');
       symlinkSync(link, join(layer, 'data'));
-      const held = await store.hold(user(name), [wanted(name)], [layer]);
-      const source = held.get('/data') ?? '';
+      const mounts = await store.hold(user(name), [wanted(name)], [layer]);
+      const source = mounts.get('/data') ?? '';
       const bind = { source, target: '/data', readOnly: false, propagation: 'rprivate' } as const;
       const run = await node.run(name, 'ls /data; echo written > /data/new', {
         layers: [layer],

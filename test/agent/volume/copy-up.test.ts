@@ -10,7 +10,7 @@ import { openVolumes, user, type VolumePlace, volumePlace, wanted } from './volu
 const skip = reasonToSkip();
 const hasPython = existsSync('/usr/bin/python3');
 
-/** Uses the volume `vol` at `target` of an image of these layers for the first time. */
+/** Mounts the empty volume `vol` at `target` for an image with the layers. */
 async function firstUse(
   test: TestContext,
   layers: readonly (readonly TarEntry[])[],
@@ -20,13 +20,13 @@ async function firstUse(
   const folders: string[] = [];
   for (const [index, entries] of layers.entries()) folders.push(await place.layer(String(index), entries));
   const store = await place.open();
-  const held = await store.hold(user('t1'), [wanted('vol', { target })], folders);
-  assert.equal(held.get(target), place.data('vol'));
+  const mounts = await store.hold(user('t1'), [wanted('vol', { target })], folders);
+  assert.equal(mounts.get(target), place.data('vol'));
   return place;
 }
 
 describe('the first use of an empty volume', { skip }, () => {
-  it('brings what the image has there, with owners, modes and times', async (test) => {
+  it('copies the files of the image, with owners, modes and times', async (test) => {
     const place = await firstUse(test, [
       [
         { name: 'data', type: '5', mode: 0o2750, uid: 33, gid: 44, mtime: 1_500_000_000 },
@@ -56,7 +56,7 @@ describe('the first use of an empty volume', { skip }, () => {
     assert.deepEqual([zero.isCharacterDevice(), zero.rdev], [true, (1 << 8) | 5]);
   });
 
-  it('keeps hard links, and links as text', async (test) => {
+  it('keeps hard and symbolic links', async (test) => {
     const place = await firstUse(test, [
       [
         { name: 'data/deep/one', data: '1' },
@@ -83,7 +83,7 @@ describe('the first use of an empty volume', { skip }, () => {
     assert.equal(read.trim(), 'amber');
   });
 
-  it('sees the image as a container does: upper layers hide lower ones', async (test) => {
+  it('copies the merged layers, without hidden files', async (test) => {
     const place = await firstUse(test, [
       [
         { name: 'data/gone', data: 'old' },
@@ -103,7 +103,7 @@ describe('the first use of an empty volume', { skip }, () => {
     assert.deepEqual(readdirSync(place.data('vol', 'emptied')), ['new']);
   });
 
-  it('follows a link at the target inside the image only', async (test) => {
+  it('follows a link at the target only inside the image', async (test) => {
     for (const link of ['/etc', '../../../../../../etc', '/proc/self/root/etc']) {
       const place = await firstUse(test, [
         [
@@ -116,7 +116,7 @@ describe('the first use of an empty volume', { skip }, () => {
     }
   });
 
-  it('brings nothing when the image has no folder there', async (test) => {
+  it('copies nothing if the image has no folder at the target', async (test) => {
     const layer = [
       { name: 'file', data: 'x' },
       { name: 'round', type: '2', link: 'round' },
@@ -128,13 +128,13 @@ describe('the first use of an empty volume', { skip }, () => {
     }
   });
 
-  it('leaves no mount and no temporary folder', async (test) => {
+  it('leaves no mount and no temporary folder behind', async (test) => {
     const place = await firstUse(test, [[{ name: 'data/file', data: 'x' }]]);
     assert.deepEqual(readdirSync(join(place.volumes, '.temporary')), []);
     assert.equal(readFileSync('/proc/self/mountinfo', 'utf8').includes(place.folder), false);
   });
 
-  it('is refused with a reason when the image cannot be copied, and leaves the volume empty', async (test) => {
+  it('fails if the image cannot be copied, and leaves the volume empty', async (test) => {
     const { place, store } = await openVolumes(test);
     await assert.rejects(
       store.hold(user('t1'), [wanted('vol')], [join(place.folder, 'no-such-layer'), place.folder]),

@@ -13,13 +13,13 @@ import { user, type VolumePlace, volumePlace, wanted } from './volume-place.ts';
 const skip = reasonToSkip();
 const FILES = 400;
 const CONTENT = 'x'.repeat(20_000);
-/** Files that the copy has when the daemon is killed: from nothing to all. */
-const KILLED_AFTER = [0, 1, 100, FILES - 1, FILES];
+/** The number of copied files when the daemon is killed. */
+const KILLED_AFTER_FILES = [0, 1, 100, FILES - 1, FILES];
 
-/** A daemon of its own that fills the volume `db`, then creates `other`, and stays. */
-function fillElsewhere(place: VolumePlace, layer: string): ChildProcess {
+/** Starts a daemon as a process that fills the volume `db`, then creates `other`, and continues to run. */
+function startDaemon(place: VolumePlace, layer: string): ChildProcess {
   const script = join(place.folder, 'fill.mjs');
-  // The sources run under tsx, the build as it is.
+  // The source files need tsx, the built files do not.
   const suffix = extname(import.meta.filename);
   const modulePath = join(import.meta.dirname, `../../../agent/volume/volume-store${suffix}`);
   writeFileSync(
@@ -40,7 +40,7 @@ function filesSoFar(place: VolumePlace): number {
   try {
     return listAll(place.volumes).filter((path) => /data\/file\d+$/.test(path)).length;
   } catch {
-    // A folder went away while it was listed.
+    // A folder was removed meanwhile.
     return 0;
   }
 }
@@ -60,14 +60,14 @@ function copyPrograms(place: VolumePlace): readonly string[] {
     });
 }
 
-describe('a daemon killed while it fills a volume', { skip }, () => {
-  for (const least of KILLED_AFTER) {
-    it(`leaves it empty or whole, after ${least} files`, async (test) => {
+describe('a daemon that is killed while it fills a volume', { skip }, () => {
+  for (const least of KILLED_AFTER_FILES) {
+    it(`leaves the volume empty or complete after ${least} files`, async (test) => {
       const place = volumePlace(test);
       const entries: TarEntry[] = [{ name: 'data', type: '5' }];
       for (let index = 0; index < FILES; index++) entries.push({ name: `data/file${index}`, data: CONTENT });
       const layer = await place.layer('l', entries);
-      const daemon = fillElsewhere(place, layer);
+      const daemon = startDaemon(place, layer);
       const exit = once(daemon, 'exit');
       const reached = () =>
         filesSoFar(place) >= least && listAll(place.folder).includes('volumes/db/volume.json');

@@ -9,7 +9,7 @@ import { findProgram } from '../../vm/command.ts';
 import { reasonToSkip } from '../image/workspace.ts';
 import { openVolumes, user, wanted } from './volume-place.ts';
 
-/** Sparse; the least that mkfs.xfs takes is 300 MiB. */
+/** The file is sparse. The minimum for mkfs.xfs is 300 MiB. */
 const DISK_BYTES = 400 * 1_048_576;
 const timeoutMs = 60_000;
 
@@ -19,11 +19,11 @@ const FILE_SYSTEMS = [
   { type: 'btrfs', o: 'compress=zstd', make: ['mkfs.btrfs', '-q'] },
 ] as const;
 
-describe('a volume on a disk of the node', () => {
+describe('a volume on a separate disk', () => {
   for (const { type, o, make } of FILE_SYSTEMS) {
     const [program, ...words] = make;
     const skip = findProgram(program) === undefined ? `${program} is missing` : reasonToSkip();
-    it(`with ${type} begins with the image's files, and keeps its own`, { skip }, async (test) => {
+    it(`with ${type} starts with the image's files, and keeps changes`, { skip }, async (test) => {
       const { place, store } = await openVolumes(test);
       const image = join(place.folder, 'disk');
       writeFileSync(image, '');
@@ -37,7 +37,7 @@ describe('a volume on a disk of the node', () => {
       ]);
       await store.create({ name: 'disk', driver: 'local', labels: {}, options: { type, device, o } });
       const unmounted = () =>
-        eventually('the disk is unmounted', async () => !(await isMountPoint(place.data('disk'))));
+        eventually('the disk to be unmounted', async () => !(await isMountPoint(place.data('disk'))));
 
       await store.hold(user('t1'), [wanted('disk')], [layer]);
       const mount = readFileSync('/proc/mounts', 'utf8')

@@ -3,8 +3,8 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, statfsSync, writeFileSy
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { readDriverAnswer } from '../../../agent/volume/core/driver-call.ts';
-import { createVolumeDrivers } from '../../../agent/volume/volume-driver.ts';
 import { isMountPoint } from '../../../agent/volume/volume-mount.ts';
+import { createVolumeDrivers } from '../../../agent/volume/volume-storage.ts';
 import type { VolumeStore } from '../../../agent/volume/volume-store.ts';
 import { projectRoot } from '../../../cli/project.ts';
 import { eventually } from '../../harness/eventually.ts';
@@ -22,8 +22,8 @@ function install({ drivers }: Pick<VolumePlace, 'drivers'>, name: string, script
   chmodSync(join(drivers, name), 0o755);
 }
 
-/** Keeps each volume as a folder, notes its calls in `calls`, and fails at the operation that the file `fail` names. */
-function recorder({ folder }: Pick<VolumePlace, 'folder'>): string {
+/** Returns a driver that stores volumes as folders, logs `calls`, and fails at the operation in the file `fail`. */
+function recordingDriver({ folder }: Pick<VolumePlace, 'folder'>): string {
   return `#!/bin/sh
 set -eu
 cd '${folder}'
@@ -38,9 +38,9 @@ esac
 `;
 }
 
-async function withRecorder(...[test]: Parameters<typeof openVolumes>) {
+async function openWithDriver(...[test]: Parameters<typeof openVolumes>) {
   const { place, store } = await openVolumes(test);
-  install(place, 'kept', recorder(place));
+  install(place, 'kept', recordingDriver(place));
   const path = (name: string) => join(place.folder, name);
   const calls = () => readFileSync(path('calls'), 'utf8').trim().split('\n');
   const record = (name: string) =>
@@ -52,12 +52,12 @@ async function withRecorder(...[test]: Parameters<typeof openVolumes>) {
 const create = (store: VolumeStore, name: string, options = {}) =>
   store.create({ name, driver: 'kept', labels: { tier: 'gold' }, options });
 
-const released = (place: VolumePlace, name: string) =>
-  eventually('the storage is unmounted', async () => !(await isMountPoint(place.data(name))));
+const untilUnmounted = (place: VolumePlace, name: string) =>
+  eventually('the storage to be unmounted', async () => !(await isMountPoint(place.data(name))));
 
 describe('a volume with a driver', { skip: reasonToSkip() }, () => {
-  it('is created, mounted for its users, unmounted and deleted by the driver', async (test) => {
-    const { place, store, path, calls } = await withRecorder(test);
+  it('is created, mounted, unmounted and deleted by its driver', async (test) => {
+    const { place, store, path, calls } = await openWithDriver(test);
     await create(store, 'data', { 'disk.size': '5G' });
     assert.deepEqual(JSON.parse(readFileSync(path('asked-create'), 'utf8')), {
       operation: 'create',
@@ -71,7 +71,7 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.equal(readFileSync(path('kept/data/row'), 'utf8'), 'one');
     store.release('t1');
     await store.releaseAndPrune('t2');
-    await eventually('the driver was told', () => calls().at(-1) === 'unmount data');
+    await eventually('the unmount call', () => calls().at(-1) === 'unmount data');
     assert.equal(existsSync(place.data('data', 'row')), false);
     await store.remove('data', { force: false });
     assert.deepEqual(calls(), ['create data', 'mount data', 'unmount data', 'delete data']);
@@ -79,8 +79,8 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.deepEqual(store.list(), []);
   });
 
-  it('is created by its first task, which hears of a missing driver with its path', async (test) => {
-    const { place, store } = await withRecorder(test);
+  it('is created by its first task, which gets an error with the path of a missing driver', async (test) => {
+    const { place, store } = await openWithDriver(test);
     const other = { ...plain('other'), driver: 'missing' };
     await assert.rejects(
       store.hold(user('t1'), [other], []),
@@ -91,11 +91,11 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.deepEqual({ driver, options }, { driver: 'kept', options: { a: 'b' } });
     assert.equal(store.list().length, 1);
     await store.releaseAndPrune('t1');
-    await released(place, 'data');
+    await untilUnmounted(place, 'data');
   });
 
-  it('fails with the last line of its driver, and leaves nothing', async (test) => {
-    const { place, store, calls, fail } = await withRecorder(test);
+  it('reports the last line of a driver error, and leaves nothing behind', async (test) => {
+    const { place, store, calls, fail } = await openWithDriver(test);
     fail('create');
     await assert.rejects(
       create(store, 'data'),
@@ -120,25 +120,25 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     );
   });
 
-  it('has passwords from secrets of its task, which no error shows', async (test) => {
-    const { place, store, path, fail } = await withRecorder(test);
+  it('gets passwords from secrets of its task, which are hidden in errors', async (test) => {
+    const { place, store, path, fail } = await openWithDriver(test);
     const options = { 'password-secret': 'nas_password', token: 'open-sesame', user: 'app' };
     const secretOf = (name: string) => Promise.resolve(`content of ${name}\n`);
     await assert.rejects(
       create(store, 'data', options),
       refusal('FAILED_PRECONDITION', /needs the secret nas_pass/),
     );
-    const held = { ...plain('data'), driver: 'kept', options };
-    await store.hold({ ...user('t1'), secretOf }, [held], []);
-    const asked = JSON.parse(readFileSync(path('asked-mount'), 'utf8')) as { options: unknown };
-    assert.deepEqual(asked.options, {
+    const volume = { ...plain('data'), driver: 'kept', options };
+    await store.hold({ ...user('t1'), secretOf }, [volume], []);
+    const call = JSON.parse(readFileSync(path('asked-mount'), 'utf8')) as { options: unknown };
+    assert.deepEqual(call.options, {
       password: 'content of nas_password',
       token: 'open-sesame',
       user: 'app',
     });
     assert.deepEqual(store.inspect('data').options, options);
     await store.releaseAndPrune('t1');
-    await released(place, 'data');
+    await untilUnmounted(place, 'data');
 
     install(
       place,
@@ -152,8 +152,8 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     );
   });
 
-  it('stays when its driver cannot delete it, unless forced', async (test) => {
-    const { store, fail, path } = await withRecorder(test);
+  it('remains if its driver cannot delete it, unless the removal is forced', async (test) => {
+    const { store, fail, path } = await openWithDriver(test);
     await create(store, 'data');
     fail('delete');
     await assert.rejects(store.remove('data', { force: false }), refusal('FAILED_PRECONDITION', /no delete/));
@@ -163,20 +163,20 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.equal(existsSync(path('kept/data')), true);
   });
 
-  it('lets its task end when the driver cannot delete it, and goes at the next start', async (test) => {
-    const { place, store, path, fail } = await withRecorder(test);
+  it('does not block the end of its task if its driver cannot delete it, and is deleted after a restart', async (test) => {
+    const { place, store, path, fail } = await openWithDriver(test);
     await store.hold(user('t1'), [{ ...plain('own'), anonymous: true, driver: 'kept' }], []);
     fail('delete');
     await store.releaseAndPrune('t1');
     assert.equal(existsSync(path('kept/own')), true);
     fail('nothing');
     const next = await place.open();
-    await eventually('it is gone', () => next.list().length === 0);
+    await eventually('the deletion of the volume', () => next.list().length === 0);
     assert.equal(existsSync(path('kept/own')), false);
   });
 
-  it('is undone at the next start when its creation, removal or mount was interrupted', async (test) => {
-    const { place, store, calls, record } = await withRecorder(test);
+  it('is repaired after a restart if its creation, removal or mount was interrupted', async (test) => {
+    const { place, store, calls, record } = await openWithDriver(test);
     const rewrite = (name: string, begun: string) =>
       writeFileSync(join(place.volumes, name, 'volume.json'), JSON.stringify({ ...record(name), begun }));
     for (const name of ['created', 'deleted', 'mounted', 'whole']) await create(store, name);
@@ -187,13 +187,13 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
 
     const next = await place.open();
     await next.dropOrphans(() => false);
-    await eventually('the others are gone', () => next.list().length === 2);
-    await eventually('the mount is undone', () => record('mounted').begun === undefined);
+    await eventually('the deletion of the other volumes', () => next.list().length === 2);
+    await eventually('the unmount', () => record('mounted').begun === undefined);
     assert.equal(await isMountPoint(place.data('mounted')), false);
     assert.deepEqual(calls().slice(5).sort(), ['delete created', 'delete deleted', 'unmount mounted']);
   });
 
-  it('is as large as the documented driver makes it', async (test) => {
+  it('has the requested size with the driver in the manual', async (test) => {
     const { place, store } = await openVolumes(test);
     const page = readFileSync(join(projectRoot(), 'docs', 'volume-drivers.md'), 'utf8');
     install(place, 'sized', /```sh\n(.*?)```/s.exec(page)?.[1] ?? '');
@@ -204,7 +204,7 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
     assert.ok(blocks * bsize > 10 * MIB && blocks * bsize <= 20 * MIB, `${blocks * bsize} bytes`);
     writeFileSync(place.data('small', 'row'), 'one');
     store.release('t1');
-    await released(place, 'small');
+    await untilUnmounted(place, 'small');
     await store.hold(user('t2'), [plain('small')], []);
     assert.equal(readFileSync(place.data('small', 'row'), 'utf8'), 'one');
     await store.releaseAndPrune('t2');
@@ -213,13 +213,13 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
   });
 });
 
-describe('a call of a volume driver', { skip: reasonToSkip() }, () => {
+describe('a call to a volume driver', { skip: reasonToSkip() }, () => {
   const request = (folder: string) => ({
     ...({ operation: 'create', name: 'data', options: {}, labels: {} } as const),
     folder: join(folder, 'data'),
   });
 
-  it('ends with all processes of the driver after its time', async (test) => {
+  it('stops with all its processes after a timeout', async (test) => {
     const { place } = await openVolumes(test);
     install(
       place,
@@ -229,10 +229,10 @@ describe('a call of a volume driver', { skip: reasonToSkip() }, () => {
     const { error } = await createVolumeDrivers(place.drivers, 300).call('slow', request(place.folder));
     assert.equal(error, 'it did not finish within 0.3 s');
     const pid = readFileSync(join(place.folder, 'pid'), 'utf8').trim();
-    await eventually('its process is gone', () => !existsSync(`/proc/${pid}`));
+    await eventually('the end of its process', () => !existsSync(`/proc/${pid}`));
   });
 
-  it('does not wait for a server that the driver leaves running', async (test) => {
+  it('does not wait for background processes of the driver', async (test) => {
     const { place } = await openVolumes(test);
     install(
       place,
@@ -247,7 +247,7 @@ describe('a call of a volume driver', { skip: reasonToSkip() }, () => {
   });
 });
 
-describe('the answer of a volume driver', () => {
+describe('the response of a volume driver', () => {
   const cases = [
     { exitCode: 0, stdout: '', stderr: 'noise', answer: {} },
     { exitCode: 0, stdout: '{"path": "/a", "bytes": 5}\n', stderr: '', answer: { path: '/a' } },

@@ -11,7 +11,7 @@ import { user, wanted } from './volume-place.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
-/** Everything about the files of a folder that a copy must keep. */
+/** Returns all properties of the files in a folder that a copy must keep. */
 function describeFolder(folder: string): string {
   const script = [
     "find . -printf '%P %y %m %U %G %s %n %T@ %l\\0' | sort -z | tr '\\0' '\\n'",
@@ -30,8 +30,8 @@ async function openNodes(test: TestContext, toFolder?: string) {
   return { nodes, mountpoint };
 }
 
-describe('the copy of a volume to another node', { skip: reasonToSkip() }, () => {
-  it('keeps owners, modes, times, links, holes, attributes and ACLs', async (test) => {
+describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
+  it('keeps owners, modes, times, links, sparse files, attributes and ACLs', async (test) => {
     const { nodes, mountpoint } = await openNodes(test);
     execFileSync(
       'sh',
@@ -53,10 +53,10 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     assert.equal(describeFolder(moved.mountpoint), describeFolder(mountpoint));
     assert.deepEqual(moved.labels, { tier: 'gold' });
     const blocks = execFileSync('stat', ['-c', '%b', join(moved.mountpoint, 'sparse')], { encoding: 'utf8' });
-    assert.ok(Number(blocks) * 512 < MEBIBYTE, 'the hole takes no space');
+    assert.ok(Number(blocks) * 512 < MEBIBYTE, 'the sparse file takes no space');
   });
 
-  it('has what changed after the first copy, also without a new modification time', async (test) => {
+  it('copies later changes, even if the modification time is the same', async (test) => {
     const { nodes, mountpoint } = await openNodes(test);
     const path = (name: string) => join(mountpoint, name);
     for (const name of ['kept', 'changed', 'removed', 'mapped']) writeFileSync(path(name), `${name} 1`);
@@ -66,7 +66,7 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     rmSync(path('removed'));
     rmSync(path('folder'), { recursive: true });
     writeFileSync(path('folder'), 'now a file');
-    // As a program does that writes through memory: the time is that of the first write.
+    // A program with a memory-mapped file can change it without a new time.
     const written = new Date();
     utimesSync(path('mapped'), written, written);
     await nodes.copy('data');
@@ -77,7 +77,7 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     assert.equal(describeFolder(nodes.to.inspect('data').mountpoint), describeFolder(mountpoint));
   });
 
-  it('trusts no file of a copy that broke off', async (test) => {
+  it('copies all files again after an interrupted copy', async (test) => {
     const { nodes, mountpoint } = await openNodes(test);
     const unfinished = await nodes.to.receive('data', 'move-1', {});
     for (const [folder, text] of [
@@ -92,7 +92,7 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     assert.equal(describeFolder(nodes.to.inspect('data').mountpoint), describeFolder(mountpoint));
   });
 
-  it('ends with nobody at the old volume, and with no task at the new one before that', async (test) => {
+  it('finishes only without tasks at the old volume, and only then lets tasks use the new one', async (test) => {
     const { nodes } = await openNodes(test);
     const [old, next] = [user('old'), user('next')];
     await nodes.from.hold(old, [wanted('data', { copiesImage: false })], []);
@@ -106,7 +106,7 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     assert.deepEqual(nodes.from.inspect('data').users, []);
   });
 
-  it('replaces no other volume of that name', async (test) => {
+  it('does not replace another volume with the same name', async (test) => {
     const { nodes } = await openNodes(test);
     const { mountpoint } = await nodes.to.create({ name: 'data', driver: '', labels: {} });
     writeFileSync(join(mountpoint, 'own'), 'kept');
@@ -117,9 +117,9 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     await nodes.copy('data');
   });
 
-  it('is refused when the disk of the new node is too small, or breaks off when it fills up', async (test) => {
+  it('is refused if the disk of the new node is too small, and stops if it becomes full', async (test) => {
     let disk = '';
-    // Before the folder is removed.
+    // This runs before the folder is removed.
     test.after(() => execFileSync('umount', ['--lazy', disk]));
     disk = makeFolder(test);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=100m', 'tmpfs', disk]);
@@ -127,7 +127,7 @@ describe('the copy of a volume to another node', { skip: reasonToSkip() }, () =>
     writeFileSync(join(mountpoint, 'large'), Buffer.alloc(60 * MEBIBYTE, 1));
     const tooLarge = refusal(
       'RESOURCE_EXHAUSTED',
-      /volume data needs .* with a reserve, and the new node has/,
+      /volume data needs .* including a reserve, but the new node has/,
     );
     await assert.rejects(nodes.copy('data'), tooLarge);
     writeFileSync(join(mountpoint, 'large'), Buffer.alloc(20 * MEBIBYTE, 1));

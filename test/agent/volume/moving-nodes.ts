@@ -16,12 +16,12 @@ const log = () => undefined;
 export interface MovingNodes {
   readonly from: VolumeStore;
   readonly to: VolumeStore;
-  /** Copies the volume once, as the leader asks for it. */
+  /** Copies the volume once, like a request of the leader. */
   copy(name: string, options?: { readonly final?: boolean }): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Two nodes with volumes in `folder`, over real TLS on the loopback. */
+/** Starts two nodes with volumes in `folder`, which communicate with TLS on the loopback interface. */
 export async function startMovingNodes(folder: string, toFolder = join(folder, 'to')): Promise<MovingNodes> {
   const authority = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
   const open = async (nodeId: string, place: string) => {

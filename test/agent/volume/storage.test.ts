@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, statfsSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
 import { isMountPoint } from '../../../agent/volume/volume-mount.ts';
 import { eventually } from '../../harness/eventually.ts';
@@ -17,7 +17,7 @@ const bindOf = (folder: string) => ({ type: 'none', device: folder, o: 'bind' })
 const plain = (name: string) => wanted(name, { copiesImage: false });
 
 describe('a volume with options', { skip: reasonToSkip() }, () => {
-  it('is mounted for its first user, and unmounted after the last', async (test) => {
+  it('is mounted for its first task, and unmounted after the last one', async (test) => {
     const { place, store } = await openVolumes(test);
     await store.create({ name: 'memory', driver: 'local', labels: {}, options: TMPFS });
     assert.equal(await isMountPoint(place.data('memory')), false);
@@ -27,19 +27,29 @@ describe('a volume with options', { skip: reasonToSkip() }, () => {
     store.release('t1');
     assert.equal(await isMountPoint(place.data('memory')), true);
     await store.releaseAndPrune('t2');
-    await eventually('the storage is unmounted', async () => !(await isMountPoint(place.data('memory'))));
+    await eventually('the storage to be unmounted', async () => !(await isMountPoint(place.data('memory'))));
   });
 
-  it('is created by its first user with the options of the service, which it keeps', async (test) => {
+  it('is recognized as a mount point through a symbolic link', async (test) => {
+    const { place, store } = await openVolumes(test);
+    await store.hold(user('t1'), [{ ...plain('memory'), options: TMPFS }], []);
+    const link = join(makeFolder(test), 'link');
+    symlinkSync(dirname(place.data('memory')), link);
+    assert.equal(await isMountPoint(join(link, 'data')), true);
+    await store.releaseAndPrune('t1');
+    await eventually('the storage to be unmounted', async () => !(await isMountPoint(place.data('memory'))));
+  });
+
+  it('is created by its first task with the options of the service, and keeps these', async (test) => {
     const { place, store } = await openVolumes(test);
     await store.hold(user('t1'), [{ ...plain('memory'), options: TMPFS }], []);
     await store.hold(user('t1'), [{ ...plain('memory'), options: bindOf('/tmp') }], []);
     assert.deepEqual(store.inspect('memory').options, TMPFS);
     await store.releaseAndPrune('t1');
-    await eventually('the storage is unmounted', async () => !(await isMountPoint(place.data('memory'))));
+    await eventually('the storage to be unmounted', async () => !(await isMountPoint(place.data('memory'))));
   });
 
-  it('gets the content of the image while its storage is empty', async (test) => {
+  it('gets the files of the image if its storage is empty', async (test) => {
     const { place, store } = await openVolumes(test);
     const layer = await place.layer('one', [
       { name: 'data', type: '5' },
@@ -48,11 +58,11 @@ describe('a volume with options', { skip: reasonToSkip() }, () => {
     await store.hold(user('t1'), [{ ...wanted('memory'), options: TMPFS }], [layer]);
     assert.equal(readFileSync(place.data('memory', 'page'), 'utf8'), 'hello');
     await store.releaseAndPrune('t1');
-    await eventually('the storage is unmounted', async () => !(await isMountPoint(place.data('memory'))));
+    await eventually('the storage to be unmounted', async () => !(await isMountPoint(place.data('memory'))));
     assert.equal(existsSync(place.data('memory', 'page')), false);
   });
 
-  it('never takes the storage along when it is removed, also after a crash', async (test) => {
+  it('never deletes bound folders when it is removed, also after a crash', async (test) => {
     const folder = makeFolder(test);
     mkdirSync(join(folder, 'rows'));
     writeFileSync(join(folder, 'rows', 'one'), 'kept');
@@ -66,7 +76,7 @@ describe('a volume with options', { skip: reasonToSkip() }, () => {
     assert.equal(existsSync(place.data('outside')), false);
   });
 
-  it('says what is wrong with its options, or with its storage', async (test) => {
+  it('reports invalid options and unreachable storage', async (test) => {
     const { store } = await openVolumes(test);
     const create = (options: Record<string, string>) =>
       store.create({ name: 'bad', driver: 'local', labels: {}, options });

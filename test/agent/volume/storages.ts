@@ -8,7 +8,7 @@ import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { freePort } from '../../harness/free-port.ts';
 
-/** A storage for backups that runs on this machine. */
+/** A backup storage on this machine. */
 export interface TestStorage {
   readonly to: string;
   readonly environment: Readonly<Record<string, string>>;
@@ -16,7 +16,7 @@ export interface TestStorage {
 }
 
 async function untilListening(port: number): Promise<void> {
-  await eventually(`a server listens on port ${port}`, async () => {
+  await eventually(`a server on port ${port}`, async () => {
     const socket = connect(port, '127.0.0.1');
     try {
       await once(socket, 'connect');
@@ -38,14 +38,14 @@ function closing(child: ChildProcess): () => Promise<void> {
   });
 }
 
-/** Starts an SSH server with keys of its own, which lets in whoever has the private key. */
+/** Starts an SSH server that accepts one private key. */
 export async function sshStorage(folder: string): Promise<TestStorage> {
   const port = await freePort();
   for (const name of ['host', 'user']) {
     execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(folder, name)]);
   }
   mkdirSync(join(folder, 'kept'));
-  // The user of the test has no password, and root none that works.
+  // The user of the test has no password, and root has no valid one.
   const settings = {
     ...{ ListenAddress: '127.0.0.1', Port: port, HostKey: join(folder, 'host'), PidFile: 'none' },
     ...{ AuthorizedKeysFile: join(folder, 'user.pub'), StrictModes: 'no', PasswordAuthentication: 'no' },
@@ -53,7 +53,7 @@ export async function sshStorage(folder: string): Promise<TestStorage> {
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name} ${value}\n`);
   writeFileSync(join(folder, 'sshd_config'), lines.join(''));
-  // sshd wants it for its unprivileged part.
+  // sshd needs this folder for its unprivileged process.
   mkdirSync('/run/sshd', { recursive: true });
   const child = spawn('/usr/sbin/sshd', ['-D', '-e', '-f', join(folder, 'sshd_config')], { stdio: 'ignore' });
   const close = closing(child);
@@ -62,7 +62,7 @@ export async function sshStorage(folder: string): Promise<TestStorage> {
   return { to: `sftp://root@127.0.0.1:${port}${join(folder, 'kept')}`, environment, close };
 }
 
-/** Starts an S3 server with a certificate of its own. */
+/** Starts an S3 server with a self-signed certificate. */
 export async function s3Storage(folder: string): Promise<TestStorage> {
   const port = await freePort();
   const [key, cert] = [join(folder, 's3.key'), join(folder, 's3.crt')];
@@ -78,7 +78,7 @@ export async function s3Storage(folder: string): Promise<TestStorage> {
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   const close = closing(child);
-  // It tells the port once it listens, and a connection without TLS would end it.
+  // It prints its port when it is ready. A connection without TLS would stop it.
   await once(child.stdout, 'data');
   child.stdout.resume();
   const keys = { AWS_ACCESS_KEY_ID: 'S3RVER', AWS_SECRET_ACCESS_KEY: 'S3RVER' };

@@ -10,22 +10,22 @@ import { UNPACK_BINARY } from '../image/workspace.ts';
 
 export const NOW_MS = 1_800_000_000_000;
 
-/** Volumes and layers of one test, gone with it. */
+/** The volumes and layers of a test, which are removed with it. */
 export interface VolumePlace {
   readonly folder: string;
   readonly volumes: string;
   /** Contains the executables of drivers. */
   readonly drivers: string;
-  /** Opens the volumes, as a start of the daemon does. */
+  /** Opens the volumes like a start of the daemon. */
   open(): Promise<VolumeStore>;
-  /** Unpacks a layer as an image would bring it. */
+  /** Unpacks a layer like that of an image. */
   layer(name: string, entries: readonly TarEntry[]): Promise<string>;
-  /** The data folder of a volume. */
+  /** Returns the data folder of a volume. */
   data(name: string, ...path: string[]): string;
   write(path: string, text: string): void;
 }
 
-/** Makes an empty place. */
+/** Creates an empty place. */
 export function volumePlace(_test: TestContext): VolumePlace {
   const folder = makeFolder();
   const volumes = join(folder, 'volumes');
@@ -51,7 +51,6 @@ export function volumePlace(_test: TestContext): VolumePlace {
           treeFolder: path,
           recordFolder: null,
           hashesInput: false,
-          syncs: false,
           binaryPath: UNPACK_BINARY,
         },
         () => undefined,
@@ -67,17 +66,17 @@ export function volumePlace(_test: TestContext): VolumePlace {
   };
 }
 
-/** A task that uses volumes. */
+/** Returns a task that uses volumes. */
 export function user(taskId: string) {
   return { taskId, name: `web.1.${taskId}` };
 }
 
-/** What a mount of a volume with a name asks for. */
+/** Returns the request for a named volume. */
 export function wanted(name: string, changes: Partial<WantedVolume> = {}): WantedVolume {
   return { name, target: '/data', copiesImage: true, anonymous: false, ...changes };
 }
 
-/** The same with a store of volumes in it. */
+/** Creates an empty place with a volume store. */
 export async function openVolumes(test: TestContext) {
   const place = volumePlace(test);
   return { place, store: await place.open() };

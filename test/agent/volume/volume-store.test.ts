@@ -13,7 +13,7 @@ const skip = reasonToSkip();
 const plain = (name: string) => ({ name, driver: 'local', labels: {} });
 
 describe('the volumes of a node', { skip }, () => {
-  it('are there after a restart, with labels and content', async (test) => {
+  it('remain after a restart, with labels and content', async (test) => {
     const place = volumePlace(test);
     await (await place.open()).create({ name: 'db', driver: '', labels: { tier: 'gold' } });
     place.write(place.data('db', 'row'), 'one');
@@ -29,7 +29,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.equal(readFileSync(join(volume.mountpoint, 'row'), 'utf8'), 'one');
   });
 
-  it('are created once: the name of one that is there gives that one', async (test) => {
+  it('are created only once with the same name', async (test) => {
     const store = await volumePlace(test).open();
     await store.create({ ...plain('db'), labels: { first: 'yes' } });
     const again = await Promise.all([store.create(plain('db')), store.create(plain('db'))]);
@@ -40,7 +40,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.equal(store.list().length, 1);
   });
 
-  it('have no name that leaves their folder, and no other driver', async (test) => {
+  it('are refused with a name outside of their folder, or an unknown driver', async (test) => {
     const { place, store } = await openVolumes(test);
     const bad = [
       '',
@@ -73,7 +73,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.deepEqual(readdirSync(place.volumes), ['.temporary']);
   });
 
-  it('accept exactly Docker’s names', async (test) => {
+  it('accept the same names as in Docker', async (test) => {
     const { place, store } = await openVolumes(test);
     await fc.assert(
       fc.asyncProperty(
@@ -92,7 +92,7 @@ describe('the volumes of a node', { skip }, () => {
     );
   });
 
-  it('keep their content when a task uses them again', async (test) => {
+  it('keep their content for later tasks', async (test) => {
     const place = volumePlace(test);
     const layer = await place.layer('l', [{ name: 'data/row', data: 'of the image' }]);
     const store = await place.open();
@@ -103,7 +103,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.equal(readFileSync(place.data('db', 'row'), 'utf8'), 'of the task');
   });
 
-  it('stay empty on request, and while another task has them mounted', async (test) => {
+  it('remain empty on request, and while another task uses them', async (test) => {
     const place = volumePlace(test);
     const layer = await place.layer('l', [{ name: 'data/row', data: 'x' }]);
     const store = await place.open();
@@ -115,7 +115,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.deepEqual(readdirSync(place.data('db')), ['row']);
   });
 
-  it('are filled once when two tasks begin at the same time', async (test) => {
+  it('are filled only once if two tasks start in parallel', async (test) => {
     const place = volumePlace(test);
     const layers = await Promise.all(
       ['one', 'two'].map((name) => place.layer(name, [{ name: `data/${name}`, data: name }])),
@@ -126,7 +126,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.deepEqual(store.inspect('db').users, ['web.1.t0', 'web.1.t1']);
   });
 
-  it('are not removed while a task uses them, which is named', async (test) => {
+  it('cannot be removed while a task uses them, which is reported', async (test) => {
     const { place, store } = await openVolumes(test);
     store.adopt(user('t1'), [wanted('db')]);
     await store.create(plain('db'));
@@ -146,7 +146,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.deepEqual(readdirSync(join(place.volumes, '.temporary')), []);
   });
 
-  it('without a name go with their task', async (test) => {
+  it('are removed with their task if they are anonymous', async (test) => {
     const { place, store } = await openVolumes(test);
     const own = wanted('t1-0', { anonymous: true });
     await store.hold(user('t1'), [own, wanted('db')], [await place.layer('l', [{ name: 'x', data: 'x' }])]);
@@ -159,7 +159,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.equal(existsSync(join(place.volumes, 't1-0')), false);
   });
 
-  it('without a name are dropped after a restart when nobody knows their task', async (test) => {
+  it('are removed after a restart if they are anonymous and their task is unknown', async (test) => {
     const place = volumePlace(test);
     const layers = [await place.layer('l', [{ name: 'x', data: 'x' }])];
     const before = await place.open();
@@ -179,7 +179,7 @@ describe('the volumes of a node', { skip }, () => {
     );
   });
 
-  it('are pruned: the anonymous ones, or with “all” every unused one that matches', async (test) => {
+  it('can be pruned: only anonymous ones, or with “all” every unused one with matching labels', async (test) => {
     const { place, store } = await openVolumes(test);
     await store.hold(user('t1'), [wanted('t1-0', { anonymous: true, copiesImage: false })], []);
     const reopened = await place.open();
@@ -198,7 +198,7 @@ describe('the volumes of a node', { skip }, () => {
     );
   });
 
-  it('are removed however deep a task made them', async (test) => {
+  it('can be removed with deeply nested folders', async (test) => {
     const { place, store } = await openVolumes(test);
     await store.create(plain('db'));
     const home = process.cwd();
@@ -215,7 +215,7 @@ describe('the volumes of a node', { skip }, () => {
     assert.deepEqual(readdirSync(join(place.volumes, '.temporary')), []);
   });
 
-  it('are left alone when their record is damaged', async (test) => {
+  it('are ignored, but not deleted, if their record is damaged', async (test) => {
     const { place, store } = await openVolumes(test);
     for (const name of ['db', 'web']) await store.create(plain(name));
     place.write(place.data('db', 'row'), 'x');

@@ -1,7 +1,7 @@
 import type { Task, TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 
-/** A task as the managers would send it, with the parts that a test cares about replaced. */
+/** Returns a task with the given fields replaced. */
 export function sampleTask(changes: Partial<Task> = {}): Task {
   return {
     kind: 'task',
@@ -24,7 +24,7 @@ export function sampleTask(changes: Partial<Task> = {}): Task {
   };
 }
 
-/** A status with nothing to say but its state. */
+/** Returns a status with the given state. */
 export function statusOf(state: TaskState): TaskStatus {
   return { state, timestampMs: 0, message: '' };
 }

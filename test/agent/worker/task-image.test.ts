@@ -10,7 +10,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { DIGEST, ID, image } from '../../samples/image.ts';
 import { statusOf } from './sample-task.ts';
-import { createNode, REFERENCE, taskOf, until, type Waiting } from './worker-node.ts';
+import { createNode, type ImageRequest, REFERENCE, taskOf, until } from './worker-node.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -21,16 +21,20 @@ const downloading = (currentBytes: number): ImageProgress => ({
   totalBytes: 9_000_000,
   message: '',
 });
-const headline: ImageProgress = { ...downloading(0), layer: '', message: 'pulling web:1 from docker.io' };
+const startMessage: ImageProgress = { ...downloading(0), layer: '', message: 'pulling web:1 from docker.io' };
 
-describe('a task whose image is not on its node', () => {
+describe('a task whose image is not on the node', () => {
   let root: string;
   let node: ReturnType<typeof createNode>;
   let worker: Worker;
   let count = 0;
   const assign = (...tasks: readonly Task[]) =>
-    worker.assign({ tasks: new Map(tasks.map((task) => [task.id, task])), withdrawn: new Set() });
-  const begin = async (changes: Partial<Task> = {}): Promise<Waiting> => {
+    worker.assign({
+      tasks: new Map(tasks.map((task) => [task.id, task])),
+      withdrawn: new Set(),
+      webPorts: new Map(),
+    });
+  const startTask = async (changes: Partial<Task> = {}): Promise<ImageRequest> => {
     assign(taskOf(changes));
     await until(() => node.waiting.length === 1);
     return node.waiting[0] ?? assert.fail();
@@ -45,13 +49,13 @@ describe('a task whose image is not on its node', () => {
   });
   after(() => worker.close());
 
-  it('gets it as its specification says, and runs with what came', async () => {
-    const { request, deliver } = await begin();
+  it('requests the image with the options of its service, and then starts with it', async () => {
+    const { request, deliver } = await startTask();
     assert.deepEqual(request, { reference: REFERENCE, policy: 'pinned', taskId: 'task1' });
-    assert.deepEqual(node.held, []);
+    assert.deepEqual(node.heldImages, []);
     deliver(image());
     await until(() => node.started.length === 1);
-    assert.deepEqual(node.held, [ID]);
+    assert.deepEqual(node.heldImages, [ID]);
     assert.equal(worker.usesImage(ID), true);
     assert.equal(worker.usesImage(DIGEST), false);
     assert.equal(worker.containers()[0]?.imageId, ID);
@@ -59,33 +63,33 @@ describe('a task whose image is not on its node', () => {
     assert.equal(stored.imageId, ID);
   });
 
-  it('says how far it is, at most once a second', async () => {
-    const { tell } = await begin();
-    tell(headline);
+  it('reports the progress at most once per second', async () => {
+    const { reportProgress } = await startTask();
+    reportProgress(startMessage);
     node.advance(0);
     for (let bytes = 1; bytes <= 5; bytes++) {
-      tell(downloading(bytes * 1_000_000));
+      reportProgress(downloading(bytes * 1_000_000));
       node.advance(150);
     }
     assert.deepEqual(node.messages().slice(2), ['pulling web:1 from docker.io']);
     node.advance(1_000);
     assert.equal(node.last().message, 'pulling web:1 from docker.io: 0 of 1 layers, 5 of 9 MB');
     assert.equal(node.last().state, 'PREPARING');
-    assert.equal(node.last().timestampMs, node.reports[1]?.timestampMs, 'it is preparing since then');
+    assert.equal(node.last().timestampMs, node.reports[1]?.timestampMs, 'the state is the same');
     node.advance(5_000);
-    assert.equal(node.reports.length, 4, 'the same is not said twice');
+    assert.equal(node.reports.length, 4, 'an unchanged message is not repeated');
   });
 
-  it('is rejected with the reason when nobody has it', async () => {
-    const { fail } = await begin();
+  it('is rejected with the reason if the image does not exist', async () => {
+    const { fail } = await startTask();
     fail(new SkepError('NOT_FOUND', 'No such image: web:1'));
     await until(() => node.last().state === 'REJECTED');
     assert.equal(node.last().error, 'No such image: web:1');
-    assert.equal(node.timers.size, 1, 'only the comparison with the keeper is left');
+    assert.equal(node.timers.size, 1, 'only the regular comparison with the keeper remains');
   });
 
-  it('waits no longer when it is to stop, and is not rejected for that', async () => {
-    const { signal } = await begin();
+  it('stops waiting when it is stopped, and is not rejected then', async () => {
+    const { signal } = await startTask();
     assign(taskOf({ version: 2, desiredState: 'SHUTDOWN' }));
     await until(() => node.last().state === 'SHUTDOWN');
     assert.equal(signal.aborted, true);
@@ -95,15 +99,15 @@ describe('a task whose image is not on its node', () => {
     );
   });
 
-  it('waits no longer when it is removed', async () => {
-    const { signal } = await begin();
+  it('stops waiting when it is removed', async () => {
+    const { signal } = await startTask();
     assign();
     await until(() => worker.tasks().length === 0);
     assert.equal(signal.aborted, true);
   });
 
-  it('waits on through a change that does not stop it', async () => {
-    const { signal, deliver } = await begin({ desiredState: 'READY' });
+  it('continues to wait after a change that does not stop it', async () => {
+    const { signal, deliver } = await startTask({ desiredState: 'READY' });
     assign(taskOf({ version: 2, desiredState: 'RUNNING' }));
     await pause(5);
     assert.equal(signal.aborted, false);
@@ -111,16 +115,16 @@ describe('a task whose image is not on its node', () => {
     await until(() => node.started.length === 1);
   });
 
-  it('does not wait for ever', async () => {
-    const { signal } = await begin();
+  it('is rejected after an hour', async () => {
+    const { signal } = await startTask();
     node.advance(HOUR_MS);
     await until(() => node.last().state === 'REJECTED');
     assert.equal(signal.aborted, true);
     assert.match(node.last().error ?? '', /was not available within 60 minutes/);
   });
 
-  it('is left as it is by an agent that ends, and the next one begins anew', async () => {
-    const { signal } = await begin();
+  it('remains PREPARING when the agent closes, and requests the image again after its restart', async () => {
+    const { signal } = await startTask();
     worker.close();
     await until(() => signal.aborted);
     await pause(5);
@@ -129,29 +133,29 @@ describe('a task whose image is not on its node', () => {
     await until(() => node.waiting.length === 2);
   });
 
-  it('keeps the image that it was prepared with through a restart of the agent, whatever its name stands for', async () => {
-    const { deliver } = await begin({ desiredState: 'READY' });
+  it('keeps its image after a restart of the agent, even if the name belongs to another image', async () => {
+    const { deliver } = await startTask({ desiredState: 'READY' });
     deliver(image());
     await until(() => node.last().state === 'READY');
     worker.close();
-    assert.deepEqual(node.held, []);
+    assert.deepEqual(node.heldImages, []);
     node.images.push(image({ id: DIGEST, references: [REFERENCE] }));
     worker = await node.open();
-    assert.deepEqual(node.held, [ID]);
+    assert.deepEqual(node.heldImages, [ID]);
     assign(taskOf({ version: 2, status: statusOf('READY') }));
     await until(() => node.started.length === 1);
     assert.equal(worker.containers()[0]?.imageId, ID);
-    assert.equal(node.waiting.length, 1, 'it is not obtained again');
+    assert.equal(node.waiting.length, 1, 'the image is not requested again');
   });
 
-  it('lets go of the image when it is over', async () => {
-    const { deliver } = await begin({ desiredState: 'READY' });
+  it('releases its image after its end', async () => {
+    const { deliver } = await startTask({ desiredState: 'READY' });
     deliver(image());
     await until(() => node.last().state === 'READY');
-    assert.deepEqual(node.held, [ID]);
+    assert.deepEqual(node.heldImages, [ID]);
     assign(taskOf({ version: 2, desiredState: 'SHUTDOWN' }));
     await until(() => node.last().state === 'SHUTDOWN');
-    await until(() => node.held.length === 0);
+    await until(() => node.heldImages.length === 0);
     assert.equal(worker.usesImage(ID), false);
   });
 });

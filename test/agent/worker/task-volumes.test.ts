@@ -13,7 +13,7 @@ function taskWith(...mounts: Mount[]) {
 const NONE = { volumes: [] };
 
 describe('the volumes of a task', () => {
-  it('are those of its mounts; without a name they get the task’s and their place', () => {
+  it('are those of its mounts, with a generated name if they have none', () => {
     const task = taskWith(
       { kind: 'bind', source: '/a', target: '/b', readOnly: false },
       { kind: 'volume', source: '', target: '/own', readOnly: false },
@@ -26,14 +26,14 @@ describe('the volumes of a task', () => {
     assert.deepEqual(volumeUser(task), { taskId: 'task1', name: 'web.3.task1' });
   });
 
-  it('are not filled from the image where only a part of them is mounted', () => {
+  it('are not filled from the image if only a subpath is mounted', () => {
     const task = taskWith({ kind: 'volume', source: 'db', target: '/db', readOnly: false, subpath: 'a' });
     assert.deepEqual(volumesOf(task, 'h1', NONE), [
       { name: 'db', target: '/db', copiesImage: false, anonymous: false },
     ]);
   });
 
-  it('cannot have a template that does not exist', () => {
+  it('are refused if their name has an unknown template', () => {
     const task = taskWith({ kind: 'volume', source: '{{.Nothing}}', target: '/db', readOnly: false });
     assert.throws(
       () => volumesOf(task, 'h1', NONE),
@@ -41,7 +41,7 @@ describe('the volumes of a task', () => {
     );
   });
 
-  it('are also those that the image declares, unless something is mounted there', () => {
+  it('include those of the image, unless another mount has the same target', () => {
     const task = taskWith(
       { kind: 'volume', source: 'db', target: '/var/lib/db/', readOnly: false },
       { kind: 'tmpfs', target: '/run', readOnly: false },

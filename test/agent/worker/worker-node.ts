@@ -12,25 +12,25 @@ import { steppedClock } from '../../harness/stepped-clock.ts';
 import { DIGEST } from '../../samples/image.ts';
 import { sampleTask } from './sample-task.ts';
 
-/** The image of its tasks. */
+/** The image of the tasks. */
 export const REFERENCE = `web:1@${DIGEST}`;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
-/** One call of the supply, which the test ends. */
-export interface Waiting {
+/** A request for an image, which the test answers. */
+export interface ImageRequest {
   readonly request: SupplyRequest;
   readonly signal: AbortSignal;
-  readonly tell: (progress: ImageProgress) => void;
+  readonly reportProgress: (progress: ImageProgress) => void;
   readonly deliver: (got: Image) => void;
   readonly fail: (error: Error) => void;
 }
 
-/** A node whose clock, images and containers are the test's. The files are real. */
+/** Creates a node with real files, and simulated clock, images and containers. */
 export function createNode(folder: string) {
-  const waiting: Waiting[] = [];
+  const waiting: ImageRequest[] = [];
   const reports: TaskStatus[] = [];
   const started: ContainerRequest[] = [];
-  const held: string[] = [];
+  const heldImages: string[] = [];
   const signals: string[] = [];
   const images: Image[] = [];
   const { clock, timers, advance } = steppedClock(1_000_000);
@@ -47,7 +47,7 @@ export function createNode(folder: string) {
           images.push(got);
           resolve({ image: got, origin: 'registry' });
         };
-        waiting.push({ request, signal, tell: onProgress, deliver, fail: reject });
+        waiting.push({ request, signal, reportProgress: onProgress, deliver, fail: reject });
       }),
   };
   const containers = new Map<string, ContainerState>();
@@ -80,9 +80,9 @@ export function createNode(folder: string) {
       } as Partial<ImageStore> as ImageStore,
       supply,
       holdImage: (imageId) => {
-        held.push(imageId);
+        heldImages.push(imageId);
         return () => {
-          if (held.includes(imageId)) held.splice(held.indexOf(imageId), 1);
+          if (heldImages.includes(imageId)) heldImages.splice(heldImages.indexOf(imageId), 1);
         };
       },
       volumes: {
@@ -110,7 +110,7 @@ export function createNode(folder: string) {
     waiting,
     reports,
     started,
-    held,
+    heldImages,
     signals,
     keeper,
     timers,
@@ -122,14 +122,14 @@ export function createNode(folder: string) {
   };
 }
 
-/** Resolves once it holds; fails with what did not. */
+/** Waits until the condition is true. */
 export async function until(holds: () => boolean): Promise<void> {
-  const deadlineMs = Date.now() + PATIENCE_MS;
+  const deadlineMs = Date.now() + TIMEOUT_MS;
   while (!holds() && Date.now() < deadlineMs) await pause(2);
   assert.ok(holds(), holds.toString());
 }
 
-/** A task that is to run {@link REFERENCE}. */
+/** Returns a task with the image {@link REFERENCE}. */
 export function taskOf(changes: Partial<Task> = {}): Task {
   const task = sampleTask({ desiredState: 'RUNNING', ...changes });
   return { ...task, spec: { ...task.spec, container: { ...task.spec.container, image: REFERENCE } } };

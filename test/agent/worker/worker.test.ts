@@ -8,14 +8,14 @@ import { createNode, taskOf, until } from './worker-node.ts';
 
 const COMPARE_PERIOD_MS = 10_000;
 
-describe('a task on a disk that takes nothing', () => {
-  it('is told of to its end all the same', async (test) => {
+describe('a task while its files cannot be saved', () => {
+  it('is reported until its end', async (test) => {
     const node = createNode(makeFolder());
     const worker = await node.open();
     test.after(() => worker.close());
     await rm(join(node.folder, 'tasks'), { recursive: true });
     const task = taskOf();
-    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set() });
+    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set(), webPorts: new Map() });
     await until(() => {
       node.advance(100);
       return node.waiting.length === 1;
@@ -28,14 +28,14 @@ describe('a task on a disk that takes nothing', () => {
   });
 });
 
-describe('a task whose start was given up', () => {
-  it('has its container ended when that came about all the same', async (test) => {
+describe('a task whose start timed out', () => {
+  it('has its container stopped if that started later', async (test) => {
     const folder = makeFolder();
     const node = createNode(folder);
     const worker = await node.open();
     test.after(() => worker.close());
     const task = taskOf();
-    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set() });
+    worker.assign({ tasks: new Map([[task.id, task]]), withdrawn: new Set(), webPorts: new Map() });
     await until(() => node.waiting.length === 1);
     node.keeper.answers = false;
     node.waiting[0]?.deliver(image());
@@ -49,6 +49,6 @@ describe('a task whose start was given up', () => {
     node.advance(COMPARE_PERIOD_MS);
     await until(() => node.signals.length === 1);
     assert.deepEqual(node.signals, ['task1 15']);
-    assert.equal(worker.containers().length, 1, 'it is known until it has ended');
+    assert.equal(worker.containers().length, 1, 'the container is known until it has exited');
   });
 });

@@ -72,10 +72,10 @@ describe('a tar header', () => {
     modifiedAtMs: fc.integer({ min: 0, max: 4_000_000_000_000 }),
   });
 
-  it('comes back as it went out, names of any bytes and numbers of any size included', async () => {
+  it('keeps all its fields when it is encoded and decoded again', async () => {
     await fc.assert(
       fc.asyncProperty(anyMember, fc.integer({ min: 1, max: 1_500 }), async (member, pieceBytes) => {
-        // Without the data, whose size is only said: a link has none.
+        // Only regular files have data after the header, so other types are encoded as links.
         const sizeless = { ...member, type: member.type === '0' ? '2' : member.type };
         const archive = Buffer.concat([encodeHeader(sizeless), TAR_END]);
         assert.deepEqual(await membersOf(archive, pieceBytes), [{ ...sizeless, sizeBytes: 0 }]);
@@ -84,14 +84,14 @@ describe('a tar header', () => {
     );
   });
 
-  it('holds names up to its own bound, and longer ones in an extended header', async () => {
+  it('stores short names itself, and longer names in an extended header', async () => {
     for (const length of [99, 100, 101, 255, 256, 1_000]) {
       const named = { ...BASE, name: 'n'.repeat(length), type: '2', linkName: 'l'.repeat(length) };
       assert.deepEqual(await membersOf(Buffer.concat([encodeHeader(named), TAR_END])), [named]);
     }
   });
 
-  it('is refused when it is damaged, and so is an extended one', () => {
+  it('is refused with a wrong checksum, as are malformed extended headers', () => {
     const block = encodeHeader(BASE);
     block[0] = (block[0] ?? 0) + 1;
     assert.throws(() => decodeHeader(block), /wrong header checksum/);
@@ -101,8 +101,8 @@ describe('a tar header', () => {
   });
 });
 
-describe('packing', () => {
-  it('makes an archive that tar unpacks to the same', async () => {
+describe('packTree', () => {
+  it('creates an archive that tar unpacks to identical files', async () => {
     await withFolder(async (folder) => {
       const source = join(folder, 'source');
       const long = `${'long'.repeat(40)}.txt`;
@@ -122,7 +122,7 @@ describe('packing', () => {
     });
   });
 
-  it('leaves out what is no file, folder or link, and says so', async () => {
+  it('skips a named pipe, and reports its path', async () => {
     await withFolder(async (folder) => {
       execFileSync('mkfifo', [join(folder, 'pipe')]);
       const skipped: string[] = [];
@@ -135,7 +135,7 @@ describe('packing', () => {
     });
   });
 
-  it('follows the link that it is given only when it is asked to', async () => {
+  it('follows a link that is its source only on request', async () => {
     await withFolder(async (folder) => {
       await writeFile(join(folder, 'file'), 'content');
       await symlink('file', join(folder, 'link'));
@@ -149,8 +149,8 @@ describe('packing', () => {
   });
 });
 
-describe('unpacking', () => {
-  it('makes what tar packed, with modes, times and links', async () => {
+describe('unpackTree', () => {
+  it('restores the modes, times and links of an archive made by tar', async () => {
     await withFolder(async (folder) => {
       const source = join(folder, 'source');
       const target = join(folder, 'target');
@@ -176,39 +176,39 @@ describe('unpacking', () => {
       assert.equal(
         (await lstat(join(target, 'set-id'))).mode & 0o7777,
         0o755,
-        'nobody gets a program with set-id',
+        'the set-user-ID bit is removed',
       );
     });
   });
 
-  const hostile: readonly (readonly [what: string, entries: readonly TarEntry[]])[] = [
-    ['a name that climbs', [{ name: '../escaped', data: 'x' }]],
-    ['a name that climbs on its way', [{ name: 'a/../../escaped', data: 'x' }]],
+  const hostile: readonly (readonly [problem: string, entries: readonly TarEntry[]])[] = [
+    ['a name that starts with ..', [{ name: '../escaped', data: 'x' }]],
+    ['a name with .. inside', [{ name: 'a/../../escaped', data: 'x' }]],
     ['an absolute name', [{ name: '/escaped', data: 'x' }]],
     [
-      'a file through a link of the archive',
+      'a file below a link from the archive',
       [
         { name: 'l', type: '2', link: '..' },
         { name: 'l/escaped', data: 'x' },
       ],
     ],
     [
-      'a folder through a link of the archive',
+      'a folder below a link from the archive',
       [
         { name: 'l', type: '2', link: '..' },
         { name: 'l/escaped', type: '5' },
       ],
     ],
-    ['a file through a link of the destination', [{ name: 'own-link/escaped', data: 'x' }]],
+    ['a file below an existing link', [{ name: 'existing-link/escaped', data: 'x' }]],
     [
-      'a link onto a link, and a file through both',
+      'a file below a link to an existing link',
       [
-        { name: 'a', type: '2', link: 'own-link' },
+        { name: 'a', type: '2', link: 'existing-link' },
         { name: 'a/escaped', data: 'x' },
       ],
     ],
-    ['a hard link that climbs', [{ name: 'h', type: '1', link: '../secret' }]],
-    ['a hard link through a link', [{ name: 'h', type: '1', link: 'own-link/secret' }]],
+    ['a hard link to a file outside the folder', [{ name: 'h', type: '1', link: '../secret' }]],
+    ['a hard link to a file below a link', [{ name: 'h', type: '1', link: 'existing-link/secret' }]],
     [
       'a hard link to a link',
       [
@@ -216,9 +216,9 @@ describe('unpacking', () => {
         { name: 'h', type: '1', link: 'l' },
       ],
     ],
-    ['a long name that climbs', [{ name: 'x', data: 'x', pax: { path: '../escaped' } }]],
+    ['a long name that starts with ..', [{ name: 'x', data: 'x', pax: { path: '../escaped' } }]],
     [
-      'a folder in whose place a link comes',
+      'a folder that a link replaces',
       [
         { name: 'd', type: '5' },
         { name: 'd', type: '2', link: '..' },
@@ -226,13 +226,13 @@ describe('unpacking', () => {
       ],
     ],
   ];
-  for (const [what, entries] of hostile) {
-    it(`refuses ${what}`, async () => {
+  for (const [problem, entries] of hostile) {
+    it(`refuses ${problem}`, async () => {
       await withFolder(async (folder) => {
         const target = join(folder, 'target');
         await mkdir(target);
         await writeFile(join(folder, 'secret'), 'secret');
-        await symlink('..', join(target, 'own-link'));
+        await symlink('..', join(target, 'existing-link'));
         await assert.rejects(unpackInto(target, tarOf(entries)), { code: 'INVALID_ARGUMENT' });
         assert.equal(await lstat(join(folder, 'escaped')).catch(() => 'none'), 'none');
         assert.equal(await readFile(join(folder, 'secret'), 'utf8'), 'secret');
@@ -241,7 +241,7 @@ describe('unpacking', () => {
     });
   }
 
-  it('replaces a link in a file’s place instead of writing through it', async () => {
+  it('replaces an existing link instead of writing to its target', async () => {
     await withFolder(async (folder) => {
       const target = join(folder, 'target');
       await mkdir(target);
@@ -253,7 +253,7 @@ describe('unpacking', () => {
     });
   });
 
-  it('never leaves its folder while another swaps a folder for a link', async () => {
+  it('writes nothing outside the target while another process replaces folders with links', async () => {
     await withFolder(async (folder) => {
       const target = join(folder, 'target');
       await mkdir(join(target, 'd'), { recursive: true });
@@ -275,7 +275,7 @@ describe('unpacking', () => {
     });
   });
 
-  it('tells of devices and pipes, which it does not make', async () => {
+  it('skips devices and pipes, and reports their names', async () => {
     await withFolder(async (folder) => {
       const skipped: string[] = [];
       const archive = tarOf([
@@ -290,7 +290,7 @@ describe('unpacking', () => {
     });
   });
 
-  it('refuses an archive that is cut short or is none', async () => {
+  it('refuses truncated archives and other files', async () => {
     await withFolder(async (folder) => {
       const whole = tarOf([{ name: 'f', data: 'x'.repeat(2_000) }]);
       await assert.rejects(unpackInto(folder, whole.subarray(0, 1_500)), /truncated/);

@@ -10,7 +10,7 @@ import { type ContextFilter, contextKey, packContext } from '../../../cli/archiv
 import { readTar } from '../../../platform/archive/tar-reader.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
-const EVERYTHING: ContextFilter = { isLeftOut: () => false, mayContainKept: () => true };
+const EVERYTHING: ContextFilter = { isIgnored: () => false, mayContainKept: () => true };
 
 let folder = '';
 const skipped: string[] = [];
@@ -38,8 +38,8 @@ beforeEach(async () => {
   await writeFile(join(folder, 'Dockerfile'), 'FROM scratch');
 });
 
-describe('the context of a build', () => {
-  it('is everything in one order, and belongs to root', async () => {
+describe('packContext', () => {
+  it('packs all files in a fixed order, owned by root', async () => {
     const members = await membersOf();
     assert.deepEqual(
       members.map(({ name, type }) => [name, type]),
@@ -55,7 +55,7 @@ describe('the context of a build', () => {
     assert.equal(members.at(-1)?.text, 'int a;');
   });
 
-  it('keeps permissions, times and links', async () => {
+  it('keeps permissions, times and symbolic links', async () => {
     await writeFile(join(folder, 'run'), 'x'.repeat(700_000));
     await chmod(join(folder, 'run'), 0o4751);
     await utimes(join(folder, 'run'), 1_000, 1_234_567_890);
@@ -67,7 +67,7 @@ describe('the context of a build', () => {
     assert.deepEqual([found?.type, found?.linkName], ['2', '../outside']);
   });
 
-  it('has a file of its own for each hard link', async () => {
+  it('packs each hard link as a separate file', async () => {
     await link(join(folder, 'src/b.c'), join(folder, 'src/c.c'));
     const members = (await membersOf()).filter(({ name }) => /src\/[bc]\.c/.test(name));
     assert.deepEqual(
@@ -79,7 +79,7 @@ describe('the context of a build', () => {
     );
   });
 
-  it('has no sockets, and says which pipe it leaves out', async () => {
+  it('skips sockets silently, and reports skipped pipes', async () => {
     await promisify(execFile)('mkfifo', [join(folder, 'pipe')]);
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(join(folder, 'socket'), resolve));
@@ -92,20 +92,20 @@ describe('the context of a build', () => {
     }
   });
 
-  it('does not look into a folder that is left out, unless something below may be kept', async () => {
+  it('reads an ignored folder only if it may contain files to keep', async () => {
     const leftOut = (path: string) => path === 'src' || (path.startsWith('src/') && path !== 'src/deep/a.c');
-    assert.deepEqual(await namesOf({ isLeftOut: leftOut, mayContainKept: () => false }), ['Dockerfile']);
-    const kept = await namesOf({ isLeftOut: leftOut, mayContainKept: () => true });
+    assert.deepEqual(await namesOf({ isIgnored: leftOut, mayContainKept: () => false }), ['Dockerfile']);
+    const kept = await namesOf({ isIgnored: leftOut, mayContainKept: () => true });
     assert.deepEqual(kept, ['Dockerfile', 'src/', 'src/deep/', 'src/deep/a.c']);
   });
 });
 
-describe('the key of a context', () => {
+describe('contextKey', () => {
   const soon = () => Date.now() + 10_000;
   const keyOf = (nowMs: number, filter = EVERYTHING) =>
     contextKey(folder, filter, (name) => skipped.push(name), nowMs);
 
-  it('stays while nothing changes, and is another after any change', async () => {
+  it('stays the same without changes, and changes with each modification', async () => {
     const key = keyOf(soon());
     assert.match(key, /^[0-9a-f]{64}$/);
     assert.equal(keyOf(soon()), key);
@@ -117,7 +117,7 @@ describe('the key of a context', () => {
     ];
     const seen = new Set([key]);
     for (const change of changes) {
-      // The next change may bear the time of this one, which is why a fresh context has no key.
+      // Files that change within the same clock tick can have equal times.
       await new Promise((resolve) => setTimeout(resolve, 20));
       await change();
       assert.equal(seen.has(keyOf(soon())), false);
@@ -125,12 +125,12 @@ describe('the key of a context', () => {
     }
   });
 
-  it('is none for files that changed a moment ago', () => {
+  it('is empty while files are so new that a later change may not be noticed', () => {
     assert.equal(keyOf(Date.now()), '');
   });
 
-  it('does not depend on what is left out', async () => {
-    const filter: ContextFilter = { isLeftOut: (path) => path === 'Dockerfile', mayContainKept: () => false };
+  it('does not depend on ignored files', async () => {
+    const filter: ContextFilter = { isIgnored: (path) => path === 'Dockerfile', mayContainKept: () => false };
     const key = keyOf(soon(), filter);
     await writeFile(join(folder, 'Dockerfile'), 'FROM other');
     assert.equal(keyOf(soon(), filter), key);

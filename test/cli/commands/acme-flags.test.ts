@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyAcmeFlags } from '../../../cli/commands/swarm/acme-flags.ts';
+import { applyAcmeFlags } from '../../../cli/commands/swarm/init.ts';
 import type { Flags } from '../../../cli/flag-values.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { AcmeSpec } from '../../../lib/domain/objects.ts';
@@ -15,8 +15,8 @@ const FULL: AcmeSpec = {
   dnsProvider: 'dns',
 };
 
-describe('the authority for web sites', () => {
-  it('is chosen by name or URL, and keeps what no flag names', () => {
+describe('the flags for the certificate authority', () => {
+  it('accept a name or URL, and keep settings without a flag', () => {
     const cases: readonly (readonly [AcmeSpec | undefined, Flags, AcmeSpec | undefined])[] = [
       [undefined, {}, undefined],
       [undefined, { acmeServer: SERVER }, { server: SERVER, email: '' }],
@@ -37,7 +37,7 @@ describe('the authority for web sites', () => {
     assert.throws(() => applyAcmeFlags(undefined, { acmeEmail: 'a@b.c' }), usageError(/no authority/));
   });
 
-  it('needs HTTPS, and a provider without a path', () => {
+  it('require HTTPS addresses, and a DNS provider without a path', () => {
     const validate = (changes: Partial<AcmeSpec>) =>
       validateClusterSpec({ ...DEFAULT_CLUSTER_SPEC, acme: { ...FULL, ...changes } });
     validate({});

@@ -40,13 +40,13 @@ describe('the flags for domains', () => {
     [{ domainHeader: ['X-A: b: c', 'x-a:d'] }, { headers: [{ name: 'x-a', value: 'd' }] }],
   ];
   for (const [flags, expected] of rows) {
-    it(`understand ${JSON.stringify(flags)}`, () => {
+    it(`accept ${JSON.stringify(flags)}`, () => {
       const routes = [{ host: 'shop.example.com', path: '', port: 8080 }];
       assert.deepEqual(create({ ...DOMAIN, ...flags }).ingress, { routes, redirects: [], ...expected });
     });
   }
 
-  it('store a hash instead of a password, the same one each time', () => {
+  it('store a hash instead of the password, which is the same each time', () => {
     const flags = { ...DOMAIN, domainAuth: ['ann:secret', `bob:$2y$05$${'a'.repeat(53)}`] };
     const { users = [] } = create(flags).ingress ?? {};
     assert.match(users[0]?.passwordHash ?? '', /^\$5\$rounds=/);
@@ -64,14 +64,14 @@ describe('the flags for domains', () => {
     });
   }
 
-  it('need a domain', () => {
+  it('require a domain', () => {
     assert.throws(
       () => create({ domainRate: '5' }),
       refusal('INVALID_ARGUMENT', /the service has no domain/),
     );
   });
 
-  it('add and remove single ones', () => {
+  it('add and remove single domains', () => {
     const before = { domain: ['a.test:1', 'a.test/api:2', 'b.test:3'], domainRate: '5' };
     const changed = update(before, {
       domainAdd: ['A.test:4'],
@@ -88,21 +88,21 @@ describe('the flags for domains', () => {
     assert.equal(update({ domain: ['a.test'] }, { domainRm: ['a.test'] }), undefined);
   });
 
-  it('are shown by inspect --pretty', () => {
+  it('appear in inspect --pretty', () => {
     const flags = {
       ...DOMAIN,
       domainRedirect: ['www.example.com'],
       domainRate: '90/m',
       domainAuth: ['ann:secret'],
     };
-    const text = formatServicePretty({ ...sampleService({}), spec: create(flags) });
+    const text = formatServicePretty({ ...sampleService({}), spec: create(flags) }, 0);
     assert.match(text, /^Domains:\n https:\/\/shop\.example\.com:\tport 8080\nDomain settings:\n/m);
     assert.match(text, /Redirected:\twww\.example\.com\n Users:\tann\n Rate limit:\t90\/m/);
   });
 });
 
-describe('service maintenance', () => {
-  it('changes only the page', async () => {
+describe('skep service maintenance', () => {
+  it('changes only the maintenance page', async () => {
     const service = { ...sampleService({}), spec: create(DOMAIN) };
     const requests: UpdateServiceRequest[] = [];
     const control = {

@@ -10,10 +10,10 @@ import { readEnvironment } from '../../../lib/specification/environment.ts';
 import { readCommand } from '../../../lib/specification/field.ts';
 import { parseNetwork } from '../../../lib/specification/service-fields.ts';
 
-describe('values of flags', () => {
+describe('parsers of flags', () => {
   const splitWords = (text: string) => readCommand(text, refuseValue('args', text));
 
-  it('splits a command as a shell would', () => {
+  it('split a command like a shell', () => {
     assert.deepEqual(splitWords(`sh -c "echo 'a b'" 'c d'e \\  "" \\"`), [
       'sh',
       '-c',
@@ -26,7 +26,7 @@ describe('values of flags', () => {
     assert.throws(() => splitWords('echo "open'), UsageError);
   });
 
-  it('splits any words that were quoted back into themselves', () => {
+  it('restore all quoted words', () => {
     const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
     fc.assert(
       fc.property(fc.array(fc.string()), (words) => {
@@ -35,12 +35,12 @@ describe('values of flags', () => {
     );
   });
 
-  it('reads labels with and without a value', () => {
+  it('read labels with and without a value', () => {
     assert.deepEqual(parseLabels('label', ['a=b=c', 'd']), { a: 'b=c', d: '' });
     assert.throws(() => parseLabels('label', ['=x']), UsageError);
   });
 
-  it('completes capabilities', () => {
+  it('complete the names of capabilities', () => {
     assert.deepEqual(['net_admin', 'CAP_CHOWN', 'all'].map(normalizeCapability), [
       'CAP_NET_ADMIN',
       'CAP_CHOWN',
@@ -48,7 +48,7 @@ describe('values of flags', () => {
     ]);
   });
 
-  it('reads environments: files first, single flags over them, keys alone from the caller', () => {
+  it('combine environment files, flags and the variables of the caller', () => {
     const inputs = {
       environment: { HOME: '/root' },
       files: { env: '# comment\n\nA=1\nB=2\r\n  C=3\nHOME\nMISSING\n' },
@@ -65,7 +65,7 @@ describe('values of flags', () => {
     assert.throws(() => readEnvironment(['env'], [], broken), /line 2 of env/);
   });
 
-  it('reads networks by name, and with aliases', () => {
+  it('read networks with aliases and addresses', () => {
     assert.deepEqual(parseNetwork('back'), { target: 'back', aliases: [] });
     assert.deepEqual(parseNetwork('name=back,alias=a,alias=b'), { target: 'back', aliases: ['a', 'b'] });
     assert.deepEqual(parseNetwork('name=back,ip=10.1.0.9,ip6=fd00::9,vip=10.1.0.5,vip6=fd00::5'), {
@@ -78,7 +78,7 @@ describe('values of flags', () => {
     assert.throws(() => parseNetwork('name=a,driver-opt=x'), UsageError);
   });
 
-  it('reads scales, tails and times', () => {
+  it('read scales, numbers of lines and times', () => {
     assert.deepEqual(parseScale('web=5'), { reference: 'web', replicas: 5 });
     for (const text of ['web', 'web=', 'web=-1', '=3', 'web=many']) {
       assert.throws(() => parseScale(text), UsageError);
@@ -93,7 +93,7 @@ describe('values of flags', () => {
     assert.throws(() => parseSince('tomorrow', nowMs, '--until'), /for --until/);
   });
 
-  it('takes --flag=false of flags without a value, and leaves operands alone', () => {
+  it('accept --flag=false for boolean flags, but not after operands', () => {
     const options = [
       { long: '--detach', short: '-d', required: false, optional: false },
       { long: '--name', required: true, optional: false },
@@ -109,7 +109,7 @@ describe('values of flags', () => {
     assert.equal(normalize('--name=true -- --detach=false', false), '--name=true -- --detach=false');
   });
 
-  it('takes every word for true and false that Go does, and no other', () => {
+  it('accept the same boolean values as Go', () => {
     const options = [{ long: '--detach', required: false, optional: false }];
     const normalize = (word: string) => normalizeBooleanFlags(options, [word], false);
     for (const word of ['1', 't', 'T', 'true', 'TRUE', 'True'])

@@ -12,15 +12,15 @@ import { sampleImage, THEN_MS } from '../sample-objects.ts';
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 const IMAGE_ID = `sha256:${'ab'.repeat(32)}`;
 
-function news(digit: string, phase: LayerPhase): ImageProgress {
+function progressOf(digit: string, phase: LayerPhase): ImageProgress {
   return { layer: `sha256:${digit.repeat(64)}`, phase, currentBytes: 5, totalBytes: 10, message: '' };
 }
 
 function pulling(requests: PullImageRequest[], isNew = true) {
   return async function* (request: PullImageRequest) {
     requests.push(request);
-    yield { progress: [news('a', 'downloading'), news('b', 'present')] };
-    yield { progress: [news('a', 'done')] };
+    yield { progress: [progressOf('a', 'downloading'), progressOf('b', 'present')] };
+    yield { progress: [progressOf('a', 'done')] };
     yield {
       progress: [],
       result: { reference: request.reference, imageId: IMAGE_ID, digest: DIGEST, isNew },
@@ -34,8 +34,8 @@ async function withLogin(folder: string): Promise<Readonly<Record<string, string
   return { DOCKER_CONFIG: folder };
 }
 
-describe('pull', () => {
-  it('says what it does in the words of Docker, a line for each phase', async () => {
+describe('skep pull', () => {
+  it('prints the same lines as Docker, one for each phase', async () => {
     const requests: PullImageRequest[] = [];
     await withDaemon({ images: { pull: pulling(requests) } }, async ({ run, folder }) => {
       const environment = { DOCKER_CONFIG: folder };
@@ -55,7 +55,7 @@ describe('pull', () => {
     });
   });
 
-  it('redraws bars on a terminal', async () => {
+  it('draws progress bars on a terminal', async () => {
     await withDaemon({ images: { pull: pulling([], false) } }, async ({ run, folder }) => {
       const options = { environment: { DOCKER_CONFIG: folder }, interactive: true };
       const { stdout } = await run(['image', 'pull', 'web:1'], options);
@@ -67,7 +67,7 @@ describe('pull', () => {
     });
   });
 
-  it('takes the user’s login along, and the platform', async () => {
+  it('sends the login of the user and the platform', async () => {
     const requests: PullImageRequest[] = [];
     await withDaemon({ images: { pull: pulling(requests) } }, async ({ run, folder }) => {
       const environment = await withLogin(folder);
@@ -89,7 +89,7 @@ describe('pull', () => {
     });
   });
 
-  it('is given up at the daemon when the user presses Ctrl-C', async () => {
+  it('cancels the download in the daemon after Ctrl-C', async () => {
     let isGivenUp: () => void = () => undefined;
     const givenUp = new Promise<void>((resolve) => {
       isGivenUp = resolve;
@@ -97,7 +97,7 @@ describe('pull', () => {
     const images = {
       pull: async function* (_: PullImageRequest, call: { signal: AbortSignal }) {
         call.signal.addEventListener('abort', () => isGivenUp());
-        yield { progress: [news('a', 'downloading')] };
+        yield { progress: [progressOf('a', 'downloading')] };
         await givenUp;
       },
     };
@@ -115,13 +115,13 @@ describe('pull', () => {
   });
 });
 
-describe('push', () => {
-  it('tells of each layer and the digest', async () => {
+describe('skep push', () => {
+  it('prints the state of each layer and the digest', async () => {
     const requests: PushImageRequest[] = [];
     const push = async function* (request: PushImageRequest) {
       requests.push(request);
-      yield { progress: [news('a', 'pushing'), news('b', 'present')] };
-      yield { progress: [news('a', 'done')] };
+      yield { progress: [progressOf('a', 'pushing'), progressOf('b', 'present')] };
+      yield { progress: [progressOf('a', 'done')] };
       yield { progress: [], result: { reference: request.reference, digest: DIGEST, sizeBytes: 428 } };
     };
     await withDaemon({ images: { push } }, async ({ run, folder }) => {
@@ -144,14 +144,14 @@ describe('push', () => {
   });
 });
 
-describe('run and create', () => {
+describe('skep create', () => {
   function daemon(policyCalls: string[]) {
-    let isHere = false;
+    let isPresent = false;
     const pulls: PullImageRequest[] = [];
     const containers = {
       create: async () => {
         policyCalls.push('create');
-        if (!isHere)
+        if (!isPresent)
           throw new SkepError('NOT_FOUND', 'No such image: web:1', { help: 'skep image ls shows them' });
         return { id: 'c'.repeat(64), warnings: [] };
       },
@@ -159,7 +159,7 @@ describe('run and create', () => {
     const images = {
       pull: async function* (request: PullImageRequest) {
         policyCalls.push('pull');
-        isHere = true;
+        isPresent = true;
         yield* pulling(pulls)(request);
       },
     };
@@ -174,31 +174,31 @@ describe('run and create', () => {
     ['create --pull always web:1', ['pull', 'create'], /^1: Pulling from library\/web\n/],
     ['create -q web:1', ['create', 'pull', 'create'], /^$/],
   ] as const;
-  for (const [line, calls, pattern] of rows) {
-    it(`fetch what is missing: ${line}`, async () => {
-      const made: string[] = [];
-      await withDaemon(daemon(made), async ({ run, folder }) => {
+  for (const [line, expected, pattern] of rows) {
+    it(`pulls a missing image: ${line}`, async () => {
+      const calls: string[] = [];
+      await withDaemon(daemon(calls), async ({ run, folder }) => {
         const outcome = await run(line.split(' '), { environment: { DOCKER_CONFIG: folder } });
         assert.deepEqual([outcome.exitCode, outcome.stdout], [0, `${'c'.repeat(64)}\n`]);
-        assert.deepEqual(made, calls);
+        assert.deepEqual(calls, expected);
         assert.match(outcome.stderr, pattern);
       });
     });
   }
 
-  it('fetch an image anew that is here for another platform than the one asked for', async () => {
-    const made: string[] = [];
+  it('pulls an image again if another platform is requested', async () => {
+    const calls: string[] = [];
     const own = sampleImage({ architecture: 'amd64', os: 'linux', variant: '' });
     const local = { inspectImage: async () => own };
     const pulls: PullImageRequest[] = [];
     const images = {
       pull: (request: PullImageRequest) => {
-        made.push('pull');
+        calls.push('pull');
         return pulling(pulls)(request);
       },
     };
     const create = async () => {
-      made.push('create');
+      calls.push('create');
       return { id: 'c'.repeat(64), warnings: [] };
     };
     await withDaemon({ containers: { create }, images, local }, async ({ run, folder }) => {
@@ -207,7 +207,7 @@ describe('run and create', () => {
         const { exitCode, stderr } = await run(['create', '--platform', platform, 'web:1'], { environment });
         assert.equal(exitCode, 0, stderr);
       }
-      assert.deepEqual(made, ['create', 'pull', 'create']);
+      assert.deepEqual(calls, ['create', 'pull', 'create']);
       assert.deepEqual(pulls[0]?.platform, { os: 'linux', architecture: '386', variant: '' });
       const refused = await run(['create', '--pull', 'never', '--platform', 'i386', 'web:1'], {
         environment,
@@ -216,15 +216,15 @@ describe('run and create', () => {
     });
   });
 
-  it('do not fetch with --pull never, nor what can only be an id', async () => {
-    const made: string[] = [];
-    await withDaemon(daemon(made), async ({ run }) => {
+  it('does not pull with --pull never, or for an image ID', async () => {
+    const calls: string[] = [];
+    await withDaemon(daemon(calls), async ({ run }) => {
       for (const line of ['create --pull never web:1', `create ${'a'.repeat(64)}`]) {
         const { exitCode, stderr } = await run(line.split(' '));
         assert.equal(exitCode, 1);
         assert.match(stderr, /^Error: No such image: web:1 \(skep image ls/);
       }
-      assert.deepEqual(made, ['create', 'create']);
+      assert.deepEqual(calls, ['create', 'create']);
     });
   });
 });
@@ -235,7 +235,7 @@ describe('save, load and tag', () => {
     yield { data: Buffer.from(references.join(' and ')) };
   };
 
-  it('save writes a file whole, or bytes to a pipe, and never to a terminal or a device', async () => {
+  it('save writes to a file or pipe, but not to a terminal or device', async () => {
     await withDaemon({ images: { save } }, async ({ run, folder }) => {
       const path = join(folder, 'web.tar');
       await writeFile(path, 'old');
@@ -249,7 +249,7 @@ describe('save, load and tag', () => {
     });
   });
 
-  it('save leaves the file that was there alone when it fails', async () => {
+  it('save keeps an existing file if it fails', async () => {
     const failing = async function* () {
       yield { data: Buffer.from('half') };
       throw new SkepError('DATA_LOSS', 'a layer is damaged');
@@ -263,7 +263,7 @@ describe('save, load and tag', () => {
     });
   });
 
-  it('load names what it loaded, with a bar on a terminal unless -q', async () => {
+  it('load prints the loaded images, with a progress bar on a terminal', async () => {
     let received = 0;
     const local = {
       loadImages: async (uploads: AsyncIterable<{ data: Uint8Array }>) => {
@@ -286,7 +286,7 @@ describe('save, load and tag', () => {
     });
   });
 
-  it('tag gives a further name', async () => {
+  it('tag adds a name', async () => {
     const tags: unknown[] = [];
     const tag = async (request: unknown) => {
       tags.push(request);
@@ -299,8 +299,8 @@ describe('save, load and tag', () => {
   });
 });
 
-describe('prune', () => {
-  it('asks first, and passes filters on', async () => {
+describe('skep image prune', () => {
+  it('asks for confirmation, and sends the filters', async () => {
     const requests: PruneImagesRequest[] = [];
     const prune = async (request: PruneImagesRequest) => {
       requests.push(request);
@@ -330,7 +330,7 @@ describe('prune', () => {
 });
 
 describe('history, verify and df', () => {
-  it('history shows how an image was made', async () => {
+  it('history shows how an image was created', async () => {
     const entry = {
       imageId: IMAGE_ID,
       createdAtMs: THEN_MS,
@@ -349,7 +349,7 @@ describe('history, verify and df', () => {
     });
   });
 
-  it('verify ends with 1 when something is damaged', async () => {
+  it('verify exits with 1 if a layer is damaged', async () => {
     let isOk = true;
     const verify = async function* () {
       yield { layer: { digest: DIGEST, ok: isOk, problem: '', references: ['web:1'] }, done: 1, total: 1 };
@@ -363,7 +363,7 @@ describe('history, verify and df', () => {
     });
   });
 
-  it('df shows what takes up room', async () => {
+  it('df shows disk usage', async () => {
     const diskUsage = async () => ({
       images: 1,
       imagesInUse: 0,
@@ -391,7 +391,7 @@ describe('login and logout', () => {
     return {};
   };
 
-  it('keeps a login only after the registry took it', async () => {
+  it('store a login only after the registry accepts it', async () => {
     await withDaemon({ images: { checkLogin } }, async ({ run, folder }) => {
       const environment = { DOCKER_CONFIG: folder };
       const path = join(folder, 'config.json');
@@ -413,7 +413,7 @@ describe('login and logout', () => {
     });
   });
 
-  it('asks for what it was not told, the password without showing it', async () => {
+  it('ask for missing values, and hide the password', async () => {
     await withDaemon({ images: { checkLogin } }, async ({ run, folder }) => {
       const environment = { DOCKER_CONFIG: join(folder, 'new') };
       const outcome = await run(['login'], { environment, line: 'ann', secret: 'right' });
@@ -423,7 +423,7 @@ describe('login and logout', () => {
     });
   });
 
-  it('is refused where nobody can be asked, and when its flags contradict each other', async () => {
+  it('refuse contradictory flags, and missing values without a terminal', async () => {
     await withDaemon({ images: { checkLogin } }, async ({ run, folder }) => {
       const environment = { DOCKER_CONFIG: folder };
       const lines = [
@@ -439,7 +439,7 @@ describe('login and logout', () => {
     });
   });
 
-  it('does not store over a configuration that it cannot read', async () => {
+  it('do not overwrite an invalid configuration file', async () => {
     await withDaemon({ images: { checkLogin } }, async ({ run, folder }) => {
       await mkdir(join(folder, 'c'));
       await writeFile(join(folder, 'c/config.json'), '{broken');

@@ -12,12 +12,12 @@ const readLogDriver = (flags: Record<string, string | readonly string[]>) =>
 const rotated = { name: 'json-file', options: { 'max-size': '10m', 'max-file': '3' } };
 
 describe('--log-driver and --log-opt', () => {
-  it("leave the log to the node's default when they are not given", () => {
+  it('keep the default of the node if they are not given', () => {
     assert.equal(Object.hasOwn(create({}).task.container, 'logDriver'), false);
     assert.equal(readLogDriver({}), undefined);
   });
 
-  it('name a driver with its options', () => {
+  it('set a driver with its options', () => {
     const spec = create({ logDriver: 'json-file', logOpt: ['max-size=10m', 'max-file=3'] });
     assert.deepEqual(spec.task.container.logDriver, rotated);
     validateServiceSpec(spec);
@@ -25,15 +25,15 @@ describe('--log-driver and --log-opt', () => {
     assert.deepEqual(readLogDriver({ logDriver: 'local' }), { name: 'json-file', options: {} });
   });
 
-  it('mean json-file where options come without a driver', () => {
+  it('select json-file if only options are given', () => {
     assert.deepEqual(readLogDriver({ logOpt: ['max-size=10m', 'max-file=3'] }), rotated);
   });
 
-  it('keep all that stands behind the first equals sign', () => {
+  it('keep further equals signs in a value', () => {
     assert.deepEqual(readLogDriver({ logDriver: 'tcp', logOpt: ['tag=a=b'] })?.options, { tag: 'a=b' });
   });
 
-  it('change options of the driver that is there, or begin anew with another', () => {
+  it('change single options of a driver, or replace the driver', () => {
     const before = create({ logDriver: 'json-file', logOpt: ['max-size=10m', 'max-file=3'] });
     const driverAfter = (flags: Record<string, string | readonly string[]>) =>
       applyUpdateFlags(before, flags, inputs).task.container.logDriver;
@@ -46,7 +46,7 @@ describe('--log-driver and --log-opt', () => {
     assert.equal(driverAfter({ logDriver: '' }), undefined);
   });
 
-  it('are refused when they make no sense', () => {
+  it('refuse invalid combinations', () => {
     assert.throws(() => readLogDriver({ logOpt: ['max-size'] }), UsageError);
     assert.throws(() => readLogDriver({ logOpt: ['=10m'] }), UsageError);
     assert.throws(() => readLogDriver({ logDriver: '', logOpt: ['max-size=10m'] }), UsageError);

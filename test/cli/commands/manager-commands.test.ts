@@ -32,7 +32,7 @@ function cluster(autolockManagers: boolean): ClusterResponse {
   };
 }
 
-/** A daemon of a cluster that is locked or not; collects the changes it is asked for. */
+/** Returns a cluster with or without autolock, and records its updates. */
 function clusterDouble(locked: boolean) {
   const updates: UpdateClusterRequest[] = [];
   let current = cluster(locked);
@@ -48,7 +48,7 @@ function clusterDouble(locked: boolean) {
   return { control, updates };
 }
 
-describe('swarm init', () => {
+describe('skep swarm init', () => {
   const rows: readonly (readonly [line: string, expected: Partial<SwarmInitRequest>])[] = [
     ['swarm init', { forceNewCluster: false, storeAddress: '' }],
     ['swarm init --force-new-cluster', { forceNewCluster: true }],
@@ -60,7 +60,7 @@ describe('swarm init', () => {
     ['swarm init --autolock=false', { spec: DEFAULT_CLUSTER_SPEC }],
   ];
   for (const [line, expected] of rows) {
-    it(`asks the daemon for what was meant: skep ${line}`, async () => {
+    it(`sends a request that matches the flags: skep ${line}`, async () => {
       const requests: SwarmInitRequest[] = [];
       const swarmInit = async (request: SwarmInitRequest) => {
         requests.push(request);
@@ -76,7 +76,7 @@ describe('swarm init', () => {
     });
   }
 
-  it('shows the key of a swarm whose managers are locked', async () => {
+  it('prints the unlock key with --autolock', async () => {
     const swarmInit = async () => ({ ...INIT_ANSWER, unlockKey: KEY });
     await withDaemon({ local: { swarmInit } }, async ({ run }) => {
       const { stdout } = await run(['swarm', 'init', '--autolock']);
@@ -85,8 +85,8 @@ describe('swarm init', () => {
   });
 });
 
-describe('swarm join', () => {
-  it('tells which part the node plays', async () => {
+describe('skep swarm join', () => {
+  it('prints the role of the node', async () => {
     const swarmJoin = async () => ({ nodeId: 'node2', role: 'manager' });
     await withDaemon({ local: { swarmJoin } }, async ({ run }) => {
       const { stdout } = await run(['swarm', 'join', '--token', 'SWMTKN-1-x-z', '10.0.0.1:2377']);
@@ -96,7 +96,7 @@ describe('swarm join', () => {
 });
 
 describe('autolock', () => {
-  it('is turned on with the other settings kept, and shows the key', async () => {
+  it('keeps other settings when it is turned on, and prints the key', async () => {
     const { control, updates } = clusterDouble(false);
     await withDaemon({ control }, async ({ run }) => {
       const { exitCode, stdout } = await run(['swarm', 'update', '--autolock=true']);
@@ -107,7 +107,7 @@ describe('autolock', () => {
     });
   });
 
-  it('shows no key when it was on before, or is turned off', async () => {
+  it('prints no key if it was on before or is turned off', async () => {
     const { control, updates } = clusterDouble(true);
     await withDaemon({ control }, async ({ run }) => {
       assert.equal((await run(['swarm', 'update', '--autolock'])).stdout, 'Swarm updated.\n');
@@ -119,7 +119,7 @@ describe('autolock', () => {
     });
   });
 
-  it('is left as it is by an update of something else', async () => {
+  it('does not change with other settings', async () => {
     const { control, updates } = clusterDouble(true);
     await withDaemon({ control }, async ({ run }) => {
       await run(['swarm', 'update', '--task-history-limit', '9']);
@@ -127,7 +127,7 @@ describe('autolock', () => {
     });
   });
 
-  it('has a key that can be shown and changed', async () => {
+  it('has a key that can be printed and replaced', async () => {
     const { control, updates } = clusterDouble(true);
     await withDaemon({ control }, async ({ run }) => {
       assert.equal((await run(['swarm', 'unlock-key', '-q'])).stdout, `${KEY}\n`);
@@ -146,7 +146,7 @@ describe('autolock', () => {
     });
   });
 
-  it('says what to do when there is no key', async () => {
+  it('explains how to turn it on if there is no key', async () => {
     const { control, updates } = clusterDouble(false);
     await withDaemon({ control }, async ({ run }) => {
       const shown = await run(['swarm', 'unlock-key', '-q']);
@@ -160,7 +160,7 @@ describe('autolock', () => {
   });
 });
 
-describe('swarm unlock', () => {
+describe('skep swarm unlock', () => {
   function lockedDouble(swarmState: SwarmState) {
     const keys: string[] = [];
     const local = {
@@ -174,11 +174,11 @@ describe('swarm unlock', () => {
     return { local, keys };
   }
 
-  it('asks a person for the key, and takes it from standard input otherwise', async () => {
+  it('reads the key from the terminal or standard input', async () => {
     const { local, keys } = lockedDouble('locked');
     await withDaemon({ local }, async ({ run }) => {
-      const asked = await run(['swarm', 'unlock'], { secret: KEY });
-      assert.deepEqual([asked.exitCode, asked.stdout, asked.stderr], [0, '', 'Enter unlock key: ']);
+      const typed = await run(['swarm', 'unlock'], { secret: KEY });
+      assert.deepEqual([typed.exitCode, typed.stdout, typed.stderr], [0, '', 'Enter unlock key: ']);
       const piped = await run(['swarm', 'unlock'], { input: `${KEY}\n` });
       assert.deepEqual([piped.exitCode, piped.stdout, piped.stderr], [0, '', '']);
       assert.deepEqual(keys, [KEY, KEY]);
@@ -188,12 +188,12 @@ describe('swarm unlock', () => {
   const refused: readonly (readonly [SwarmState, string, RegExp])[] = [
     ['locked', 'SWMKEY-1-wrong', /^Error: invalid key\n$/],
     ['locked', ' \n', /^Error: the unlock key is empty\n$/],
-    ['locked', 'x'.repeat(5_000), /^Error: standard input is too long for the unlock key\n$/],
+    ['locked', 'x'.repeat(5_000), /^Error: the unlock key on standard input is larger than 4096 bytes\n$/],
     ['active', KEY, /^Error: this node is not locked/],
     ['inactive', KEY, /^Error: this node is not part of a swarm\n$/],
   ];
   for (const [swarmState, input, pattern] of refused) {
-    it(`fails in one line: ${pattern.source}`, async () => {
+    it(`fails with one line: ${pattern.source}`, async () => {
       const { local, keys } = lockedDouble(swarmState);
       await withDaemon({ local }, async ({ run }) => {
         const { exitCode, stderr } = await run(['swarm', 'unlock'], { input });
@@ -205,7 +205,7 @@ describe('swarm unlock', () => {
   }
 });
 
-describe('node promote and node demote', () => {
+describe('skep node promote and skep node demote', () => {
   function nodesDouble(conflicts: number) {
     const roles = new Map<string, NodeRole>([
       ['h1', 'manager'],
@@ -251,7 +251,7 @@ describe('node promote and node demote', () => {
     ['node demote gone', 1, '', 'Error: no such node: gone\n'],
   ];
   for (const [line, ...expected] of rows) {
-    it(`tell what became of each node: skep ${line}`, async () => {
+    it(`print the result for each node: skep ${line}`, async () => {
       await withDaemon(nodesDouble(0), async ({ run }) => {
         const { exitCode, stdout, stderr } = await run(line.split(' '));
         assert.deepEqual([exitCode, stdout, stderr], expected);
@@ -259,11 +259,11 @@ describe('node promote and node demote', () => {
     });
   }
 
-  it('try again when the node was changed meanwhile, but not for ever', async () => {
-    const few = nodesDouble(3);
-    await withDaemon(few, async ({ run }) => {
+  it('retry after a conflicting change, but not endlessly', async () => {
+    const threeConflicts = nodesDouble(3);
+    await withDaemon(threeConflicts, async ({ run }) => {
       assert.equal((await run(['node', 'promote', 'h2'])).exitCode, 0);
-      assert.equal(few.roles.get('h2'), 'manager');
+      assert.equal(threeConflicts.roles.get('h2'), 'manager');
     });
     await withDaemon(nodesDouble(1_000), async ({ run }) => {
       const { exitCode, stderr } = await run(['node', 'promote', 'h2']);
@@ -271,7 +271,7 @@ describe('node promote and node demote', () => {
     });
   });
 
-  it('leave the removal of a lost manager to node rm --force', async () => {
+  it('do not remove nodes, which node rm does', async () => {
     const { control, removals } = nodesDouble(0);
     await withDaemon({ control }, async ({ run }) => {
       await run(['node', 'rm', 'h2']);
@@ -284,7 +284,7 @@ describe('node promote and node demote', () => {
   });
 });
 
-describe('managers in lists', () => {
+describe('the status of managers', () => {
   const nodes = [
     sampleNode('node1', 'h1', true),
     sampleNode('node2', 'h2', false),
@@ -292,7 +292,7 @@ describe('managers in lists', () => {
     sampleNode('node4', 'h4'),
   ];
 
-  it('are told apart: leader, reachable, unreachable', async () => {
+  it('is leader, reachable or unreachable in node ls', async () => {
     const control = { listNodes: async () => ({ nodes }) };
     await withDaemon({ control, local: { info: async () => sampleInfo() } }, async ({ run }) => {
       const { stdout } = await run(['node', 'ls', '--format', '{{.Hostname}}:{{.ManagerStatus}}']);
@@ -300,7 +300,7 @@ describe('managers in lists', () => {
     });
   });
 
-  it('have a block of their own in words, workers none', async () => {
+  it('has a section in node inspect --pretty', async () => {
     const getNode = async ({ reference }: { reference: string }) =>
       nodes.find(({ id }) => id === reference) ?? sampleNode('none', 'none');
     await withDaemon({ control: { getNode } }, async ({ run }) => {

@@ -14,8 +14,8 @@ function modesOf({ task }: ReturnType<typeof create>) {
   return [pidMode, ipcMode, utsMode, usernsMode];
 }
 
-describe('the flags of namespaces', () => {
-  it('ask for them in create, keep them in an update that says nothing, and take them away', () => {
+describe('the flags for namespaces', () => {
+  it('set namespaces, keep them in other updates, and reset them', () => {
     const spec = create({ pid: 'host', ipc: 'shareable', uts: 'host', userns: 'host' });
     validateServiceSpec(spec);
     assert.deepEqual(modesOf(spec), ['host', 'shareable', 'host', 'host']);
@@ -26,7 +26,7 @@ describe('the flags of namespaces', () => {
     assert.deepEqual(modesOf(create({})), [undefined, undefined, undefined, undefined]);
   });
 
-  it('name another container only where it is on the same node', () => {
+  it('accept the namespace of another container only for standalone containers', () => {
     const flags: Flags = { pid: 'container:a', ipc: 'container:b' };
     const { pidMode, ipcMode } = specOf(flags).container;
     assert.deepEqual([pidMode, ipcMode], ['container:a', 'container:b']);
@@ -38,7 +38,7 @@ describe('the flags of namespaces', () => {
     }
   });
 
-  it('are refused with what would do', () => {
+  it('name the flag when they refuse a value', () => {
     for (const [flag, value] of [
       ['pid', 'hosts'],
       ['pid', 'container:'],

@@ -42,10 +42,10 @@ const notManager = async () => {
   throw new SkepError('FAILED_PRECONDITION', 'this node is not a swarm manager: it is a worker');
 };
 
-/** A node with the network red, in a swarm with the network wide; collects what it is asked. */
-function double(isManager = true) {
+/** A node with the network red, in a swarm with the network wide. Records its requests. */
+function networksDaemon(isManager = true) {
   const asked = {
-    here: [] as NetworkSpec[],
+    node: [] as NetworkSpec[],
     swarm: [] as NetworkSpec[],
     removed: [] as string[],
     pruned: [] as PruneNodeNetworksRequest[],
@@ -57,7 +57,7 @@ function double(isManager = true) {
     networks: {
       list: async () => ({ networks: nodeNetworks() }),
       create: async ({ spec }) => {
-        asked.here.push(spec);
+        asked.node.push(spec);
         return { network: networkOf('made', spec), members: [] };
       },
       inspect: async ({ reference }) => {
@@ -104,7 +104,7 @@ function double(isManager = true) {
   return { answers, asked };
 }
 
-async function runLine(daemon: ReturnType<typeof double>, line: string, input?: string) {
+async function runLine(daemon: ReturnType<typeof networksDaemon>, line: string, input?: string) {
   let outcome = { exitCode: -1, stdout: '', stderr: '' };
   await withDaemon(daemon.answers, async ({ run }) => {
     outcome = await run(line.split(' '), input === undefined ? {} : { input });
@@ -112,14 +112,14 @@ async function runLine(daemon: ReturnType<typeof double>, line: string, input?: 
   return outcome;
 }
 
-async function outputOf(line: string, daemon = double()): Promise<string> {
+async function outputOf(line: string, daemon = networksDaemon()): Promise<string> {
   const { exitCode, stdout, stderr } = await runLine(daemon, line);
   assert.equal(exitCode, 0, stderr);
   return stdout;
 }
 
 describe('skep network', () => {
-  it('lists the networks of node and swarm in Docker’s columns, by name', async () => {
+  it("lists networks of the node and the swarm by name, with Docker's columns", async () => {
     assert.equal(
       await outputOf('network ls'),
       'NETWORK ID     NAME      DRIVER    SCOPE\n' +
@@ -135,7 +135,7 @@ describe('skep network', () => {
     );
   });
 
-  it('filters by driver, id, label, name, scope and type', async () => {
+  it('filters by driver, ID, label, name, scope and type', async () => {
     const names = async (filter: string) =>
       (await outputOf(`network ls --format {{.Name}} --filter ${filter}`)).trim().split('\n');
     assert.deepEqual(await names('driver=overlay'), ['wide']);
@@ -146,18 +146,18 @@ describe('skep network', () => {
     assert.deepEqual(await names('type=builtin'), ['bridge', 'host']);
   });
 
-  it('shows on a worker what the node knows, and says what is missing only where it matters', async () => {
-    const list = await runLine(double(false), 'network ls');
+  it('shows swarm networks on a worker, and warns only if the result is incomplete', async () => {
+    const list = await runLine(networksDaemon(false), 'network ls');
     assert.match(list.stdout, /wide +overlay +swarm/);
     assert.equal(list.stderr, '');
-    const labelled = await runLine(double(false), 'network ls --filter label=tier');
+    const labelled = await runLine(networksDaemon(false), 'network ls --filter label=tier');
     assert.match(labelled.stderr, /Only managers know the labels of swarm networks\./);
-    const inspected = await runLine(double(false), 'network inspect wide');
+    const inspected = await runLine(networksDaemon(false), 'network inspect wide');
     assert.equal(inspected.exitCode, 0);
     assert.match(inspected.stderr, /only managers know its containers on other nodes\./);
   });
 
-  it('inspects with members, counts, problems, and with -v what is on all nodes', async () => {
+  it('inspects containers, addresses and problems, and with -v all nodes', async () => {
     const [red, wide] = JSON.parse(await outputOf('network inspect red wide'));
     assert.deepEqual(red.Containers, {
       c1: { Name: 'web', IPv4Address: '172.18.0.2/16', IPv6Address: 'fd00::ac12:2/64' },
@@ -175,23 +175,23 @@ describe('skep network', () => {
     assert.equal(await outputOf('network inspect -f {{.Driver}} red'), 'bridge\n');
   });
 
-  it('creates overlays in a swarm and bridges outside of one, unless a flag says which', async () => {
-    const daemon = double();
+  it('creates overlays in a swarm and bridges elsewhere, unless flags select another type', async () => {
+    const daemon = networksDaemon();
     await outputOf('network create a', daemon);
     await outputOf('network create --scope local b', daemon);
     await outputOf('network create -d macvlan -o parent=eth0.7 --subnet 10.7.0.0/24 c', daemon);
     assert.deepEqual(
-      [...daemon.asked.swarm, ...daemon.asked.here].map(({ name, driver }) => `${name} ${driver}`),
+      [...daemon.asked.swarm, ...daemon.asked.node].map(({ name, driver }) => `${name} ${driver}`),
       ['a overlay', 'b bridge', 'c macvlan'],
     );
-    assert.deepEqual(daemon.asked.here[1]?.options, { parent: 'eth0.7' });
-    const alone = double(false);
+    assert.deepEqual(daemon.asked.node[1]?.options, { parent: 'eth0.7' });
+    const alone = networksDaemon(false);
     await outputOf('network create d', alone);
-    assert.equal(alone.asked.here[0]?.driver, 'bridge');
+    assert.equal(alone.asked.node[0]?.driver, 'bridge');
   });
 
-  it('takes every flag of an overlay', async () => {
-    const daemon = double();
+  it('accepts all flags for an overlay', async () => {
+    const daemon = networksDaemon();
     const flags =
       '--subnet 10.5.0.0/16 --subnet fd00:5::/64 --gateway 10.5.0.9 --ip-range 10.5.1.0/24 --aux-address p=10.5.0.3';
     await outputOf(`network create ${flags} --internal --attachable --opt encrypted --label a=b n`, daemon);
@@ -227,21 +227,21 @@ describe('skep network', () => {
     ['inspect nowhere', /no such network: nowhere/],
   ];
   for (const [line, message] of refusals) {
-    it(`refuses: network ${line}`, async () => {
-      const { exitCode, stderr } = await runLine(double(), `network ${line}`);
+    it(`refuses network ${line}`, async () => {
+      const { exitCode, stderr } = await runLine(networksDaemon(), `network ${line}`);
       assert.notEqual(exitCode, 0);
       assert.match(stderr, message);
     });
   }
 
-  it('removes each where it is, and with --force minds none that is missing', async () => {
-    const daemon = double();
+  it('removes networks of the node and the swarm', async () => {
+    const daemon = networksDaemon();
     assert.equal(await outputOf('network rm red wide', daemon), 'red\nwide\n');
     assert.deepEqual(daemon.asked.removed, [`node ${RED.id}`, `swarm ${WIDE.id}`]);
   });
 
-  it('prunes on the node and in the swarm after a yes, as filters say', async () => {
-    const daemon = double();
+  it('prunes the node and the swarm after confirmation, with filters', async () => {
+    const daemon = networksDaemon();
     const no = await runLine(daemon, 'network prune', 'n\n');
     assert.equal(daemon.asked.pruned.length, 0);
     assert.match(no.stdout, /not used by at least one container/);
@@ -255,8 +255,8 @@ describe('skep network', () => {
     );
   });
 
-  it('connects with addresses and aliases', async () => {
-    const daemon = double();
+  it('connects a container with addresses and aliases', async () => {
+    const daemon = networksDaemon();
     await outputOf('network connect --ip 172.18.0.9 --ip6 fd00::9 --alias a --alias b red web', daemon);
     assert.deepEqual(daemon.asked.connected, [
       {

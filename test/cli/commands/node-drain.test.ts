@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyNodeFlags } from '../../../cli/commands/node/node.ts';
-import { drainLine } from '../../../cli/format/drain-progress.ts';
+import { applyNodeFlags, drainLine } from '../../../cli/commands/node/node.ts';
 import type { NodeSpec, Task } from '../../../lib/domain/objects.ts';
 import { budgetReason } from '../../../lib/services/disruption-budget.ts';
 import { usageError } from '../../harness/refusal.ts';
@@ -12,8 +11,8 @@ const WEB = sampleService({ minAvailable: '2' });
 const ACTIVE: NodeSpec = { role: 'worker', availability: 'active', labels: {} };
 const DRAINED: NodeSpec = { ...ACTIVE, availability: 'drain', drainDeadlineMs: 60_000 };
 
-/** Answers with these tasks of the node at each look, and keeps to the last. */
-function nodeWith(...looks: readonly (readonly Task[])[]) {
+/** Returns a node whose tasks change with each request, up to the last list. */
+function nodeWithTasks(...looks: readonly (readonly Task[])[]) {
   let spec = ACTIVE;
   let look = 0;
   const node = () => ({ ...sampleNode('node1', 'h1'), spec });
@@ -27,11 +26,11 @@ function nodeWith(...looks: readonly (readonly Task[])[]) {
       tasks: nodeReferences.length === 0 ? [] : (looks[look++] ?? looks.at(-1) ?? []),
     }),
   };
-  return { control, become: (next: NodeSpec) => (spec = next) };
+  return { control, setSpec: (next: NodeSpec) => (spec = next) };
 }
 
-describe('the flags of a drain', () => {
-  it('give a deadline that stays until the node is drained anew, or is not', () => {
+describe('the flags for draining a node', () => {
+  it('set a deadline that remains until the availability is set again', () => {
     const drained = applyNodeFlags(ACTIVE, { availability: 'drain', deadline: '1m' });
     assert.deepEqual(drained, DRAINED);
     assert.equal(applyNodeFlags(DRAINED, { labelAdd: ['disk=ssd'] }).drainDeadlineMs, 60_000);
@@ -45,7 +44,7 @@ describe('the flags of a drain', () => {
       () => applyNodeFlags(ACTIVE, { deadline: '1m' }),
       usageError(/--deadline needs a drained node/),
     );
-    await withDaemon(nodeWith([]), async ({ run }) => {
+    await withDaemon(nodeWithTasks([]), async ({ run }) => {
       const { exitCode, stderr } = await run(['node', 'update', '--wait', 'h1']);
       assert.equal(exitCode, 2);
       assert.match(stderr, /--wait needs a drained node/);
@@ -53,13 +52,13 @@ describe('the flags of a drain', () => {
   });
 });
 
-describe('node update --wait', () => {
+describe('skep node update --wait', () => {
   const drain = ['node', 'update', '--availability', 'drain', '--wait', 'h1'];
 
-  it('returns when the node is empty, and shows what it had until then', async () => {
+  it('prints the remaining tasks, and returns when the node is empty', async () => {
     const running = sampleTask(WEB, 1);
     const ended = sampleTask(WEB, 1, { desiredState: 'SHUTDOWN', status: { state: 'SHUTDOWN' } });
-    await withDaemon(nodeWith([running], [ended]), async ({ run }) => {
+    await withDaemon(nodeWithTasks([running], [ended]), async ({ run }) => {
       const { exitCode, stdout } = await run(drain);
       assert.equal(exitCode, 0);
       assert.equal(
@@ -69,9 +68,9 @@ describe('node update --wait', () => {
     });
   });
 
-  it('ends with 130 at Ctrl-C, and with 1 when the node is taken back', async () => {
-    const asked = nodeWith([sampleTask(WEB, 1)]);
-    await withDaemon(asked, async ({ run }) => {
+  it('exits with 130 after Ctrl-C, and with 1 if the node becomes active again', async () => {
+    const daemon = nodeWithTasks([sampleTask(WEB, 1)]);
+    await withDaemon(daemon, async ({ run }) => {
       const onOutput = (stdout: string, interrupt: () => void) => {
         if (stdout.includes('still has')) interrupt();
       };
@@ -79,9 +78,9 @@ describe('node update --wait', () => {
       assert.equal(exitCode, 130);
       assert.match(stdout, /The drain continues in the background\.\n$/);
     });
-    await withDaemon(asked, async ({ run }) => {
+    await withDaemon(daemon, async ({ run }) => {
       const onOutput = (stdout: string) => {
-        if (stdout.includes('still has')) asked.become(ACTIVE);
+        if (stdout.includes('still has')) daemon.setSpec(ACTIVE);
       };
       const { exitCode, stderr } = await run(drain, { onOutput });
       assert.deepEqual([exitCode, stderr], [1, 'Error: the availability of node h1 changed to active\n']);
@@ -89,7 +88,7 @@ describe('node update --wait', () => {
   });
 });
 
-describe('what a drained node still has', () => {
+describe('the remaining tasks of a drained node', () => {
   const old = sampleTask(WEB, 3);
   const next = (fields: Parameters<typeof sampleTask>[2]): Task =>
     sampleTask(WEB, 3, { id: 'next', createdAtMs: THEN_MS + 1, nodeId: 'node2', ...fields });
@@ -103,12 +102,12 @@ describe('what a drained node still has', () => {
     [reason, { ...old, status: { ...old.status, message: reason, waitsFor: 'budget' } }, [next({})]],
   ];
   for (const [expected, task, all] of rows) {
-    it(`is told with the reason: ${expected}`, () => {
+    it(`have the reason "${expected}"`, () => {
       assert.equal(drainLine('h1', [task], all), `h1 still has 1 task: web.3 (${expected})`);
     });
   }
 
-  it('is named up to a number', () => {
+  it('are abbreviated after five tasks', () => {
     const many = Array.from({ length: 7 }, (_, index) => sampleTask(WEB, index + 1));
     assert.match(drainLine('h1', many, []), /^h1 still has 7 tasks: web\.1 .*web\.5 \([^)]*\), and 2 more$/);
   });

@@ -14,7 +14,7 @@ const ZONE = 'spread=node.labels.zone';
 const RACK = 'spread=node.labels.rack';
 
 describe('--placement-pref', () => {
-  it('takes a greatest skew beside what Docker takes', () => {
+  it("accepts a maximum skew in addition to Docker's syntax", () => {
     const { placement } = create({ placementPref: [ZONE, `${RACK}, max-skew=2,soft`] }).task;
     assert.deepEqual(placement.preferences, {
       spread: ['node.labels.zone'],
@@ -23,7 +23,7 @@ describe('--placement-pref', () => {
     assert.deepEqual(formatPreferences(placement), [ZONE, `${RACK},max-skew=2,soft`]);
   });
 
-  it('has one preference for each property, which is changed and removed by that', () => {
+  it('sets one preference for each property, which identifies it in updates', () => {
     const bounded = change({ placementPref: [ZONE, RACK] }, { placementPrefAdd: [`${ZONE},max-skew=1`] });
     assert.deepEqual(formatPreferences(bounded), [RACK, `${ZONE},max-skew=1`]);
     const gone = change({ placementPref: [`${ZONE},max-skew=1`] }, { placementPrefRm: [ZONE] });
@@ -31,7 +31,7 @@ describe('--placement-pref', () => {
   });
 
   for (const [text, why] of [
-    [`${ZONE},maxskew=1`, /"maxskew=1" is neither max-skew=COUNT nor soft/],
+    [`${ZONE},maxskew=1`, /"maxskew=1": use "max-skew=COUNT" or "soft"/],
     [`${ZONE},soft`, /soft works only together with max-skew/],
     ['binpack', /use spread=PROPERTY/],
   ] as const) {
@@ -42,13 +42,13 @@ describe('--placement-pref', () => {
 });
 
 describe('--affinity and --anti-affinity', () => {
-  it('are kept as they are written, without blanks', () => {
+  it('store the rules without spaces', () => {
     const flags = { affinity: ['service=db, soft'], antiAffinity: ['service=web'] };
     const { affinity, antiAffinity } = create(flags).task.placement;
     assert.deepEqual([affinity?.rules, antiAffinity?.rules], [['service=db,soft'], ['service=web']]);
   });
 
-  it('are replaced by the same rule, hard or soft, and removed by their service', () => {
+  it('replace a rule for the same service, and remove rules by service', () => {
     const before = { affinity: ['service=db,per=node.labels.zone', 'service=cache'] };
     const soft = change(before, { affinityAdd: ['service=cache,soft'] });
     assert.deepEqual(soft.affinity?.rules, ['service=db,per=node.labels.zone', 'service=cache,soft']);
@@ -57,7 +57,7 @@ describe('--affinity and --anti-affinity', () => {
 });
 
 describe('--placement-strategy', () => {
-  it('is binpack, or said by nothing', () => {
+  it('stores binpack, and nothing for the default spread', () => {
     assert.equal(create({ placementStrategy: 'binpack' }).task.placement.strategy, 'binpack');
     assert.equal(
       change({ placementStrategy: 'binpack' }, { placementStrategy: 'spread' }).strategy,

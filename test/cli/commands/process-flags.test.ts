@@ -25,7 +25,7 @@ const base = create({
 });
 
 describe('groups, limits and kernel settings of a service', () => {
-  it('come from the flags of create; the last word counts', () => {
+  it('are set by flags, of which the last one counts', () => {
     validateServiceSpec(base);
     const { groups, ulimits, sysctls, oomScoreAdj, shmSizeBytes } = base.task.container;
     assert.deepEqual(groups, ['wheel', '1000']);
@@ -41,7 +41,7 @@ describe('groups, limits and kernel settings of a service', () => {
     assert.deepEqual([oomScoreAdj, shmSizeBytes], [-500, 134_217_728]);
   });
 
-  it('stay as they are in an update that does not name them', () => {
+  it('are unchanged by other updates', () => {
     assert.deepEqual(update(base, {}), base.task.container);
     assert.deepEqual(update(base, { envAdd: ['A=1'] }).ulimits, base.task.container.ulimits);
   });
@@ -70,7 +70,7 @@ describe('groups, limits and kernel settings of a service', () => {
     [{ shmSize: '0' }, (container) => 'shmSizeBytes' in container, false],
   ];
   for (const [flags, read, expected] of rows) {
-    it(`understand ${JSON.stringify(flags)} in an update`, () => {
+    it(`accept ${JSON.stringify(flags)} in an update`, () => {
       assert.deepEqual(read(update(base, flags)), expected);
     });
   }
@@ -90,9 +90,9 @@ describe('groups, limits and kernel settings of a service', () => {
     });
   }
 
-  it('are shown by inspect --pretty, and nothing of them when nothing was asked', () => {
+  it('appear in inspect --pretty only if they are set', () => {
     const meta = { kind: 'service', id: 'id1', version: 1, createdAtMs: 0, updatedAtMs: 0 } as const;
-    const shown = formatServicePretty({ ...meta, spec: base, specVersion: 1 });
+    const shown = formatServicePretty({ ...meta, spec: base, specVersion: 1 }, 0);
     for (const line of [
       ' Groups:\twheel, 1000\n',
       ' OOM score:\t-500\n',
@@ -102,7 +102,7 @@ describe('groups, limits and kernel settings of a service', () => {
     ]) {
       assert.ok(shown.includes(line), `${line} is missing in\n${shown}`);
     }
-    const plain = formatServicePretty({ ...meta, spec: create({}), specVersion: 1 });
+    const plain = formatServicePretty({ ...meta, spec: create({}), specVersion: 1 }, 0);
     assert.doesNotMatch(plain, /Groups|OOM|Shm|SysCtls|Ulimits/);
   });
 });

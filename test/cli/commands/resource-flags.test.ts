@@ -18,7 +18,7 @@ import { specOf } from './container/sample-containers.ts';
 
 const NOTHING = { environment: {}, files: {} };
 
-/** The specification of a real command line. */
+/** Parses a command line, and returns its specification. */
 function create(...words: string[]): ServiceSpec {
   let spec: ServiceSpec | undefined;
   const command = new SkepCommand('create').argument('<image>').argument('[command...]');
@@ -59,8 +59,8 @@ const base = create(
   '--cpu-shares',
 );
 
-describe('rights, devices and control group of a service', () => {
-  it('come from the flags of docker run', () => {
+describe('privileges, devices and control groups of a service', () => {
+  it('are set with the flags of docker run', () => {
     const { container, reservations } = base.task;
     assert.equal(container.privileged, true);
     assert.deepEqual(container.args, ['--cpu-shares']);
@@ -91,7 +91,7 @@ describe('rights, devices and control group of a service', () => {
     });
   });
 
-  it('take a switch for itself, whatever word comes next', () => {
+  it('accept --privileged with and without a value', () => {
     for (const words of [['--privileged'], ['--privileged=true']]) {
       const { container } = create(...words, 'web:1').task;
       assert.deepEqual([container.image, container.privileged], ['web:1', true]);
@@ -99,7 +99,7 @@ describe('rights, devices and control group of a service', () => {
     assert.equal(create('--privileged=false', 'web:1').task.container.privileged, undefined);
   });
 
-  it('take a switch back with =false, and leave it when an update does not name it', () => {
+  it('accept =false for boolean flags, and keep them in other updates', () => {
     const switches = ['--read-only', '--init', '--tty', '--no-healthcheck'];
     const switched = ({ task: { container } }: ServiceSpec) => [
       container.readOnlyRoot,
@@ -118,13 +118,13 @@ describe('rights, devices and control group of a service', () => {
     assert.deepEqual(update(checked, '--no-healthcheck=false', 'web'), checked);
   });
 
-  it('are absent when nothing is asked for', () => {
+  it('are absent without flags', () => {
     const { container, reservations } = create('web:1').task;
     for (const key of ['privileged', 'devices', 'controlGroup']) assert.ok(!(key in container), key);
     assert.ok(!('generic' in reservations));
   });
 
-  it('stay in an update that does not name them, and go when it says so', () => {
+  it('are unchanged by other updates, and can be reset', () => {
     assert.deepEqual(update(base, 'web').task, base.task);
     const changed = update(
       base,
@@ -167,9 +167,9 @@ describe('rights, devices and control group of a service', () => {
     assert.equal(cleared.task.container.controlGroup, undefined);
   });
 
-  it('are shown in words', () => {
+  it('appear in inspect --pretty', () => {
     const service = { kind: 'service', id: 's1', spec: base, specVersion: 1, version: 1 } as const;
-    const shown = formatServicePretty({ ...service, createdAtMs: 0, updatedAtMs: 0 });
+    const shown = formatServicePretty({ ...service, createdAtMs: 0, updatedAtMs: 0 }, 0);
     assert.match(
       shown,
       / Privileged:\ttrue\n Devices:\t\/dev\/fuse, \/dev\/sda:\/dev\/xvda:r\n Device rules:\tc 10/,
@@ -182,7 +182,7 @@ describe('rights, devices and control group of a service', () => {
     assert.match(shown, /Reservations:\n Generic Resources:\tGPU=2, SSD=1\n/);
   });
 
-  it('can be read from the flags of a single container', () => {
+  it('can be set for a standalone container', () => {
     const flags = { device: ['/dev/fuse'], cpuShares: '2', deviceReadIops: ['/dev/sda:5'] };
     const { devices, controlGroup } = specOf(flags).container;
     assert.deepEqual(devices?.mappings.map(formatDevice), ['/dev/fuse']);
@@ -215,7 +215,7 @@ describe('rights, devices and control group of a service', () => {
     [['--memory-swap', '1g'], /memory-swap needs a memory limit/],
     [
       ['--memory-swap', '32m', '--limit-memory', '64m'],
-      /service "web": memory-swap must not be less than the memory limit: it/,
+      /service "web": memory-swap must not be less than the memory limit: memory-swap is/,
     ],
     [['--memory-swappiness', '101'], /memory-swappiness must be between 0 and 100/],
     [['--blkio-weight', '9'], /blkio-weight must be between 10 and 1000/],
@@ -224,12 +224,12 @@ describe('rights, devices and control group of a service', () => {
     [['--gpus', 'all'], /--gpus works only with single containers: tasks would share GPUs/],
     [['--gpus', '--init'], /--gpus works only with single containers: tasks would share GPUs/],
   ] as const) {
-    it(`refuses ${words.join(' ')}`, () => {
+    it(`refuse ${words.join(' ')}`, () => {
       assert.throws(() => create(...words, 'web:1'), message);
     });
   }
 
-  it('tells a user of --gpus what to do instead', () => {
+  it('suggest alternatives to --gpus', () => {
     assert.throws(
       () => create('--gpus', 'all', 'web:1'),
       (error) => error instanceof UsageError && /--device .*--generic-resource/.test(error.help),
@@ -237,8 +237,8 @@ describe('rights, devices and control group of a service', () => {
   });
 });
 
-describe('a device on the command line', () => {
-  it('is read as it is shown', () => {
+describe('a device argument', () => {
+  it('is parsed from its own formatted text', () => {
     const path = fc.stringMatching(/^\/[a-z/]{1,12}$/);
     const permissions = fc.constantFrom('r', 'w', 'm', 'rw', 'rm', 'wm', 'rwm', 'mr');
     fc.assert(
@@ -252,8 +252,8 @@ describe('a device on the command line', () => {
   });
 });
 
-describe('recursion of a bind', () => {
-  it('is read from --mount, in Docker’s newer and older words', () => {
+describe('the recursion of a bind mount', () => {
+  it("accepts Docker's current and earlier options", () => {
     const recursionOf = (more: string) => {
       const mount = parseMount(`type=bind,source=/a,target=/b${more}`);
       return mount.kind === 'bind' ? mount.recursive : 'no bind';
@@ -273,7 +273,7 @@ describe('recursion of a bind', () => {
     );
   });
 
-  it('says how read-only a bind is only when it is', () => {
+  it('accepts read-only modes only for read-only mounts', () => {
     const mount = (more: string) => create('--mount', `type=bind,source=/a,target=/b,${more}`, 'web:1');
     assert.throws(
       () => mount('bind-recursive=writable'),

@@ -15,9 +15,9 @@ const revisions = SPECS.map((spec, place): ServiceRevision => {
   return { number, current, askedAtMs: AT_MS, author: 'm1', outcome: current ? 'pending' : 'ran', image };
 });
 
-/** A cluster with revisions 4, 5 and 6 of a service; notes what it is asked to return to. */
+/** Returns a cluster with revisions 4, 5 and 6 of a service, and records rollback requests. */
 function cluster(known = revisions) {
-  const asked: unknown[] = [];
+  const requests: unknown[] = [];
   const control = {
     getService: async () => WEB,
     listNodes: async () => ({ nodes: [] }),
@@ -27,15 +27,15 @@ function cluster(known = revisions) {
       spec: SPECS[number - 4] ?? WEB.spec,
     }),
     rollBackService: async (request: unknown) => {
-      asked.push(request);
+      requests.push(request);
       return { service: WEB, warnings: [] };
     },
     planRollBack: async (request: unknown) => {
-      asked.push(request);
+      requests.push(request);
       return { service: WEB, warnings: [], moves: [], cutShort: false };
     },
   };
-  return { control, asked };
+  return { control, requests };
 }
 
 describe('skep service history', () => {
@@ -46,7 +46,7 @@ describe('skep service history', () => {
     ['--format json', /^\{"By":.*"CreatedAt":"2026-01-02.*"Revision":"6"\}\n.*\n.*\n$/],
   ];
   for (const [flags, expected] of outputs) {
-    it(`lists the newest first: ${flags}`, async () => {
+    it(`lists the newest revision first: ${flags}`, async () => {
       await withDaemon({ control: cluster().control }, async ({ run }) => {
         const { exitCode, stdout } = await run(`service history web ${flags}`.trim().split(' '));
         assert.match(stdout, expected);
@@ -65,7 +65,7 @@ describe('skep service diff', () => {
     ['web four', 2, /^$/],
   ];
   for (const [words, exitCode, expected] of outcomes) {
-    it(`ends as other comparing tools do: ${words}`, async () => {
+    it(`exits with 1 for differences and 2 for errors: ${words}`, async () => {
       await withDaemon({ control: cluster().control }, async ({ run }) => {
         const result = await run(['service', 'diff', ...words.split(' ')]);
         assert.match(result.stdout, expected);
@@ -74,7 +74,7 @@ describe('skep service diff', () => {
     });
   }
 
-  it('says so when there is one revision only', async () => {
+  it('explains that there is only one revision', async () => {
     await withDaemon({ control: cluster(revisions.slice(0, 1)).control }, async ({ run }) => {
       const { exitCode, stderr } = await run(['service', 'diff', 'web']);
       assert.match(stderr, /service "web" has only one revision/);
@@ -86,22 +86,22 @@ describe('skep service diff', () => {
 describe('skep service rollback --to', () => {
   const request = { reference: WEB.id, version: WEB.version, number: 4 };
   for (const command of ['service rollback --detach --to 4 web', 'service plan rollback --to 4 web']) {
-    it(`names the revision: ${command}`, async () => {
-      const { control, asked } = cluster();
+    it(`sends the revision number: ${command}`, async () => {
+      const { control, requests } = cluster();
       await withDaemon({ control }, async ({ run }) => {
         const { exitCode, stderr } = await run(command.split(' '));
         assert.deepEqual([exitCode, stderr], [0, '']);
-        assert.deepEqual(asked, [request]);
+        assert.deepEqual(requests, [request]);
       });
     });
   }
 
-  it('refuses what is no number', async () => {
-    const { control, asked } = cluster();
+  it('refuses an invalid number', async () => {
+    const { control, requests } = cluster();
     await withDaemon({ control }, async ({ run }) => {
       const { stderr } = await run(['service', 'rollback', '--to', '0', 'web']);
       assert.match(stderr, /invalid revision "0"/);
-      assert.deepEqual(asked, []);
+      assert.deepEqual(requests, []);
     });
   });
 });

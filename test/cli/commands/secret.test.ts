@@ -52,7 +52,7 @@ async function run(words: readonly string[], options: RunOptions = {}) {
 }
 
 describe('skep secret and skep config', () => {
-  it('take the content byte for byte from a file or from standard input', async () => {
+  it('read binary content from a file or standard input', async () => {
     const path = join(makeFolder(), 'key');
     const bytes = Buffer.from([0xff, 0xfe, 0, 13, 10]);
     await writeFile(path, bytes);
@@ -73,7 +73,7 @@ describe('skep secret and skep config', () => {
     );
   });
 
-  it('refuse a file that is not there or too large, and drivers by name', async () => {
+  it('refuse missing and large files, and secret drivers', async () => {
     const missing = await run(['secret', 'create', 'key', '/nowhere/key']);
     assert.match(missing.stderr, /cannot read the file \/nowhere\/key/);
     const large = await run(['secret', 'create', 'key', '-'], { input: Buffer.alloc(512_001) });
@@ -86,7 +86,7 @@ describe('skep secret and skep config', () => {
     );
   });
 
-  it('get another content, and tell what the services do about it', async () => {
+  it('update the content, and print the effect on services', async () => {
     const { stdout, updated } = await run(['secret', 'update', 'site', '-'], { input: 'new' });
     assert.equal(
       stdout,
@@ -102,7 +102,7 @@ describe('skep secret and skep config', () => {
     assert.equal(same.stdout, 'The config site already has this content and stays at version 3\n');
   });
 
-  it('get other labels without another content, and are refused without either', async () => {
+  it('update labels without content, and refuse an empty update', async () => {
     const { updated } = await run(['secret', 'update', '--label-add', 'a=b', '--label-rm', 'c', 'site']);
     assert.deepEqual(
       updated.map(({ data, addLabels, removeLabels }) => [data, addLabels, removeLabels]),
@@ -111,7 +111,7 @@ describe('skep secret and skep config', () => {
     assert.match((await run(['secret', 'update', 'site'])).stderr, /nothing to update/);
   });
 
-  it('list by label and name, in Docker’s columns and with the version', async () => {
+  it("list versions with Docker's columns, and filter by label and name", async () => {
     const { stdout } = await run(['secret', 'ls', '--filter', 'label=tier=gold']);
     assert.match(stdout, /^ID +NAME +DRIVER +CREATED +UPDATED +VERSION\nf1 +site .* ago +.* ago +1\n$/);
     assert.equal((await run(['config', 'ls', '-q', '--filter', 'name=oth'])).stdout, 'g2\n');
@@ -121,7 +121,7 @@ describe('skep secret and skep config', () => {
     );
   });
 
-  it('show a config with its content, and a secret without', async () => {
+  it('print the content of a config, but not of a secret', async () => {
     const [config] = JSON.parse((await run(['config', 'inspect', 'site'])).stdout);
     assert.deepEqual([config.ID, config.Spec.Name, config.Spec.Data], ['f1', 'site', 'YT0x']);
     const [secret] = JSON.parse((await run(['secret', 'inspect', 'site'])).stdout);
@@ -131,7 +131,7 @@ describe('skep secret and skep config', () => {
 });
 
 describe('--secret and --config', () => {
-  it('name a version, or what becomes of running tasks', () => {
+  it('accept a fixed version, or the action after a change', () => {
     const plain = { name: 'site', target: 'site', uid: '0', gid: '0', mode: 0o444 };
     for (const [text, fields] of [
       ['source=site,version=2', { version: 2, fixed: true }],
@@ -143,7 +143,7 @@ describe('--secret and --config', () => {
     }
   });
 
-  it('are a name, or fields with Docker’s defaults', () => {
+  it("accept a name or fields, with Docker's defaults", () => {
     const plain = { name: 'site', target: 'site', uid: '0', gid: '0', mode: 0o444 };
     assert.deepEqual(parseFileReference('secret', 'site'), plain);
     assert.deepEqual(parseFileReference('config', 'source=site'), plain);
@@ -158,8 +158,8 @@ describe('--secret and --config', () => {
     ['source=a,mode=rw', /invalid config "source=a,mode=rw": the mode must be octal, such as/],
     ['source=a,owner=b', /invalid config "source=a,owner=b": unknown field "owner"/],
     ['source=a,target=', /"target" needs a value/],
-    ['source=a,version=0', /invalid config "source=a,version=0": the version must be a number/],
-    ['source=a,on-change=signal', /on-change is restart, none or signal=NAME, not "signal"/],
+    ['source=a,version=0', /invalid config "source=a,version=0": the version must be a positive integer/],
+    ['source=a,on-change=signal', /on-change must be restart, none or signal=NAME, not "signal"/],
   ] as const) {
     it(`refuse ${JSON.stringify(text)}`, () =>
       assert.throws(() => parseFileReference('config', text), reason));

@@ -20,40 +20,40 @@ function update(spec: ServiceSpec, ...securityOpt: readonly string[]): ServiceSp
   return applyUpdateFlags(spec, { securityOpt }, inputs);
 }
 
-function asked({ task: { container } }: ServiceSpec): readonly [string | undefined, boolean | undefined] {
+function flags({ task: { container } }: ServiceSpec): readonly [string | undefined, boolean | undefined] {
   return [container.seccompProfile, container.noNewPrivileges];
 }
 
 describe('--security-opt', () => {
-  it('leaves the default filter and set-id programs alone when it is not given', () => {
-    assert.deepEqual(asked(create()), [undefined, undefined]);
+  it('uses the default seccomp profile without a flag', () => {
+    assert.deepEqual(flags(create()), [undefined, undefined]);
   });
 
-  it('takes no-new-privileges with and without a value', () => {
+  it('accepts no-new-privileges with and without a value', () => {
     for (const option of ['no-new-privileges', 'no-new-privileges=true', 'no-new-privileges:true']) {
-      assert.deepEqual(asked(create(option)), [undefined, true], option);
+      assert.deepEqual(flags(create(option)), [undefined, true], option);
     }
-    assert.deepEqual(asked(create('no-new-privileges=false')), [undefined, false]);
+    assert.deepEqual(flags(create('no-new-privileges=false')), [undefined, false]);
   });
 
-  it('takes the text of a profile without its blanks, or unconfined', () => {
-    assert.deepEqual(asked(create('seccomp=mine.json')), ['{"defaultAction":"SCMP_ACT_ALLOW"}', undefined]);
-    assert.deepEqual(asked(create('seccomp=unconfined')), ['unconfined', undefined]);
+  it('accepts a compacted seccomp profile or unconfined', () => {
+    assert.deepEqual(flags(create('seccomp=mine.json')), ['{"defaultAction":"SCMP_ACT_ALLOW"}', undefined]);
+    assert.deepEqual(flags(create('seccomp=unconfined')), ['unconfined', undefined]);
     for (const option of ['seccomp=mine.json', 'seccomp=unconfined']) validateServiceSpec(create(option));
   });
 
-  it('is kept by an update that does not name it, and changed by one that does', () => {
+  it('changes only the given option in an update', () => {
     const both = create('seccomp=mine.json', 'no-new-privileges');
-    assert.deepEqual(asked(update(both)), asked(both));
-    assert.deepEqual(asked(update(both, 'no-new-privileges=false')), [
+    assert.deepEqual(flags(update(both)), flags(both));
+    assert.deepEqual(flags(update(both, 'no-new-privileges=false')), [
       '{"defaultAction":"SCMP_ACT_ALLOW"}',
       false,
     ]);
-    assert.deepEqual(asked(update(both, 'seccomp=builtin')), [undefined, true]);
-    assert.deepEqual(asked(update(both, 'seccomp=unconfined')), ['unconfined', true]);
+    assert.deepEqual(flags(update(both, 'seccomp=builtin')), [undefined, true]);
+    assert.deepEqual(flags(update(both, 'seccomp=unconfined')), ['unconfined', true]);
   });
 
-  it('names a profile of AppArmor, or takes it away by the name of the usual one', () => {
+  it('sets an AppArmor profile, or resets it with the name of the default one', () => {
     const profileOf = ({ task }: ServiceSpec) => task.container.apparmorProfile;
     const strict = create('apparmor=strict');
     validateServiceSpec(strict);
@@ -65,7 +65,7 @@ describe('--security-opt', () => {
       assert.throws(() => validateServiceSpec(create(`apparmor=${name}`)), /AppArmor profile/);
   });
 
-  it('names parts of an SELinux label, none at all, or the usual one again', () => {
+  it('sets parts of an SELinux label, disables it, or resets it', () => {
     const labelOf = ({ task }: ServiceSpec) => task.container.selinux;
     const own = create('label=type:mine_t', 'label:level:s0:c1,c2');
     validateServiceSpec(own);
@@ -82,12 +82,12 @@ describe('--security-opt', () => {
       assert.throws(() => validateServiceSpec(create(bad)), /SELinux/, bad);
   });
 
-  it('names the files that have to be read', () => {
+  it('determines which files to read', () => {
     const options = ['seccomp=a.json', 'no-new-privileges', 'seccomp=unconfined', 'seccomp=builtin'];
     assert.deepEqual(securityFiles(options), ['a.json']);
   });
 
-  it('refuses what it does not know', () => {
+  it('refuses unknown options', () => {
     for (const option of [
       'apparmor=',
       'seccomp',
@@ -103,7 +103,7 @@ describe('--security-opt', () => {
     }
   });
 
-  it('with a bad profile makes a specification that is refused with the fault', () => {
+  it('leads to an error that explains what is wrong with a profile', () => {
     assert.throws(() => validateServiceSpec(create('seccomp=broken.json')), /seccomp profile: invalid JSON/);
     assert.throws(
       () => validateServiceSpec(create('seccomp=bad.json')),

@@ -20,7 +20,7 @@ function withImage(image: string) {
   };
 }
 
-describe('the image of a service on the command line', () => {
+describe('the image of a service', () => {
   let folder: string;
   before(async () => {
     folder = makeFolder();
@@ -28,8 +28,8 @@ describe('the image of a service on the command line', () => {
     await writeFile(join(folder, 'config.json'), JSON.stringify({ auths: { 'registry.example': { auth } } }));
   });
 
-  /** What the daemon is asked for by a line. */
-  async function asked(line: string, image = 'registry.example/web:1') {
+  /** Runs the command, and returns its request and standard error. */
+  async function requestOf(line: string, image = 'registry.example/web:1') {
     const requests: (CreateServiceRequest | UpdateServiceRequest)[] = [];
     const service = withImage(image);
     const answer = async (request: CreateServiceRequest | UpdateServiceRequest) => {
@@ -49,42 +49,42 @@ describe('the image of a service on the command line', () => {
     return { request, stderr };
   }
 
-  it('goes with the user’s login for its registry when that is wanted, and only then', async () => {
-    const { request } = await asked('create -d --with-registry-auth registry.example/web:1');
+  it('is sent with the login for its registry only with --with-registry-auth', async () => {
+    const { request } = await requestOf('create -d --with-registry-auth registry.example/web:1');
     assert.deepEqual(request.registryLogin, {
       server: 'registry.example',
       username: 'bee',
       password: 'secret',
       identityToken: '',
     });
-    assert.equal((await asked('create -d registry.example/web:1')).request.registryLogin, undefined);
-    const updated = await asked('update -d --with-registry-auth web');
+    assert.equal((await requestOf('create -d registry.example/web:1')).request.registryLogin, undefined);
+    const updated = await requestOf('update -d --with-registry-auth web');
     assert.equal(updated.request.registryLogin?.username, 'bee');
-    assert.equal((await asked('update -d --image web:2 web')).request.registryLogin, undefined);
+    assert.equal((await requestOf('update -d --image web:2 web')).request.registryLogin, undefined);
   });
 
-  it('goes without a login that there is not, and the user is told', async () => {
-    const { request, stderr } = await asked('create -d --with-registry-auth elsewhere.example/web:1');
+  it('is sent without a login if there is none, with a warning', async () => {
+    const { request, stderr } = await requestOf('create -d --with-registry-auth elsewhere.example/web:1');
     assert.equal(request.registryLogin, undefined);
     assert.match(stderr, /the nodes get no credentials for elsewhere\.example, because you are/);
   });
 
-  it('is taken as it is with --no-resolve-image', async () => {
-    assert.equal((await asked('create -d --no-resolve-image web:1')).request.noResolveImage, true);
-    assert.notEqual((await asked('create -d web:1')).request.noResolveImage, true);
-    assert.equal((await asked('update -d --no-resolve-image web')).request.noResolveImage, true);
+  it('is not resolved with --no-resolve-image', async () => {
+    assert.equal((await requestOf('create -d --no-resolve-image web:1')).request.noResolveImage, true);
+    assert.notEqual((await requestOf('create -d web:1')).request.noResolveImage, true);
+    assert.equal((await requestOf('update -d --no-resolve-image web')).request.noResolveImage, true);
   });
 
-  it('is looked up as --image-policy says, and stays so until it says otherwise', async () => {
-    const policyOf = ({ request }: Awaited<ReturnType<typeof asked>>) =>
+  it('has the policy given by --image-policy', async () => {
+    const policyOf = ({ request }: Awaited<ReturnType<typeof requestOf>>) =>
       request.spec?.task.container.imagePolicy;
-    assert.equal(policyOf(await asked('create -d web:1')), undefined);
+    assert.equal(policyOf(await requestOf('create -d web:1')), undefined);
     for (const policy of ['track', 'always'])
-      assert.equal(policyOf(await asked(`create -d --image-policy ${policy} web:1`)), policy);
-    assert.equal(policyOf(await asked('create -d --image-policy pinned web:1')), undefined);
+      assert.equal(policyOf(await requestOf(`create -d --image-policy ${policy} web:1`)), policy);
+    assert.equal(policyOf(await requestOf('create -d --image-policy pinned web:1')), undefined);
   });
 
-  it('stands in lists without its digest, and in full where that is wanted', () => {
+  it('is listed without its digest, unless full output is requested', () => {
     const service = withImage(`web:1@${DIGEST}`);
     const cell = serviceColumns.find(({ title }) => title === 'IMAGE')?.cell;
     assert.equal(cell?.({ service, status: undefined }), 'web:1');
@@ -99,7 +99,7 @@ describe('the image of a service on the command line', () => {
     assert.equal(shown(true), `web:1@${DIGEST}`);
   });
 
-  it('is told of while it is on its way', () => {
+  it('is shown with the download progress of a task', () => {
     const service = withImage('web:1');
     const state = (message: string) => {
       const status = { state: 'PREPARING', timestampMs: 0, message } as const;

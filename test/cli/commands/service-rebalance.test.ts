@@ -13,8 +13,8 @@ const moving = (changes: Partial<Rebalancing>) =>
     },
   );
 
-describe('service rebalance', () => {
-  it('tells how far the moves are, and returns when there is nothing more to gain', async () => {
+describe('skep service rebalance', () => {
+  it('prints progress, and returns when no task needs to move', async () => {
     const looks = [
       moving({}),
       moving({ taskIds: ['a', 'b'], moved: 1 }),
@@ -37,7 +37,7 @@ describe('service rebalance', () => {
     });
   });
 
-  it('passes on why a service cannot be rebalanced', async () => {
+  it('prints why a service cannot be rebalanced', async () => {
     const control = {
       rebalanceService: async () => {
         throw new SkepError(

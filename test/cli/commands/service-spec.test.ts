@@ -18,8 +18,8 @@ function update(spec: ServiceSpec, flags: Flags): ServiceSpec {
   return applyUpdateFlags(spec, flags, { ...NOTHING, networkIds: { back: 'id-of-back' } });
 }
 
-describe('service create', () => {
-  it('asks for what the defaults of swarm say when no flag is given', () => {
+describe('the specification of service create', () => {
+  it('has the defaults of Swarm without flags', () => {
     const spec = create({}, ['echo', '-n']);
     validateServiceSpec(spec);
     assert.equal(spec.name, 'calm_bee');
@@ -130,7 +130,7 @@ describe('service create', () => {
         'drop',
       ],
       [{ healthcheck: false }, ({ task }) => task.container.health?.test, ['NONE']],
-      // Commander sets this when --no-healthcheck is absent.
+      // Commander sets this without --no-healthcheck.
       [{ healthcheck: true }, ({ task }) => task.container.health, undefined],
       [
         { drain: '500ms', stopGracePeriod: '1m' },
@@ -169,7 +169,7 @@ describe('service create', () => {
       ],
     ];
   for (const [flags, read, expected] of rows) {
-    it(`understands ${JSON.stringify(flags)}`, () => {
+    it(`contains ${JSON.stringify(flags)}`, () => {
       const spec = create(flags);
       validateServiceSpec(spec);
       assert.deepEqual(read(spec), expected);
@@ -192,7 +192,7 @@ describe('service create', () => {
     [{ healthcheck: false, healthCmd: 'true' }, /conflicts/],
     [{ stopGracePeriod: '10' }, /--stop-grace-period/],
     [{ host: ['nocolon'] }, /NAME|invalid host/],
-    [{ dependsOn: ['db:happy'] }, /--depends-on.*started, healthy, completed/],
+    [{ dependsOn: ['db:happy'] }, /--depends-on.*started, healthy or completed/],
   ];
   for (const [flags, pattern] of refused) {
     it(`refuses ${JSON.stringify(flags)}`, () => {
@@ -201,7 +201,7 @@ describe('service create', () => {
   }
 });
 
-describe('service update', () => {
+describe('the specification of service update', () => {
   const base = create({
     name: 'web',
     replicas: '3',
@@ -218,11 +218,11 @@ describe('service update', () => {
     dependsOn: ['db', 'job:completed'],
   });
 
-  it('changes nothing when no flag is given', () => {
+  it('is unchanged without flags', () => {
     assert.deepEqual(update(base, {}), base);
   });
 
-  it('warns of what is to be removed and is not there', () => {
+  it('is created with a warning for entries that do not exist', () => {
     const warnings: string[] = [];
     const inputs = { environment: {}, files: {}, warn: (sentence: string) => void warnings.push(sentence) };
     applyUpdateFlags(base, { publishRm: ['80', '8080'], envRm: ['NOPE'], mountRm: ['/nope'] }, inputs);
@@ -233,11 +233,11 @@ describe('service update', () => {
     ]);
   });
 
-  it('differs after --force alone', () => {
+  it('changes with --force', () => {
     assert.equal(update(base, { force: true }).task.forceUpdate, base.task.forceUpdate + 1);
   });
 
-  it('forgets the pinned image id when an image is given, even the same one', () => {
+  it('drops the pinned image ID if an image is given, even the same one', () => {
     const { container } = base.task;
     const pinned = { ...base, task: { ...base.task, container: { ...container, imageId: 'sha256:1' } } };
     assert.equal(update(pinned, {}).task.container.imageId, 'sha256:1');
@@ -297,14 +297,14 @@ describe('service update', () => {
       [{ updateParallelism: '4' }, ({ update: policy }) => policy.parallelism, 4],
     ];
   for (const [flags, read, expected] of rows) {
-    it(`understands ${JSON.stringify(flags)}`, () => {
+    it(`contains ${JSON.stringify(flags)}`, () => {
       const spec = update(base, flags);
       validateServiceSpec(spec);
       assert.deepEqual(read(spec), expected);
     });
   }
 
-  it('finds networks by name although the service holds their ids', () => {
+  it('accepts the name of a network that is stored by ID', () => {
     const attached = { ...base, task: { ...base.task, networks: [{ target: 'id-of-back', aliases: [] }] } };
     assert.deepEqual(update(attached, { networkRm: ['back'] }).task.networks, []);
     const replaced = update(attached, { networkAdd: ['name=back,alias=a'] }).task.networks;

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import type { ListTasksRequest } from '../../../proto/messages.ts';
 import { withDaemon } from '../daemon-double.ts';
-import { judgedTasks } from '../judged-tasks.ts';
 import { sampleService, sampleTask } from '../sample-objects.ts';
+import { respondWithTasks } from '../task-responses.ts';
 
 const ONCE = sampleService({ restartCondition: 'none', replicas: '2' });
 const ended = (slot: number, status: Partial<Task['status']>) =>
@@ -12,12 +12,12 @@ const ended = (slot: number, status: Partial<Task['status']>) =>
 const DONE = [1, 2].map((slot) => ended(slot, { state: 'COMPLETE', message: 'finished' }));
 const BROKEN = ended(2, { state: 'FAILED', error: 'task: non-zero exit (3)' });
 
-/** Answers as a cluster does in which nothing changes any more. */
+/** Returns handlers for a cluster whose service and tasks do not change. */
 const clusterOf = (service: Service, tasks: readonly Task[]) => ({
   createService: async () => ({ service, warnings: [] }),
   updateService: async () => ({ service, warnings: [] }),
   getService: async () => service,
-  listTasks: async (request: ListTasksRequest) => judgedTasks(request, service, tasks),
+  listTasks: async (request: ListTasksRequest) => respondWithTasks(request, service, tasks),
   async *watch() {
     yield { index: 1 };
   },
@@ -31,16 +31,16 @@ const COMMANDS = [
   'service rollback --quiet web',
 ];
 
-describe('waiting for a service whose tasks do not run again', () => {
+describe('waiting for a service whose tasks are not restarted', () => {
   for (const command of COMMANDS) {
-    it(`ends with 0 when all have done their work: skep ${command}`, async () => {
+    it(`exits with 0 when all tasks have completed: skep ${command}`, async () => {
       await withDaemon({ control: clusterOf(ONCE, DONE) }, async ({ run }) => {
         const { exitCode, stderr } = await run(command.split(' '));
         assert.deepEqual([exitCode, stderr], [0, '']);
       });
     });
 
-    it(`ends with 1 and the task's error when one failed: skep ${command}`, async () => {
+    it(`exits with 1 and the error of a failed task: skep ${command}`, async () => {
       const tasks = [DONE[0] ?? BROKEN, BROKEN];
       await withDaemon({ control: clusterOf(ONCE, tasks) }, async ({ run }) => {
         const { exitCode, stderr } = await run(command.split(' '));
@@ -55,7 +55,7 @@ describe('waiting for a service whose tasks do not run again', () => {
 });
 
 describe('waiting for a service', () => {
-  it('ends with 1 when somebody removes it', async () => {
+  it('exits with 1 if the service is removed', async () => {
     const control = {
       ...clusterOf(sampleService(), []),
       listTasks: async () => ({ tasks: [] }),
@@ -68,7 +68,7 @@ describe('waiting for a service', () => {
     });
   });
 
-  it('is over for all services at the first Ctrl-C', async () => {
+  it('ends for all services after one Ctrl-C', async () => {
     const waiting = sampleTask(sampleService(), 1, {
       status: { state: 'PENDING', message: 'no suitable node' },
     });
@@ -84,7 +84,7 @@ describe('waiting for a service', () => {
     });
   });
 
-  it('shows the end of every service that was scaled', async () => {
+  it('reports the result of each scaled service', async () => {
     const tasks = [DONE[0] ?? BROKEN, BROKEN];
     await withDaemon({ control: clusterOf(ONCE, tasks) }, async ({ run }) => {
       const { exitCode, stderr } = await run(['service', 'scale', '--quiet', 'web=2', 'web2=2']);

@@ -14,7 +14,7 @@ const INIT_ANSWER = {
   unlockKey: '',
 };
 
-describe('swarm snapshot save', () => {
+describe('skep swarm snapshot save', () => {
   const content = Buffer.alloc(3_000_000, 'state of the swarm ');
 
   async function* parts(): AsyncGenerator<{ data: Uint8Array }> {
@@ -36,7 +36,7 @@ describe('swarm snapshot save', () => {
     return { exitCode, stderr, files };
   }
 
-  it('writes a file that its owner alone may read, and nothing beside it', async () => {
+  it('writes a file with mode 600, and leaves no other files', async () => {
     await withDaemon({ control: { saveBackup: parts } }, async (daemon) => {
       assert.deepEqual(await saveInto(daemon, 'b'), { exitCode: 0, stderr: '', files: ['b'] });
       const path = join(daemon.folder, 'b');
@@ -45,7 +45,7 @@ describe('swarm snapshot save', () => {
     });
   });
 
-  it('leaves a file that is there alone unless it is told to replace it', async () => {
+  it('replaces an existing file only with --force', async () => {
     let asked = 0;
     const saveBackup = () => {
       asked++;
@@ -65,7 +65,7 @@ describe('swarm snapshot save', () => {
     });
   });
 
-  it('does not replace a file that came while it was writing', async () => {
+  it('does not replace a file that another process creates at the same time', async () => {
     let path = '';
     const saveBackup = async function* () {
       yield { data: content };
@@ -80,7 +80,7 @@ describe('swarm snapshot save', () => {
     });
   });
 
-  it('leaves nothing, and the file of before, when the stream breaks off or holds nothing', async () => {
+  it('keeps the previous file if the stream fails or is empty', async () => {
     for (const saveBackup of [cutStream, async function* () {}]) {
       await withDaemon({ control: { saveBackup } }, async (daemon) => {
         const first = await saveInto(daemon, 'b');
@@ -94,7 +94,7 @@ describe('swarm snapshot save', () => {
     }
   });
 
-  it('leaves nothing when the user presses Ctrl-C', async () => {
+  it('leaves no file after Ctrl-C', async () => {
     let interrupt: (() => void) | undefined;
     const saveBackup = async function* () {
       yield { data: content };
@@ -112,7 +112,7 @@ describe('swarm snapshot save', () => {
     });
   });
 
-  it('says so when the file cannot be written', async () => {
+  it('explains that a file cannot be written', async () => {
     await withDaemon({ control: { saveBackup: parts } }, async (daemon) => {
       await mkdir(join(daemon.folder, 'd'));
       for (const file of ['no/b', 'd/']) {
@@ -123,7 +123,7 @@ describe('swarm snapshot save', () => {
     });
   });
 
-  it('writes to standard output for -, but never to a terminal', async () => {
+  it('writes to standard output for -, but not to a terminal', async () => {
     await withDaemon({ control: { saveBackup: parts } }, async ({ run }) => {
       const piped = await run(['swarm', 'snapshot', 'save', '-']);
       assert.deepEqual([piped.exitCode, piped.stdout, piped.stderr], [0, '', '']);
@@ -134,8 +134,8 @@ describe('swarm snapshot save', () => {
   });
 });
 
-describe('swarm snapshot restore', () => {
-  it('sends the whole file, with the addresses given, and tells how others join', async () => {
+describe('skep swarm snapshot restore', () => {
+  it('sends the file and addresses, and prints the command that joins other nodes', async () => {
     const content = Buffer.alloc(2_500_000, 'state');
     const sent: SwarmRestoreRequest[] = [];
     const swarmRestore = async (messages: AsyncIterable<SwarmRestoreRequest>) => {

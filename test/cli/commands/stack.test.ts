@@ -7,7 +7,7 @@ import { withFolder } from '../../harness/folder.ts';
 import { runSkep } from '../daemon-double.ts';
 
 describe('skep stack config', () => {
-  it('prints files, with those that they name, as one', async () => {
+  it('prints a file merged with the files that it refers to', async () => {
     await withFolder(async (folder) => {
       await mkdir(path.join(folder, 'base'));
       await writeFile(
@@ -31,7 +31,7 @@ describe('skep stack config', () => {
     });
   });
 
-  it('tells every error with its place', async () => {
+  it('reports all errors with their positions', async () => {
     const { exitCode, stderr } = await runSkep(['stack', 'config', '-c', '-'], {
       input: 'services:\n  a: {imagee: x}\n  b: {ports: 1}\n',
     });
@@ -41,7 +41,7 @@ describe('skep stack config', () => {
     assert.match(stderr, /^Error: the stack file has 2 errors$/m);
   });
 
-  it('asks for a file', async () => {
+  it('requires a file', async () => {
     const { stderr } = await runSkep(['stack', 'config']);
     assert.match(stderr, /please specify a Compose file/);
   });

@@ -31,7 +31,7 @@ const awaited = [
   { nodeId: 'n2', name: 'worker-2', reason: 'it does not answer' },
 ];
 
-/** A daemon whose root is replaced in so many steps; collects what it is asked for. */
+/** Returns a daemon that reports these steps of a root rotation, and records requests. */
 function rotatingDaemon(...steps: readonly RootRotationStatus[]) {
   const requests: RotateRootRequest[] = [];
   const left = [...steps];
@@ -48,8 +48,8 @@ function rotatingDaemon(...steps: readonly RootRotationStatus[]) {
 
 const RUNNING = { ...DONE, isRunning: true, certified: 0, trusting: 3, awaited };
 
-describe('swarm ca', () => {
-  it('prints the root certificate, and beside it that it is being replaced', async () => {
+describe('skep swarm ca', () => {
+  it('prints the root certificate, and the progress of a rotation on standard error', async () => {
     await withDaemon({ control: rotatingDaemon().control }, async ({ run }) => {
       assert.deepEqual((await run(['swarm', 'ca'])).stdout, 'the root\n');
     });
@@ -60,7 +60,7 @@ describe('swarm ca', () => {
     });
   });
 
-  it('shows how far the nodes are and who is waited for, then the new root', async () => {
+  it('prints the progress of a rotation and the nodes it waits for, then the new root', async () => {
     const { control, requests } = rotatingDaemon(RUNNING, {
       ...RUNNING,
       trusting: 5,
@@ -84,7 +84,7 @@ describe('swarm ca', () => {
     assert.deepEqual(requests, [{ certificateExpiryMs: 48 * 3_600_000 }]);
   });
 
-  it('does not wait with --detach, and says nothing with --quiet', async () => {
+  it('returns immediately with --detach, and prints nothing with --quiet', async () => {
     for (const flag of ['--detach', '--quiet']) {
       await withDaemon({ control: rotatingDaemon(RUNNING).control }, async ({ run }) => {
         const { exitCode, stdout } = await run(['swarm', 'ca', '--rotate', flag]);
@@ -93,7 +93,7 @@ describe('swarm ca', () => {
     }
   });
 
-  it('leaves the rest to the managers after Ctrl-C', async () => {
+  it('stops waiting after Ctrl-C, while the rotation continues', async () => {
     const steps = Array.from({ length: 100 }, () => RUNNING);
     await withDaemon({ control: rotatingDaemon(...steps).control }, async ({ run }) => {
       const onOutput = (_: string, interrupt: () => void) => interrupt();
@@ -103,7 +103,7 @@ describe('swarm ca', () => {
     });
   });
 
-  it('takes a root of the user, with its key', async () => {
+  it('sends a certificate and key of the user', async () => {
     const { control, requests } = rotatingDaemon();
     await withFolder(async (folder) => {
       const [certificate, key] = [join(folder, 'ca.pem'), join(folder, 'ca.key')];
@@ -133,7 +133,7 @@ describe('swarm ca', () => {
     ['swarm ca --rotate --external-ca protocol=cfssl,url=https://ca', /the managers sign all certificates/],
   ];
   for (const [line, why] of refused) {
-    it(`is refused before anything is asked for: skep ${line}`, async () => {
+    it(`refuses the line without a request: skep ${line}`, async () => {
       const { control, requests } = rotatingDaemon();
       await withDaemon({ control }, async ({ run }) => {
         const { exitCode, stderr } = await run(line.split(' '));

@@ -26,8 +26,8 @@ const control = {
   explainTask: async () => explanation,
 };
 
-describe('task explain', () => {
-  it('shows the reasons, and a line for each filter with the name of a node', async () => {
+describe('skep task explain', () => {
+  it('prints the reasons, and a line with an example node for each filter', async () => {
     await withDaemon({ control }, async ({ run }) => {
       const { exitCode, stdout } = await run(['task', 'explain', 'web.2']);
       assert.equal(exitCode, 0);
@@ -39,7 +39,7 @@ describe('task explain', () => {
     });
   });
 
-  it('has the same as JSON', async () => {
+  it('prints the same content as JSON', async () => {
     await withDaemon({ control }, async ({ run }) => {
       const { stdout } = await run(['task', 'explain', '--format', 'json', 'web.2']);
       const { reasons, filters } = JSON.parse(stdout);

@@ -13,7 +13,7 @@ function volume(name: string, changes: Partial<VolumeMessage> = {}): VolumeMessa
 
 const VOLUMES = [volume('web', { users: ['web.1.x'] }), volume('db', { labels: { tier: 'gold' } })];
 
-/** A daemon with two volumes; collects what it is asked to make and to prune. */
+/** Returns a daemon with two volumes, and records requests to create and prune volumes. */
 function volumeDouble(swarmState: 'active' | 'inactive' = 'inactive') {
   const created: CreateVolumeRequest[] = [];
   const pruned: PruneVolumesRequest[] = [];
@@ -45,13 +45,13 @@ async function outputOf(line: string, input?: string): Promise<string> {
 }
 
 describe('skep volume', () => {
-  it('lists volumes in Docker’s columns, by name', async () => {
+  it("lists volumes by name, with Docker's columns", async () => {
     assert.equal(await outputOf('volume ls'), 'DRIVER    VOLUME NAME\nlocal     db\nlocal     web\n');
     assert.equal(await outputOf('volume ls -q'), 'db\nweb\n');
     assert.equal(await outputOf('volume ls --format {{.Driver}}/{{.Name}}'), 'local/db\nlocal/web\n');
   });
 
-  it('lists the volumes of all nodes on a manager, but gives scripts those of its own node', async () => {
+  it('lists the volumes of all nodes on a manager, but only local names with -q', async () => {
     const spec = { name: 'web', labels: {}, scope: 'one-node' } as const;
     const at = { version: 0, createdAtMs: 0, updatedAtMs: 0 };
     const known = { kind: 'volume', id: 'web', ...at, spec, nodeId: 'n1' } as const;
@@ -92,7 +92,7 @@ describe('skep volume', () => {
     assert.equal(await outputOf('volume ls -q --filter name=we'), 'web\n');
   });
 
-  it('creates a volume with labels and options, and says what it is called', async () => {
+  it('creates a volume with labels and options, and prints its name', async () => {
     const { answers, created } = volumeDouble();
     await withDaemon(answers, async ({ run }) => {
       assert.equal((await run(['volume', 'create', '--label', 'a=b', 'db'])).stdout, 'db\n');
@@ -106,7 +106,7 @@ describe('skep volume', () => {
     ]);
   });
 
-  it('shows and removes volumes by name', async () => {
+  it('inspects and removes volumes by name', async () => {
     assert.equal(
       await outputOf('volume inspect --format {{.Mountpoint}} db'),
       '/var/lib/skep/volumes/db/data\n',
@@ -114,12 +114,17 @@ describe('skep volume', () => {
     assert.equal(await outputOf('volume rm db web'), 'db\nweb\n');
   });
 
-  it('prunes after a yes, or with --force', async () => {
+  it('prunes after confirmation or with --force', async () => {
     const rows = [
       ['volume prune', 'y\n', [{ all: false, labels: [] }]],
       ['volume prune', 'n\n', []],
       ['volume prune', '', []],
       ['volume prune --all --force --filter label=old', '', [{ all: true, labels: ['old'] }]],
+      [
+        'volume prune --force --filter label!=keep --filter label!=tier=gold',
+        '',
+        [{ all: false, labels: ['keep!', 'tier!=gold'] }],
+      ],
     ] as const;
     for (const [line, input, expected] of rows) {
       const { answers, pruned } = volumeDouble();

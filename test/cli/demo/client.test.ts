@@ -7,8 +7,8 @@ import { type LoadSummary, parseAnswer, summarize } from '../../../cli/demo/core
 import { shellWord } from '../../../cli/demo/screen.ts';
 import { runCommand } from '../../../cli/playground/command.ts';
 
-describe('answers of the demo’s service', () => {
-  it('are read field by field, and nothing else is', () => {
+describe('responses of the demo service', () => {
+  it('are parsed only if they are complete', () => {
     assert.deepEqual(parseAnswer('task=web.1.x node=h2 client=10.0.0.9 version=1\n'), {
       task: 'web.1.x',
       node: 'h2',
@@ -20,7 +20,7 @@ describe('answers of the demo’s service', () => {
     }
   });
 
-  it('are summed up by what they tell, failures by their reason', () => {
+  it('are counted by their fields, and failures by reason', () => {
     const answer = { task: 't1', node: 'h1', client: 'c', version: '1' };
     const summary = summarize([
       { kind: 'answered', answer, durationMs: 3 },
@@ -40,16 +40,16 @@ describe('answers of the demo’s service', () => {
     });
   });
 
-  it('show commands so that a shell would read them back', () => {
+  it('are requested with commands that are quoted for a shell', () => {
     assert.deepEqual(['a=b', 'a b', "it's", ''].map(shellWord), ['a=b', "'a b'", "'it'\\''s'", "''"]);
   });
 });
 
-describe('the demo’s client', () => {
+describe('the demo client', () => {
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`../../../cli/demo/client.${extension}`, import.meta.url));
 
-  it('takes a new connection for every request, and counts every failure with its reason', async () => {
+  it('opens a connection for each request, and counts failures by reason', async () => {
     let [requests, connections] = [0, 0];
     const server = createServer((_, response) => {
       requests++;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { drawBuild, plainLines } from '../../../cli/format/build-view.ts';
-import { afterMessage, type BuildView, failureOf, newBuild } from '../../../cli/format/image-progress.ts';
+import { applyMessage, type BuildView, failureOf, newBuild } from '../../../cli/format/image-progress.ts';
 import type { BuildMessage, BuildStepState } from '../../../proto/messages.ts';
 
 const SCREEN = { columns: 61, rows: 30 };
@@ -11,34 +11,34 @@ function step(number: number, name: string, state: BuildStepState, durationMs = 
   return { totalSteps: 4, step: ended, progress: [], warnings: [] };
 }
 
-function prints(number: number, text: string): BuildMessage {
-  const output = { step: number, stream: 'stdout', data: Buffer.from(text) };
-  return { totalSteps: 4, output, progress: [], warnings: [] };
+function output(number: number, text: string): BuildMessage {
+  const bytes = { step: number, stream: 'stdout', data: Buffer.from(text) };
+  return { totalSteps: 4, output: bytes, progress: [], warnings: [] };
 }
 
 function plainLog(messages: readonly BuildMessage[]): readonly string[] {
   let view: BuildView = newBuild(0);
-  let subject: number | undefined;
+  let lastStep: number | undefined;
   return messages.flatMap((message, index) => {
-    const next = afterMessage(view, message, index * 100);
-    const plain = plainLines(view, message, next, subject, index * 100);
-    [view, subject] = [next, plain.subject];
+    const next = applyMessage(view, message, index * 100);
+    const plain = plainLines(view, message, next, lastStep, index * 100);
+    [view, lastStep] = [next, plain.lastStep];
     return plain.lines;
   });
 }
 
 function viewAfter(messages: readonly BuildMessage[]): BuildView {
-  return messages.reduce((view, message) => afterMessage(view, message, 0), newBuild(0));
+  return messages.reduce((view, message) => applyMessage(view, message, 0), newBuild(0));
 }
 
-describe('a build in a log', () => {
-  it('names a step, says what it prints with the time, and how long it took', () => {
+describe('the log of a build', () => {
+  it('contains the steps with their output and duration', () => {
     const log = plainLog([
       step(1, '[build 1/2] FROM base', 'started'),
       step(1, '[build 1/2] FROM base', 'cached'),
       step(2, '[build 2/2] RUN make', 'started'),
-      prints(2, 'cc a.c\ncc b'),
-      prints(2, '.c\n'),
+      output(2, 'cc a.c\ncc b'),
+      output(2, '.c\n'),
       step(2, '[build 2/2] RUN make', 'done', 1_234),
     ]);
     assert.deepEqual(log, [
@@ -52,41 +52,41 @@ describe('a build in a log', () => {
     ]);
   });
 
-  it('names a step again when another one spoke between', () => {
+  it('repeats the name of a step after output of another one', () => {
     const log = plainLog([
       step(1, 'one', 'started'),
       step(2, 'two', 'started'),
-      prints(1, 'a\n'),
-      prints(2, 'b\n'),
+      output(1, 'a\n'),
+      output(2, 'b\n'),
     ]);
     assert.deepEqual(log, ['#1 one', '', '#2 two', '', '#1 one', '#1 0.200 a', '', '#2 two', '#2 0.200 b']);
   });
 
-  it('does not lose what a program printed last without an end of line', () => {
-    const log = plainLog([step(1, 'one', 'started'), prints(1, 'ouch'), step(1, 'one', 'failed', 10)]);
+  it('contains a last line without a line break', () => {
+    const log = plainLog([step(1, 'one', 'started'), output(1, 'ouch'), step(1, 'one', 'failed', 10)]);
     assert.deepEqual(log, ['#1 one', '#1 ouch', '#1 ERROR']);
   });
 
-  it('says the end of a step once', () => {
+  it('contains the end of a step only once', () => {
     const end = step(1, 'one', 'done', 10);
     assert.deepEqual(plainLog([step(1, 'one', 'started'), end, end]), ['#1 one', '#1 DONE 0.0s']);
   });
 
-  it('keeps control characters of programs away from the terminal', () => {
+  it('removes control characters', () => {
     const text = '\x1b[31mred\x1b[0m\x07\t10%\r20%\n';
-    assert.deepEqual(plainLog([step(1, 'one', 'started'), prints(1, text)]), ['#1 one', '#1 0.100 20%']);
-    const other = plainLog([step(1, 'one', 'started'), prints(1, '\x1b[31mred\x1b[0m\x07!\n')]);
+    assert.deepEqual(plainLog([step(1, 'one', 'started'), output(1, text)]), ['#1 one', '#1 0.100 20%']);
+    const other = plainLog([step(1, 'one', 'started'), output(1, '\x1b[31mred\x1b[0m\x07!\n')]);
     assert.equal(other[1], '#1 0.100 red!');
   });
 });
 
 describe('a build on a terminal', () => {
-  it('shows what is done, what was remembered, and what runs with the last of its output', () => {
+  it('shows completed, cached and running steps with their last output', () => {
     const view = viewAfter([
       step(1, '[1/3] FROM base', 'cached'),
       step(2, '[2/3] COPY . .', 'done', 2_500),
       step(3, '[3/3] RUN make', 'started'),
-      prints(3, 'one\ntwo\n'),
+      output(3, 'one\ntwo\n'),
     ]);
     assert.deepEqual(drawBuild(view, SCREEN, 3_200, false), [
       '[+] Building 3.2s (2/4)',
@@ -98,7 +98,7 @@ describe('a build on a terminal', () => {
     ]);
   });
 
-  it('lets the oldest steps that ended give way when there are more than rows', () => {
+  it('hides the oldest completed steps if there are too many', () => {
     const view = viewAfter(
       [1, 2, 3, 4, 5, 6, 7, 8].map((number) => step(number, `step ${number}`, 'done', 100)),
     );
@@ -109,10 +109,10 @@ describe('a build on a terminal', () => {
     assert.match(lines[4] ?? '', /step 8/);
   });
 
-  it('shows the steps that run rather than what ended, and their names rather than their output', () => {
+  it('prefers running steps to completed ones, and names to output', () => {
     const messages = [
       step(1, 'make', 'started'),
-      prints(1, 'a\nb\nc\n'),
+      output(1, 'a\nb\nc\n'),
       ...[2, 3, 4].map((number) => step(number, `step ${number}`, 'done')),
       step(5, 'test', 'started'),
     ];
@@ -131,10 +131,10 @@ describe('a build on a terminal', () => {
     assert.deepEqual(names(7).slice(1), [' => make', ' => test']);
   });
 
-  it('never reaches the last column', () => {
+  it('never fills the last column', () => {
     const view = viewAfter([
       step(1, `RUN ${'x'.repeat(500)}`, 'started'),
-      prints(1, `${'y'.repeat(9_000)}\n`),
+      output(1, `${'y'.repeat(9_000)}\n`),
     ]);
     for (const columns of [31, 80, 200]) {
       assert.ok(drawBuild(view, { columns, rows: 30 }, 1, false).every((line) => line.length < columns));
@@ -142,14 +142,14 @@ describe('a build on a terminal', () => {
   });
 });
 
-describe('a step that failed', () => {
-  it('is found with the last lines that it printed', () => {
+describe('a failed step', () => {
+  it('is found with its last lines of output', () => {
     const many = Array.from({ length: 50 }, (_, index) => `line ${index}\n`).join('');
     const view = viewAfter([
       step(1, 'other', 'canceled'),
       step(2, 'RUN make', 'started'),
-      prints(2, many),
-      prints(2, 'the end'),
+      output(2, many),
+      output(2, 'the end'),
       step(2, 'RUN make', 'failed'),
     ]);
     const failure = failureOf(view);

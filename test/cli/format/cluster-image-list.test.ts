@@ -22,7 +22,7 @@ function table(nodes: readonly Node[], ...filters: readonly string[]): string {
 }
 
 describe('the images of a cluster', () => {
-  it('are listed by name, with the nodes that hold them, and apart where a name stands for several', () => {
+  it('are listed by name with their nodes, with a line for each ID', () => {
     assert.deepEqual(
       table(NODES)
         .split('\n')
@@ -37,7 +37,7 @@ describe('the images of a cluster', () => {
     );
   });
 
-  it('name few nodes only, and none when all have an image', () => {
+  it('are listed with up to five nodes, or with all', () => {
     const many = Array.from({ length: 7 }, (_, count) => node(`n${count}`));
     assert.match(table(many), /all 7\n$/);
     const [first, ...others] = many;
@@ -46,7 +46,7 @@ describe('the images of a cluster', () => {
     assert.match(table([without, ...others]), /6 of 7: n1, n2, n3, n4, n5, …\n$/);
   });
 
-  it('are filtered by name and by node', () => {
+  it('are filtered by name and node', () => {
     assert.equal(table(NODES, 'reference=web').split('\n').length, 4);
     assert.equal(table(NODES, 'reference=web:1', 'node=h3').split('\n').length, 3);
     assert.equal(table(NODES, 'reference=web:2').split('\n').length, 2);

@@ -41,7 +41,7 @@ function kept(...filters: readonly string[]): readonly string[] {
 }
 
 describe('the list of images', () => {
-  it('has a row for each name, the newest image first', () => {
+  it('has a row for each name, with the newest image first', () => {
     assert.deepEqual(
       rows.map(({ repository, tag, digest }) => [repository, tag, digest === DIGEST]),
       [
@@ -53,7 +53,7 @@ describe('the list of images', () => {
     );
   });
 
-  it('shows digests only when asked', () => {
+  it('shows digests only on request', () => {
     const [heading, , , row] = formatImages(rows, { ...CHOICES, digests: true }, THEN_MS).split('\n');
     assert.match(heading ?? '', /^REPOSITORY +TAG +DIGEST +IMAGE ID +CREATED +SIZE$/);
     assert.match(
@@ -67,7 +67,7 @@ describe('the list of images', () => {
     );
   });
 
-  it('is filtered by name, with patterns that stop at a slash', () => {
+  it('is filtered by name, with patterns that do not match slashes', () => {
     assert.deepEqual(kept('reference=web'), ['web:latest']);
     assert.deepEqual(kept('reference=w*:lat?st'), ['web:latest']);
     assert.deepEqual(kept('reference=*/team/web'), ['registry.example:5000/team/web:1']);
@@ -80,7 +80,7 @@ describe('the list of images', () => {
     }
   });
 
-  it('is filtered by age and by whether an image has a name', () => {
+  it('is filtered by age, and by whether an image has a name', () => {
     assert.deepEqual(kept('dangling=true'), ['db:<none>', '<none>:<none>']);
     assert.deepEqual(kept('before=0202'), ['registry.example:5000/team/web:1', 'web:latest']);
     assert.deepEqual(kept('since=web'), ['db:<none>', '<none>:<none>']);
@@ -88,7 +88,7 @@ describe('the list of images', () => {
     assert.deepEqual(kept('since=nothing'), []);
   });
 
-  it('is followed by an inspection that keeps the daemon’s fields and has Docker’s names', () => {
+  it("has an inspection with both the fields of the daemon and Docker's names", () => {
     const inspected = inspectedImage(old);
     assert.equal(inspected.id, old.id);
     assert.deepEqual(inspected.RepoTags, old.references);
@@ -108,7 +108,7 @@ describe('the history of an image', () => {
   };
   const history = [{ ...entry, imageId: old.id, createdBy: 'CMD x', sizeBytes: 0 }, entry];
 
-  it('is for people by default', () => {
+  it('is readable by default', () => {
     const lines = formatHistory(history, { whole: false, human: true }, THEN_MS).split('\n');
     assert.match(lines[0] ?? '', /^IMAGE +CREATED +CREATED BY +SIZE +COMMENT$/);
     assert.match(lines[1] ?? '', /^010101010101 +about an hour ago +CMD x +0B +by hand$/i);
@@ -116,7 +116,7 @@ describe('the history of an image', () => {
     assert.ok(lines[2]?.includes('…'));
   });
 
-  it('is for programs, and whole, when asked', () => {
+  it('contains exact and complete values on request', () => {
     const text = formatHistory(history, { whole: true, human: false }, THEN_MS);
     assert.ok(text.includes(entry.createdBy.trimEnd()) && text.includes('12300000'));
     assert.ok(text.includes('2026-07-31T23:00:00.000Z') && text.includes(old.id));
@@ -136,7 +136,7 @@ describe('the list of verified layers', () => {
     references: ['a:1', 'b:2'],
   };
 
-  it('says what is wrong with which images, and only that with -q', () => {
+  it('shows the problem and images of each layer, and only damaged ones with -q', () => {
     const lines = formatVerified([good, bad], { whole: false }).split('\n');
     assert.match(lines[1] ?? '', /^dddddddddddd +ok +web:1$/);
     assert.match(lines[2] ?? '', /^eeeeeeeeeeee +damaged +a:1, b:2 +etc\/passwd differs$/);
@@ -144,8 +144,8 @@ describe('the list of verified layers', () => {
   });
 });
 
-describe('what takes up room', () => {
-  it('is said of images, containers, volumes and builds', () => {
+describe('the disk usage', () => {
+  it('includes images, containers, volumes and the build cache', () => {
     const images = {
       images: 4,
       imagesInUse: 1,

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 
 import {
-  afterProgress,
+  applyProgress,
   byteShare,
   drawTransfer,
   NO_TRANSFER,
@@ -19,53 +19,53 @@ function layer(digit: string): string {
   return `sha256:${digit.repeat(64)}`;
 }
 
-function news(digit: string, phase: LayerPhase, currentBytes = 0, totalBytes = 0): ImageProgress {
+function progressOf(digit: string, phase: LayerPhase, currentBytes = 0, totalBytes = 0): ImageProgress {
   return { layer: layer(digit), phase, currentBytes, totalBytes, message: '' };
 }
 
 describe('the progress of a transfer on a terminal', () => {
-  it('has a line for each layer in the order of the first news', () => {
-    const first = afterProgress(NO_TRANSFER, [
-      news('a', 'waiting'),
-      news('b', 'downloading', 12_300_000, 45_000_000),
+  it('has a line for each layer, in the order of the first update', () => {
+    const first = applyProgress(NO_TRANSFER, [
+      progressOf('a', 'waiting'),
+      progressOf('b', 'downloading', 12_300_000, 45_000_000),
     ]);
-    const state = afterProgress(first, [news('a', 'done')]);
+    const state = applyProgress(first, [progressOf('a', 'done')]);
     assert.deepEqual(drawTransfer('pull', state, WIDE), [
       'aaaaaaaaaaaa: Pull complete',
       `bbbbbbbbbbbb: Downloading [${'='.repeat(14)}>${' '.repeat(36)}] 12.3MB/45MB`,
     ]);
   });
 
-  it('speaks of a push in the words of a push', () => {
-    const state = afterProgress(NO_TRANSFER, [news('a', 'done'), news('b', 'present')]);
+  it('uses other words for a push', () => {
+    const state = applyProgress(NO_TRANSFER, [progressOf('a', 'done'), progressOf('b', 'present')]);
     assert.deepEqual(drawTransfer('push', state, WIDE), [
       'aaaaaaaaaaaa: Pushed',
       'bbbbbbbbbbbb: Layer already exists',
     ]);
   });
 
-  it('makes the bar narrower with the terminal, and leaves it out where there is no room', () => {
-    const state = afterProgress(NO_TRANSFER, [news('a', 'unpacking', 5_000_000, 10_000_000)]);
+  it('has a shorter bar, or none, on a narrow terminal', () => {
+    const state = applyProgress(NO_TRANSFER, [progressOf('a', 'unpacking', 5_000_000, 10_000_000)]);
     const [line] = drawTransfer('pull', state, { columns: 60, rows: 40 });
     assert.match(line ?? '', /^aaaaaaaaaaaa: Extracting \[=+> +\] 5MB\/10MB$/);
     const [narrow] = drawTransfer('pull', state, { columns: 40, rows: 40 });
     assert.equal(narrow, 'aaaaaaaaaaaa: Extracting 5MB/10MB');
   });
 
-  it('counts layers that are ready when there are more layers than rows', () => {
-    const many = [...'0123456789'].map((digit) => news(digit, digit < '8' ? 'done' : 'waiting'));
-    const lines = drawTransfer('pull', afterProgress(NO_TRANSFER, many), { columns: 80, rows: 8 });
+  it('counts completed layers if there are more layers than rows', () => {
+    const many = [...'0123456789'].map((digit) => progressOf(digit, digit < '8' ? 'done' : 'waiting'));
+    const lines = drawTransfer('pull', applyProgress(NO_TRANSFER, many), { columns: 80, rows: 8 });
     assert.deepEqual(lines, ['8 of 10 layers are ready', '888888888888: Waiting', '999999999999: Waiting']);
   });
 
-  it('never reaches the last column, whatever the numbers are', () => {
+  it('never fills the last column', () => {
     fc.assert(
       fc.property(
         fc.nat(1e12),
         fc.nat(1e12),
         fc.integer({ min: 21, max: 300 }),
         (current, total, columns) => {
-          const state = afterProgress(NO_TRANSFER, [news('a', 'downloading', current, total)]);
+          const state = applyProgress(NO_TRANSFER, [progressOf('a', 'downloading', current, total)]);
           const lines = drawTransfer('pull', state, { columns, rows: 40 });
           assert.ok(lines.every((line) => line.length < columns));
         },
@@ -83,21 +83,21 @@ describe('the progress of a transfer on a terminal', () => {
 });
 
 describe('the progress of a transfer in a log', () => {
-  it('says each phase of each layer once, and not that one waits', () => {
+  it('has one line for each phase of a layer, except for waiting', () => {
     let state = NO_TRANSFER;
     const lines: string[] = [];
     const steps: readonly ImageProgress[] = [
-      news('a', 'waiting'),
-      news('a', 'downloading', 1, 9),
-      news('a', 'downloading', 5, 9),
-      news('a', 'checking'),
-      news('a', 'unpacking', 1, 9),
-      news('b', 'present'),
-      news('a', 'done'),
-      news('a', 'done'),
+      progressOf('a', 'waiting'),
+      progressOf('a', 'downloading', 1, 9),
+      progressOf('a', 'downloading', 5, 9),
+      progressOf('a', 'checking'),
+      progressOf('a', 'unpacking', 1, 9),
+      progressOf('b', 'present'),
+      progressOf('a', 'done'),
+      progressOf('a', 'done'),
     ];
     for (const step of steps) {
-      const next = afterProgress(state, [step]);
+      const next = applyProgress(state, [step]);
       lines.push(...transferLines('pull', state, next));
       state = next;
     }
@@ -109,13 +109,13 @@ describe('the progress of a transfer in a log', () => {
     ]);
   });
 
-  it('passes sentences on, those about the whole image without a layer', () => {
-    const whole: ImageProgress = { ...news('a', 'waiting'), layer: '', message: 'asking the mirror' };
-    const one: ImageProgress = { ...news('b', 'downloading'), message: 'trying again in 2 s' };
-    assert.deepEqual(progressMessages([whole, news('c', 'done'), one]), [
+  it('contains messages, with the layer if there is one', () => {
+    const whole: ImageProgress = { ...progressOf('a', 'waiting'), layer: '', message: 'asking the mirror' };
+    const one: ImageProgress = { ...progressOf('b', 'downloading'), message: 'trying again in 2 s' };
+    assert.deepEqual(progressMessages([whole, progressOf('c', 'done'), one]), [
       'asking the mirror',
       'bbbbbbbbbbbb: trying again in 2 s',
     ]);
-    assert.equal(afterProgress(NO_TRANSFER, [whole]).size, 0);
+    assert.equal(applyProgress(NO_TRANSFER, [whole]).size, 0);
   });
 });

@@ -11,7 +11,7 @@ import { formatAge, formatAgo } from '../../../lib/text/units.ts';
 import { sampleNode, sampleService, sampleTask, THEN_MS } from '../sample-objects.ts';
 
 describe('tables', () => {
-  it('pads every column but the last, and never lets two cells touch', () => {
+  it('pad all columns but the last, and separate adjacent cells', () => {
     const text = formatTable(
       ['ID', 'NAME'],
       [
@@ -22,11 +22,11 @@ describe('tables', () => {
     assert.equal(text, 'ID                       NAME\na-very-long-identifier   x\nb\n');
   });
 
-  it('keeps a row on one line whatever its cells hold', () => {
+  it('keep each row on one line', () => {
     assert.equal(formatTable(['A', 'B'], [['x\ny', 'z\n']]).split('\n').length, 3);
   });
 
-  it('cuts texts to a length with an ellipsis', () => {
+  it('shorten text with an ellipsis', () => {
     assert.equal(ellipsis('abcdef', 6), 'abcdef');
     assert.equal(ellipsis('abcdefg', 6), 'abcde…');
   });
@@ -47,10 +47,10 @@ describe('ages', () => {
     [800 * 86_400_000, '2 years'],
   ] as const;
   for (const [durationMs, words] of rows) {
-    it(`calls ${durationMs} ms "${words}"`, () => assert.equal(formatAge(durationMs), words));
+    it(`show ${durationMs} ms as "${words}"`, () => assert.equal(formatAge(durationMs), words));
   }
 
-  it('gives no negative age when clocks disagree', () => {
+  it('are never negative, even if clocks differ', () => {
     assert.equal(formatAgo(2_000, 1_000), 'less than a second ago');
     assert.equal(formatAgo(0, 60_000), 'about a minute ago');
   });
@@ -70,10 +70,10 @@ describe('templates', () => {
     ['{{join .Args "\\n"}}', 'a\nb'],
   ] as const;
   for (const [template, expected] of rows) {
-    it(`renders ${template}`, () => assert.equal(render(template), expected));
+    it(`render ${template}`, () => assert.equal(render(template), expected));
   }
 
-  it('are refused with the place of what they cannot say, in the words that scripts look for', () => {
+  it("are refused with the position of the error and Docker's messages", () => {
     const faults = [
       ['{{range .Spec}}', /1:1: unexpected EOF: unclosed block in "\{\{range \.Spec\}\}"/],
       ['{{.ID}}\n{{.Nam}}', /^template parsing error: 2:3: unknown field \.Nam/],
@@ -95,7 +95,7 @@ describe('lists', () => {
   const shown = (choices: { quiet?: boolean; format?: string }) =>
     formatList(columns, rows, choices, (row) => row.id);
 
-  it('come as a table, as ids, as JSON lines, through a template or a template under a heading', () => {
+  it('can be tables, IDs, JSON lines or templates', () => {
     assert.equal(shown({}), 'ID        SIZE\na         1\nbcd       3\n');
     assert.equal(shown({ quiet: true }), 'a\nbcd\n');
     assert.equal(shown({ format: 'json' }), '{"ID":"a","Size":"1"}\n{"ID":"bcd","Size":"3"}\n');
@@ -106,7 +106,7 @@ describe('lists', () => {
     );
   });
 
-  it('filter: values of one key are alternatives, keys must all match, unknown keys are refused', () => {
+  it('combine filters: one of the values for each key, and all keys', () => {
     const nodes = [sampleNode('n1', 'h1', true), sampleNode('n2', 'h2'), sampleNode('n3', 'h3')];
     const names = (filters: readonly string[]) =>
       filterRows(nodes, filters, nodeFilters).map((node) => node.id);
@@ -116,14 +116,14 @@ describe('lists', () => {
     assert.throws(() => names(['role']), UsageError);
   });
 
-  it('show JSON in full, or a field of each object', () => {
+  it('print objects as JSON, or a field of each object', () => {
     assert.equal(formatInspection([{ id: 'a' }], undefined), '[\n    {\n        "id": "a"\n    }\n]\n');
     assert.equal(formatInspection([{ id: 'a' }, { id: 'b' }], '{{.ID}}'), 'a\nb\n');
   });
 });
 
 describe('lists of objects', () => {
-  it('show nodes as Docker does, with an asterisk at the own one', () => {
+  it("show nodes with Docker's columns, and an asterisk at the current node", () => {
     const nodes = [sampleNode('n1', 'h1', true), sampleNode('n2', 'h2')];
     const text = formatList(nodeColumns('n1'), nodes, {}, (node) => node.id);
     assert.deepEqual(
@@ -137,7 +137,7 @@ describe('lists of objects', () => {
     );
   });
 
-  it('show services with running and wanted replicas, and ports on every node', () => {
+  it('show services with running and desired replicas, and published ports', () => {
     const service = sampleService({ replicas: '6', replicasMaxPerNode: '2', publish: ['8080:80'] });
     const status = { serviceId: service.id, running: 4, desired: 6 };
     const cells = serviceColumns.map(({ cell }) => cell({ service, status }));
@@ -151,7 +151,7 @@ describe('lists of objects', () => {
     ]);
   });
 
-  it('say of tasks on a node that is down that they are lost', () => {
+  it('show tasks on a node that is down as lost', () => {
     const tasks = [sampleTask(sampleService(), 1, { nodeId: 'n3', desiredState: 'SHUTDOWN' })];
     const [row] = arrangeTasks(
       tasks,
@@ -162,7 +162,7 @@ describe('lists of objects', () => {
     assert.equal(row && error?.cell(row), '"lost: h3 is down"');
   });
 
-  it('show old tasks of a slot below the newest, with the reason of their end', () => {
+  it('show earlier tasks of a slot below the current one, with errors', () => {
     const service = sampleService();
     const failed = sampleTask(service, 1, {
       id: 'old',
@@ -200,8 +200,8 @@ describe('lists of objects', () => {
     );
   });
 
-  it('show a service in words', () => {
-    const text = formatServicePretty(sampleService({ limitMemory: '64m', publish: ['8080:80'] }));
+  it('show a service as text', () => {
+    const text = formatServicePretty(sampleService({ limitMemory: '64m', publish: ['8080:80'] }), 0);
     for (const expected of ['Service Mode:\tReplicated', ' Memory:\t64MiB', ' PublishedPort = 8080']) {
       assert.ok(text.includes(expected), `${expected} is missing in\n${text}`);
     }

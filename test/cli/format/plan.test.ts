@@ -6,7 +6,7 @@ const nameOf = (id: string) => (id === '' ? '' : `host-${id}`);
 const move = { serviceName: 'web', slot: 1, fromNodeId: '', toNodeId: '', reason: '' };
 
 describe('a plan', () => {
-  it('says what happens to each task, by the names of nodes', () => {
+  it('shows an action for each task, with names of nodes', () => {
     const actions = [
       { ...move, toNodeId: 'a' },
       { ...move, fromNodeId: 'a' },
@@ -18,20 +18,32 @@ describe('a plan', () => {
     assert.equal(plannedTask({ ...move, slot: 0, fromNodeId: 'a' }, nameOf).task, 'web.host-a');
   });
 
-  it('shows fields and tasks in tables with a sentence below, or as JSON', () => {
+  it('consists of tables and a summary, or JSON', () => {
     const plan = {
       differences: [{ path: 'task.container.image', before: 'web:1', after: 'web:2' }],
       tasks: [plannedTask({ ...move, fromNodeId: 'a', toNodeId: 'b' }, nameOf)],
+      commands: [{ when: 'before', command: ['./migrate', 'a b'] } as const],
     };
     const text = formatPlan(plan, undefined);
     assert.match(text, /task\.container\.image +web:1 +web:2\n/);
     assert.match(text, /web\.1 +move +host-a +host-b\n/);
-    assert.match(text, /Tasks: 1 moves to another node\.\n$/);
+    assert.match(
+      text,
+      /\n\.\/migrate 'a b' runs once before .* the new version\.\nTasks: 1 moves to another node\.\n$/,
+    );
     assert.deepEqual(JSON.parse(formatPlan(plan, 'json')), JSON.parse(JSON.stringify(plan)));
-    assert.equal(formatPlan({ differences: [], tasks: [] }, undefined), 'No changes.\n');
+    assert.equal(formatPlan({ differences: [], tasks: [], commands: [] }, undefined), 'No changes.\n');
   });
 
-  it('says in words which content of a secret tasks get, and none of it', () => {
+  it('shows only the changed fields of a sidecar', () => {
+    const sidecars = (image: string) => ({ items: [{ name: 'proxy', container: { image, args: ['run'] } }] });
+    const change = { path: 'task.sidecars', before: sidecars('proxy:1'), after: sidecars('proxy:2') };
+    const text = formatDifferences([change]);
+    assert.match(text, /^task\.sidecars\.proxy\.container\.image +proxy:1 +proxy:2$/m);
+    assert.doesNotMatch(text, /run/);
+  });
+
+  it('shows the version of a secret, but not its content', () => {
     const key = { id: 'f', name: 'key', target: 'key', uid: '0', gid: '0', mode: 0o444 };
     const path = 'task.container.secrets';
     const text = formatDifferences([

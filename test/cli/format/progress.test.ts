@@ -1,12 +1,17 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { PATIENCE_MS, quietWayOut, stepPatience, wayOut } from '../../../cli/format/patience.ts';
+import {
+  PATIENCE_MS,
+  quietWaitingHint,
+  stepPatience,
+  waitingHint,
+} from '../../../cli/commands/service/convergence.ts';
 import { countProgress, STABILITY_MS, stepProgress, untilStableMs } from '../../../cli/format/progress.ts';
 import { drawProgress, progressChanges } from '../../../cli/format/progress-view.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import type { ServiceProgress } from '../../../proto/messages.ts';
-import { judgedTasks } from '../judged-tasks.ts';
 import { sampleService, sampleTask, THEN_MS } from '../sample-objects.ts';
+import { respondWithTasks } from '../task-responses.ts';
 
 const THREE = sampleService({ replicas: '3' });
 const ONCE = sampleService({ restartCondition: 'none' });
@@ -15,9 +20,9 @@ const FAILED = sampleTask(ONCE, 1, { desiredState: 'SHUTDOWN', status: { state: 
 function progressOf(service: Service, tasks: readonly Task[]): ServiceProgress {
   const progress = [{ serviceId: service.id, operation: 'create' }] as const;
   const request = { serviceReferences: [], nodeReferences: [], desiredRunning: false, progress };
-  const [judged] = judgedTasks(request, service, tasks).progress ?? [];
-  assert.ok(judged !== undefined);
-  return judged;
+  const [assessed] = respondWithTasks(request, service, tasks).progress ?? [];
+  assert.ok(assessed !== undefined);
+  return assessed;
 }
 
 describe('the progress with managers of an earlier version', () => {
@@ -29,12 +34,12 @@ describe('the progress with managers of an earlier version', () => {
   const changed = { ...THREE, spec: { ...THREE.spec, task: { ...THREE.spec.task, forceUpdate: 1 } } };
   const earlierStatus = updating('paused').updateStatus;
   for (const [what, service, some, question, expected] of [
-    ['settles when every replica runs', THREE, tasks, {}, 'settled 3/3'],
-    ['waits for the others', THREE, tasks.slice(1), {}, 'waiting 2/3'],
-    ['waits for tasks of the present specification', changed, tasks, {}, 'waiting 0/3'],
+    ['is settled when all replicas are running', THREE, tasks, {}, 'settled 3/3'],
+    ['waits for other replicas', THREE, tasks.slice(1), {}, 'waiting 2/3'],
+    ['waits for tasks with the current specification', changed, tasks, {}, 'waiting 0/3'],
     ['waits for the end of the update', updating('updating'), tasks, {}, 'waiting 3/3'],
-    ['fails with the update', updating('paused'), tasks, {}, 'failed 3/3'],
-    ['fails with a task that none will follow', ONCE, [FAILED], {}, 'failed 0/1'],
+    ['fails if the update is paused', updating('paused'), tasks, {}, 'failed 3/3'],
+    ['fails with a task that is not restarted', ONCE, [FAILED], {}, 'failed 0/1'],
     ['ignores an earlier update', updating('paused'), tasks, { earlierStatus }, 'settled 3/3'],
   ] as const) {
     it(what, () => {
@@ -48,27 +53,27 @@ describe('the progress with managers of an earlier version', () => {
   }
 });
 
-describe('the verdict over time', () => {
-  it('is converged only after the service stayed settled for the stability window', () => {
+describe('the result over time', () => {
+  it('is converged only after the service was stable for long enough', () => {
     const settled = { outcome: 'settled' } as const;
-    const first = stepProgress({ settledSinceMs: undefined }, settled, 1_000);
+    const first = stepProgress({ stableSinceMs: undefined }, settled, 1_000);
     assert.equal(first.verdict, 'verifying');
     assert.equal(stepProgress(first.state, settled, 999 + STABILITY_MS).verdict, 'verifying');
     assert.equal(stepProgress(first.state, settled, 1_000 + STABILITY_MS).verdict, 'converged');
     assert.equal(untilStableMs(first.state, 1_400), STABILITY_MS - 400);
-    assert.equal(untilStableMs({ settledSinceMs: undefined }, 1_400), Number.POSITIVE_INFINITY);
+    assert.equal(untilStableMs({ stableSinceMs: undefined }, 1_400), Number.POSITIVE_INFINITY);
   });
 
-  it('starts the window over when a replica falls out', () => {
+  it('starts a new period after a replica fails', () => {
     const settled = { outcome: 'settled' } as const;
-    const first = stepProgress({ settledSinceMs: undefined }, settled, 0);
+    const first = stepProgress({ stableSinceMs: undefined }, settled, 0);
     const fallen = stepProgress(first.state, { outcome: 'waiting' }, 500);
     const again = stepProgress(fallen.state, settled, 900);
     assert.equal(stepProgress(again.state, settled, STABILITY_MS).verdict, 'verifying');
   });
 });
 
-describe('a wait that brings nothing', () => {
+describe('waiting without progress', () => {
   const pending = { status: { state: 'PENDING', message: 'no suitable node (x)' } } as const;
   const viewOf = (running: number) =>
     progressOf(
@@ -76,18 +81,18 @@ describe('a wait that brings nothing', () => {
       [1, 2, 3].map((slot) => sampleTask(THREE, slot, slot <= running ? {} : pending)),
     );
 
-  it('shows its way out after a while without another replica', () => {
+  it('suggests Ctrl-C after some time without another replica', () => {
     const first = stepPatience(undefined, viewOf(0), 0);
-    assert.equal(wayOut(first, PATIENCE_MS - 1), '');
+    assert.equal(waitingHint(first, PATIENCE_MS - 1), '');
     assert.match(
-      wayOut(stepPatience(first, viewOf(0), PATIENCE_MS), PATIENCE_MS),
+      waitingHint(stepPatience(first, viewOf(0), PATIENCE_MS), PATIENCE_MS),
       /still waiting; press Ctrl-C to stop waiting, and the service continues/,
     );
-    assert.equal(wayOut(stepPatience(first, viewOf(1), PATIENCE_MS), PATIENCE_MS), '');
+    assert.equal(waitingHint(stepPatience(first, viewOf(1), PATIENCE_MS), PATIENCE_MS), '');
   });
 
-  it('tells a user who sees no progress what it waits for', () => {
-    assert.match(quietWayOut('web', viewOf(1)), /1 out of 3 tasks; 2\/3: no suitable node \(x\)/);
+  it('shows the reason if no progress is printed', () => {
+    assert.match(quietWaitingHint('web', viewOf(1)), /1 out of 3 tasks; 2\/3: no suitable node \(x\)/);
   });
 });
 
@@ -98,7 +103,7 @@ describe('the view of progress', () => {
     sampleTask(THREE, 3, { status: { state: 'PENDING', message: 'no suitable node (x)' } }),
   ]);
 
-  it('is drawn with a bar for what moves and a reason for what does not', () => {
+  it('has a bar for each active task, and a reason for each waiting one', () => {
     const [sum = '', one = '', two = '', three = ''] = drawProgress(view, 100);
     assert.equal(sum, 'overall progress: 1 out of 3 tasks');
     assert.match(one, /^1\/3: running {3}\[=+>\]$/);
@@ -106,11 +111,11 @@ describe('the view of progress', () => {
     assert.equal(three, '3/3: pending: no suitable node (x)');
   });
 
-  it('never reaches the edge of the terminal', () => {
+  it('never fills the last column', () => {
     for (const line of drawProgress(view, 40)) assert.ok(line.length < 40);
   });
 
-  it('is summed up when there are too many replicas to draw', () => {
+  it('is summarized if there are too many replicas', () => {
     const service = sampleService({ replicas: '30' });
     const tasks = Array.from({ length: 30 }, (_, index) =>
       sampleTask(service, index + 1, { status: { state: 'PENDING', message: 'no suitable node' } }),
@@ -121,7 +126,7 @@ describe('the view of progress', () => {
     ]);
   });
 
-  it('is one plain line per change where lines cannot be redrawn', () => {
+  it('has a line for each change if lines cannot be redrawn', () => {
     assert.equal(progressChanges(undefined, view).length, 4);
     assert.deepEqual(progressChanges(view, view), []);
     const later = progressOf(THREE, [

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { quorumLines, quorumTrouble } from '../../../cli/format/quorum.ts';
+import { quorumLines, quorumProblem } from '../../../cli/format/quorum.ts';
 import type { QuorumInfo, QuorumMember } from '../../../proto/messages.ts';
 import { withDaemon } from '../daemon-double.ts';
 import { sampleInfo, sampleNode } from '../sample-objects.ts';
 
-/** Members with raft ids from 1: `+` heard of, `-` not, `?` unknown, `l` a learner. */
+/** Members with Raft IDs from 1: `+` is reachable, `-` unreachable, `?` unknown, and `l` a learner. */
 function members(pattern: string): readonly QuorumMember[] {
   return [...pattern].map((mark, index) => ({
     raftId: index + 1,
@@ -29,7 +29,7 @@ function quorum(pattern: string, fields: Partial<QuorumInfo> = {}): QuorumInfo {
   };
 }
 
-describe('the trouble of a quorum', () => {
+describe('quorumProblem', () => {
   const rows: readonly (readonly [pattern: string, leaderId: string, expected: RegExp | undefined])[] = [
     ['?', 'node1', undefined],
     ['???', 'node2', undefined],
@@ -45,8 +45,8 @@ describe('the trouble of a quorum', () => {
     ['?', '', /1 of 1 voting manager must reach each other\. Start the missing/],
   ];
   for (const [pattern, leaderId, expected] of rows) {
-    it(`${pattern} with ${leaderId || 'no leader'}: ${expected?.source ?? 'none'}`, () => {
-      const trouble = quorumTrouble(quorum(pattern, { leaderId }));
+    it(`returns ${expected?.source ?? 'nothing'} for ${pattern} with ${leaderId || 'no leader'}`, () => {
+      const trouble = quorumProblem(quorum(pattern, { leaderId }));
       if (expected === undefined) assert.equal(trouble, undefined);
       else {
         assert.match(trouble ?? '', expected);
@@ -55,17 +55,17 @@ describe('the trouble of a quorum', () => {
     });
   }
 
-  it('is a matter of the store where another one keeps the state', () => {
+  it('refers to the external store if there is one', () => {
     const etcd = { storeAddress: 'etcd://e1:2379', members: [] };
-    assert.equal(quorumTrouble(quorum('', etcd)), undefined);
-    const trouble = quorumTrouble(quorum('', { ...etcd, leaderId: '' }));
+    assert.equal(quorumProblem(quorum('', etcd)), undefined);
+    const trouble = quorumProblem(quorum('', { ...etcd, leaderId: '' }));
     assert.match(trouble ?? '', /etcd:\/\/e1:2379$/);
     assert.doesNotMatch(trouble ?? '', /force-new-cluster/);
   });
 });
 
 describe('the quorum in skep info', () => {
-  it('has a role, a leader and every member', () => {
+  it('includes the role, the leader and all members', () => {
     assert.deepEqual(quorumLines(sampleInfo({ quorum: quorum('?+-l') })), [
       '  Quorum:',
       '   Role: leader',
@@ -80,7 +80,7 @@ describe('the quorum in skep info', () => {
     ]);
   });
 
-  it('tells followers and learners apart, and shows the store', () => {
+  it('distinguishes followers and learners, and shows the external store', () => {
     const follower = quorumLines(sampleInfo({ quorum: quorum('??l', { leaderId: 'node2' }) }));
     assert.equal(follower[1], '   Role: follower');
     const learner = quorumLines(sampleInfo({ quorum: quorum('??l', { leaderId: 'node2', raftId: 3 }) }));
@@ -92,11 +92,11 @@ describe('the quorum in skep info', () => {
     assert.ok(!etcd.includes('   Members:'));
   });
 
-  it('is not part of what a worker says', () => {
+  it('is missing on a worker', () => {
     assert.deepEqual(quorumLines(sampleInfo({ role: 'worker' })), []);
   });
 
-  it('stands beside the counts of managers and nodes, or says what is wrong', async () => {
+  it('is shown even if the managers cannot be reached', async () => {
     const nodes = [sampleNode('node1', 'h1', true), sampleNode('node2', 'h2')];
     let leaderId = 'node1';
     const control = {
@@ -123,7 +123,7 @@ describe('the quorum in skep info', () => {
     });
   });
 
-  it('gives way to one sentence on a manager that is locked, which asks the managers nothing', async () => {
+  it('is replaced by a message on a locked manager, which sends no requests', async () => {
     const info = async () => sampleInfo({ swarmState: 'locked', quorum: quorum('???') });
     await withDaemon({ local: { info } }, async ({ run }) => {
       const { exitCode, stdout } = await run(['info']);

@@ -9,7 +9,7 @@ function row(name: string): TopRow {
   return { name, node: 'one', tasks: 3, cpus: 0.5, load: 1.5, memoryBytes: GIB, ...limits };
 }
 
-/** The cells of the last line, none of which is wider than the terminal. */
+/** Returns the cells of the last line, and checks that all lines fit the terminal. */
 function lastOf(view: TopView, names: readonly string[], width: number): readonly string[] {
   const lines = topTable(view, names.map(row), width);
   assert.ok(
@@ -19,14 +19,14 @@ function lastOf(view: TopView, names: readonly string[], width: number): readonl
   return lines.at(-1)?.split(/ {2,}/) ?? [];
 }
 
-describe('the picture of skep top', () => {
-  it('has whole figures on a narrow terminal, and leaves out what can be used at most', () => {
+describe('the table of skep top', () => {
+  it('omits limits on a narrow terminal', () => {
     assert.deepEqual(lastOf('nodes', ['h1'], 79), ['h1', '3', '50.0%', '1.50', '2', '1GiB / 4GiB']);
     assert.deepEqual(lastOf('nodes', ['h1'], 39), ['h1', '3', '50.0%', '1GiB']);
     assert.deepEqual(lastOf('tasks', ['web.1'], 39), ['web.1', 'one', '50.0%', '1GiB']);
   });
 
-  it('has the ends of names that are too long, which tell them apart', () => {
+  it('keeps the end of long names, which distinguishes tasks', () => {
     const names = ['shop_frontend.11', 'shop_frontend.12'];
     assert.deepEqual(lastOf('tasks', names, 79), ['shop_frontend.12', 'one', '50.0%', '1GiB / 4GiB']);
     assert.deepEqual(lastOf('tasks', names, 42), ['…ontend.12', 'one', '50.0%', '1GiB']);

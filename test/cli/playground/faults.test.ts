@@ -3,10 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, it } from 'node:test';
+import { inspectHost, isInside, parseStatus } from '../../../cli/playground/boot.ts';
 import { readHierarchies } from '../../../cli/playground/cgroup.ts';
 import { hostPaths } from '../../../cli/playground/core/names.ts';
 import * as playground from '../../../cli/playground/playground.ts';
-import { inspectHost, isInit, parseStatus } from '../../../cli/playground/processes.ts';
 import { parseCuts } from '../../../cli/playground/wires.ts';
 import {
   eventually,
@@ -18,13 +18,13 @@ import {
   withPlayground,
 } from './test-playground.ts';
 
-/** Says when it listens; when its input ends it has looked at its socket once more, and says what it heard. */
+/** Listens for datagrams, and prints how many have arrived when its input ends. */
 const LISTEN = `
-  let heard = 0;
+  let received = 0;
   const socket = require('dgram').createSocket('udp4');
-  socket.on('message', () => heard++);
+  socket.on('message', () => received++);
   socket.bind(7001, () => console.log('ready'));
-  const report = () => { console.log(heard); process.exit(); };
+  const report = () => { console.log(received); process.exit(); };
   process.stdin.on('end', () => setTimeout(() => setTimeout(report, 20), 20)).resume();
 `;
 const SEND = `
@@ -33,7 +33,7 @@ const SEND = `
   send(10);
 `;
 
-/** True when datagrams of one host reach another one; nothing has to come back. */
+/** Returns whether datagrams arrive, without the need for a response. */
 async function delivers(name: string, from: string, to: string): Promise<boolean> {
   const listener = await playground.spawnInHost(name, to, ['node', '-e', LISTEN]);
   assert.ok(listener.stdout !== null && listener.stdin !== null);
@@ -47,8 +47,8 @@ async function delivers(name: string, from: string, to: string): Promise<boolean
   return Number(value) > 0;
 }
 
-/** Tells a host the link address of another one for good, as it could not ask through a cut cable. */
-async function introduce(name: string, host: string, other: string): Promise<void> {
+/** Adds a permanent ARP entry, because hosts cannot resolve addresses through a disconnected link. */
+async function addArpEntry(name: string, host: string, other: string): Promise<void> {
   const shown = await playground.execInHost(name, other, ['ip', '-j', 'addr', 'show', 'eth0']);
   const [{ address, addr_info: addresses }] = JSON.parse(shown.stdout);
   const neighbour = [addresses[0].local, 'lladdr', address, 'dev', 'eth0', 'nud', 'permanent'];
@@ -64,12 +64,12 @@ async function stateOf(name: string, host: string): Promise<string> {
 }
 
 describe('faults of a playground', { skip }, () => {
-  it('make a cable dead in one direction at a time', async () => {
+  it('can disconnect a host in one direction', async () => {
     const name = `test-fa-${process.pid}`;
     await withPlayground(name, 1, async () => {
       assert.ok(await reaches(name, 'client', 'h2'));
-      await introduce(name, 'h1', 'h2');
-      await introduce(name, 'h2', 'h1');
+      await addArpEntry(name, 'h1', 'h2');
+      await addArpEntry(name, 'h2', 'h1');
       for (const direction of ['inbound', 'outbound'] as const) {
         await playground.cutHost(name, 'h2', direction);
         assert.equal(await stateOf(name, 'h2'), `cut ${direction}`);
@@ -84,7 +84,7 @@ describe('faults of a playground', { skip }, () => {
     });
   });
 
-  it('add up to a whole cut, and all end with one heal', async () => {
+  it('can disconnect both directions, which one heal reconnects', async () => {
     const name = `test-fb-${process.pid}`;
     await withPlayground(name, 1, async () => {
       await playground.cutHost(name, 'h2', 'inbound');
@@ -104,7 +104,7 @@ describe('faults of a playground', { skip }, () => {
       );
       await playground.healHost(name, 'h1');
       assert.ok(await reaches(name, 'h2', 'h1'));
-      // A host that boots has a whole cable, as one that was pulled is plugged in again.
+      // A restarted host is connected again.
       await playground.cutHost(name, 'h2', 'outbound');
       await playground.stopHost(name, 'h2');
       await playground.startHost(name, 'h2');
@@ -112,7 +112,7 @@ describe('faults of a playground', { skip }, () => {
     });
   });
 
-  it('stop a daemon in the middle of what it does, and let it go on as the same one', async () => {
+  it('can pause a daemon and resume the same process', async () => {
     const name = `test-fc-${process.pid}`;
     await withPlayground(name, 0, async () => {
       await eventually(async () => (await daemonOf(name, 'h1')) !== undefined);
@@ -130,7 +130,7 @@ describe('faults of a playground', { skip }, () => {
     });
   });
 
-  it('kill a daemon, which stays dead until its host is started, and nothing beside it', async () => {
+  it('can kill only the daemon, which remains stopped until its host is started', async () => {
     const name = `test-fd-${process.pid}`;
     await withPlayground(name, 0, async () => {
       await eventually(async () => (await runsOf(name, 'h1')) === 1);
@@ -151,7 +151,7 @@ describe('faults of a playground', { skip }, () => {
     });
   });
 
-  it('fill a disk of a given size, whose data outlives a power cut', async () => {
+  it('can fill a disk of limited size, whose data survives a restart', async () => {
     const name = `test-fe-${process.pid}`;
     const limited = { dataLimitBytes: 4 * 1024 * 1024 };
     const use = async () => {
@@ -172,14 +172,14 @@ describe('faults of a playground', { skip }, () => {
         playground.up({ name, dataLimitBytes: 8 * 1024 * 1024 }),
         /4194304 bytes of data each/,
       );
-      // One mount for each host with a daemon, and none on top of another.
+      // There is exactly one mount for each host with a daemon.
       const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
       assert.equal(mountinfo.split(`/${name}/`).length - 1, 2);
     };
     await withPlayground(name, 1, use, limited);
   });
 
-  it('end for the daemons of a playground that is told to come up again', async () => {
+  it('end for all daemons when the playground is started again', async () => {
     const name = `test-fg-${process.pid}`;
     await withPlayground(name, 1, async () => {
       for (const host of ['h1', 'h2']) await eventually(async () => (await runsOf(name, host)) === 1);
@@ -192,7 +192,7 @@ describe('faults of a playground', { skip }, () => {
     });
   });
 
-  it('all leave nothing behind when a playground ends with them', async () => {
+  it('leave nothing behind after the playground is removed', async () => {
     const name = `test-ff-${process.pid}`;
     try {
       await playground.up({
@@ -224,7 +224,7 @@ describe('faults of a playground', { skip }, () => {
   });
 });
 
-describe('what a host is doing', () => {
+describe('the state of a host', () => {
   const status = (pids: string, state = 'S (sleeping)') => `Name:\tx\nState:\t${state}\nNSpid:\t${pids}\n`;
 
   it('is read from the status of its processes', () => {
@@ -233,13 +233,13 @@ describe('what a host is doing', () => {
       state: 'T',
     });
     assert.deepEqual(parseStatus(''), { pids: [], state: '' });
-    assert.ok(isInit(status('4711\t1')));
-    assert.ok(!isInit(status('1')));
-    assert.ok(!isInit(status('4711\t12\t1')));
-    assert.ok(!isInit(status('4711\t1', 'Z (zombie)')));
+    assert.ok(isInside(parseStatus(status('4711\t1')), 1));
+    assert.ok(!isInside(parseStatus(status('1')), 1));
+    assert.ok(!isInside(parseStatus(status('4711\t12\t1')), 1));
+    assert.ok(!isInside(parseStatus(status('4711\t1', 'Z (zombie)')), 1));
   });
 
-  it('is read from the sets of the switch', () => {
+  it('is read from the sets of the firewall', () => {
     const sets = [
       { metainfo: { version: '1.0.6' } },
       { set: { name: 'inbound', elem: ['p1', 'p2'] } },

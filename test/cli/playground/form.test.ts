@@ -20,13 +20,13 @@ const CLUSTER: ClusterResponse = {
   rootCertificatePem: '',
 };
 
-type Part = 'none' | 'manager' | 'worker' | 'locked';
+type Role = 'none' | 'manager' | 'worker' | 'locked';
 
-/** A swarm of doubles, one for each host: what each of them is part of, and what they were asked in order. */
-function doublesOf(hosts: readonly string[], parts: Readonly<Record<string, Part>>) {
-  const present = new Map<string, Part>(hosts.map((host) => [host, parts[host] ?? 'none']));
-  const asked: string[] = [];
-  /** A new manager needs to be looked at twice before it has a vote. */
+/** Returns a daemon for each host with these roles, and records requests in order. */
+function daemonsOf(hosts: readonly string[], roles: Readonly<Record<string, Role>>) {
+  const present = new Map<string, Role>(hosts.map((host) => [host, roles[host] ?? 'none']));
+  const requests: string[] = [];
+  /** How often each manager was listed. A new manager gets its vote the second time. */
   const looks = new Map<string, number>();
   const membersSeen = () =>
     hosts
@@ -35,31 +35,31 @@ function doublesOf(hosts: readonly string[], parts: Readonly<Record<string, Part
         const times = (looks.get(host) ?? 0) + 1;
         looks.set(host, times);
         const voter = times > 1;
-        if (voter && times === 2) asked.push(`${host} got its vote`);
+        if (voter && times === 2) requests.push(`${host} got its vote`);
         return { raftId: index + 1, nodeId: host, raftAddress: '', voter };
       });
   const infoOf = (host: string): NodeInfo => {
-    const part = present.get(host) ?? 'none';
-    const swarmState: SwarmState = part === 'none' ? 'inactive' : part === 'locked' ? 'locked' : 'active';
+    const role = present.get(host) ?? 'none';
+    const swarmState: SwarmState = role === 'none' ? 'inactive' : role === 'locked' ? 'locked' : 'active';
     const quorum = { storeAddress: '', raftId: 1, term: 1, appliedIndex: 1, leaderId: host };
     return sampleInfo({
       nodeId: host,
       swarmState,
-      role: part === 'none' ? '' : part === 'worker' ? 'worker' : 'manager',
-      ...(part === 'manager' ? { quorum: { ...quorum, members: membersSeen() } } : {}),
+      role: role === 'none' ? '' : role === 'worker' ? 'worker' : 'manager',
+      ...(role === 'manager' ? { quorum: { ...quorum, members: membersSeen() } } : {}),
     });
   };
   const answersOf = (host: string) => ({
     local: {
       info: async () => infoOf(host),
       swarmInit: async () => {
-        asked.push(`${host} init`);
+        requests.push(`${host} init`);
         present.set(host, 'manager');
         looks.set(host, 2);
         return { nodeId: host, workerToken: '', managerAddress: '', unlockKey: '' };
       },
       swarmJoin: async ({ token, remoteAddress }: { token: string; remoteAddress: string }) => {
-        asked.push(`${host} join ${remoteAddress} ${token}`);
+        requests.push(`${host} join ${remoteAddress} ${token}`);
         present.set(host, token === 'manager-token' ? 'manager' : 'worker');
         return { nodeId: host, role: '' };
       },
@@ -73,17 +73,17 @@ function doublesOf(hosts: readonly string[], parts: Readonly<Record<string, Part
       }),
     },
   });
-  return { asked, answersOf };
+  return { requests, answersOf };
 }
 
 async function form(
   label: string,
   managers: number,
-  parts: Readonly<Record<string, Part>>,
+  roles: Readonly<Record<string, Role>>,
 ): Promise<readonly string[]> {
   const name = `form-${label}-${process.pid}`;
   const hosts = ['h1', 'h2', 'h3', 'h4'];
-  const { asked, answersOf } = doublesOf(hosts, parts);
+  const { requests, answersOf } = daemonsOf(hosts, roles);
   const closing: (() => void)[] = [];
   try {
     for (const host of hosts) {
@@ -92,7 +92,7 @@ async function form(
       closing.push(await serveDaemon(socket, answersOf(host)));
     }
     await formSwarm({ name, subnet: 88, hosts, managers });
-    return asked;
+    return requests;
   } finally {
     for (const close of closing) close();
     await rm(join(RUN_ROOT, name), { recursive: true, force: true });
@@ -101,7 +101,7 @@ async function form(
 }
 
 describe('the swarm of a playground', { skip }, () => {
-  it('begins with the first host; managers join one after another, each once the one before has a vote', async () => {
+  it('starts on the first host, and adds managers one by one after the previous one can vote', async () => {
     assert.deepEqual(await form('a', 3, {}), [
       'h1 init',
       'h2 join 172.30.88.11:2377 manager-token',
@@ -112,20 +112,20 @@ describe('the swarm of a playground', { skip }, () => {
     ]);
   });
 
-  it('takes in only who is missing, through any manager that is there', async () => {
-    const asked = await form('b', 3, { h2: 'manager', h3: 'manager' });
+  it('adds missing hosts through any existing manager', async () => {
+    const requests = await form('b', 3, { h2: 'manager', h3: 'manager' });
     assert.deepEqual(
-      asked.filter((line) => line.includes(' join ') || line.includes(' init')),
+      requests.filter((line) => line.includes(' join ') || line.includes(' init')),
       ['h1 join 172.30.88.12:2377 manager-token', 'h4 join 172.30.88.12:2377 worker-token'],
     );
   });
 
-  it('asks nothing of a swarm that is whole', async () => {
+  it('is unchanged if it is complete', async () => {
     const whole = { h1: 'worker', h2: 'manager', h3: 'worker', h4: 'worker' } as const;
     assert.deepEqual(await form('c', 1, whole), []);
   });
 
-  it('never becomes a second one while the managers of the first are locked', async () => {
+  it('is not created a second time while its manager is locked', async () => {
     await assert.rejects(
       form('d', 1, { h1: 'locked' }),
       /no manager of the playground is available: h1 locked, h2 inactive, h3 inactive, h4 inactive/,

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { isInside, parseStatus } from '../../../cli/playground/boot.ts';
 import { joinFiles, parseHierarchies } from '../../../cli/playground/cgroup.ts';
 import * as names from '../../../cli/playground/core/names.ts';
-import { isInit } from '../../../cli/playground/processes.ts';
 import { hostsFile } from '../../../cli/playground/wires.ts';
 
 describe('names in a playground', () => {
-  it('count hosts from one, with the client last', () => {
+  it('number the hosts from one, followed by the client', () => {
     assert.deepEqual(names.hostNames(3), ['h1', 'h2', 'h3', 'client']);
     assert.deepEqual(['h1', 'h64', 'h65', 'h0', 'h01', 'client'].map(names.hostNumber), [
       1,
@@ -19,14 +19,14 @@ describe('names in a playground', () => {
     ]);
   });
 
-  it('give every host an address of its own', () => {
+  it('give each host a unique address', () => {
     const addresses = names.hostNames(names.MAX_HOSTS).map((host) => names.hostAddress(88, host));
     assert.equal(new Set(addresses).size, addresses.length);
     assert.equal(addresses[0], '172.30.88.11');
     assert.equal(addresses.at(-1), '172.30.88.200');
   });
 
-  it('fit the 15 characters that the kernel gives an interface, whatever the playground is called', () => {
+  it('lead to interface names of at most 15 characters', () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?$/), (name) => {
         names.requirePlaygroundName(name);
@@ -38,13 +38,13 @@ describe('names in a playground', () => {
     );
   });
 
-  it('refuse what could leave the playground’s folder', () => {
+  it('are refused if they could refer to another folder', () => {
     for (const name of ['', '..', 'a/b', 'A', '-a', 'a-', 'a'.repeat(31)]) {
       assert.throws(() => names.requirePlaygroundName(name));
     }
   });
 
-  it('are known inside by /etc/hosts', () => {
+  it('are listed in /etc/hosts', () => {
     assert.match(hostsFile(88, names.hostNames(1)), /^172\.30\.88\.11 h1$/m);
   });
 });
@@ -57,7 +57,7 @@ describe('cgroup hierarchies', () => {
     '31 23 0:28 / /sys/fs/cgroup rw,relatime - tmpfs tmpfs rw,mode=755',
   ].join('\n');
 
-  it('are all found where v1 and v2 are mounted side by side', () => {
+  it('are found if v1 and v2 are mounted together', () => {
     const found = parseHierarchies(hybrid);
     assert.deepEqual(
       found.map(({ version, pure, hasCpuset }) => [version, pure, hasCpuset]),
@@ -70,24 +70,25 @@ describe('cgroup hierarchies', () => {
     assert.equal(joinFiles(found, 'a/b')[0], '/sys/fs/cgroup/cpu/a/b/cgroup.procs');
   });
 
-  it('put processes in a leaf where there is v2 alone', () => {
+  it('use a leaf group if there is only v2', () => {
     const found = parseHierarchies('30 23 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw,nsdelegate');
     assert.deepEqual(joinFiles(found, 'a/b'), ['/sys/fs/cgroup/a/b/init/cgroup.procs']);
   });
 });
 
-describe('the init of a host', () => {
+describe('the init process of a host', () => {
   const status = (state: string, numbers: string) => `Name:\tsh\nState:\t${state}\nNSpid:\t${numbers}\n`;
   const rows: readonly (readonly [text: string, expected: boolean])[] = [
     [status('S (sleeping)', '4711\t1'), true],
     [status('Z (zombie)', '4711\t1'), false],
     [status('S (sleeping)', '4711\t7'), false],
     [status('S (sleeping)', '4711'), false],
-    // The first process of a container of the host.
+    // The first process of a container on the host.
     [status('S (sleeping)', '4711\t9\t1'), false],
     ['', false],
   ];
   for (const [text, expected] of rows) {
-    it(`is ${expected ? '' : 'not '}${JSON.stringify(text)}`, () => assert.equal(isInit(text), expected));
+    it(`is ${expected ? '' : 'not '}${JSON.stringify(text)}`, () =>
+      assert.equal(isInside(parseStatus(text), 1), expected));
   }
 });

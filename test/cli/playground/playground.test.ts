@@ -22,7 +22,7 @@ import {
 } from './test-playground.ts';
 
 describe('a playground', { skip }, () => {
-  it('has hosts with a network, mounts, processes and groups of their own, and leaves nothing behind', async () => {
+  it('isolates the network, mounts, processes and cgroups of its hosts', async () => {
     const name = `test-a-${process.pid}`;
     await withPlayground(name, 1, async () => {
       const state = await playground.status(name);
@@ -46,7 +46,7 @@ describe('a playground', { skip }, () => {
         .trim()
         .split('\n');
       for (const group of groups) assert.match(group, new RegExp(`/${hostPaths(name, 'h1').cgroup}$`));
-      // The groups of the machine can still be seen and used, as a container runtime has to.
+      // Container runtimes need access to the cgroups of the machine.
       const mounts = await playground.execInHost(name, 'h1', ['ls', '/sys/fs/cgroup']);
       assert.notEqual(mounts.stdout.trim(), '');
       assert.equal(await playground.attachToHost(name, 'client', ['sh', '-c', 'exit 5']), 5);
@@ -55,7 +55,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('connects its hosts, and disconnects one that is cut', async () => {
+  it('connects its hosts, and disconnects one on request', async () => {
     const name = `test-b-${process.pid}`;
     await withPlayground(name, 1, async () => {
       assert.ok(await reaches(name, 'client', 'h2'));
@@ -68,7 +68,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('counts for more than one process when the machine is busy', async () => {
+  it('has a higher CPU weight than a single process', async () => {
     await withPlayground(`test-w-${process.pid}`, 0, async () => {
       const weights = (await readHierarchies()).map(({ mountPoint, version }) =>
         readFile(join(mountPoint, CGROUP_ROOT, version === 1 ? 'cpu.shares' : 'cpu.weight'), 'utf8').then(
@@ -80,7 +80,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('loses every process of a host that is stopped, and keeps its data', async () => {
+  it('ends all processes of a stopped host, and keeps its data', async () => {
     const name = `test-c-${process.pid}`;
     await withPlayground(name, 1, async () => {
       await eventually(async () => (await runsOf(name, 'h2')) === 1);
@@ -98,7 +98,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('starts only what is missing when it is told to come up again', async () => {
+  it('starts only missing hosts when it is started again', async () => {
     const name = `test-d-${process.pid}`;
     await withPlayground(name, 1, async () => {
       const before = await playground.status(name);
@@ -120,7 +120,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('starts a daemon that was killed again, unless it is held', async () => {
+  it('restarts a killed daemon, unless that is disabled', async () => {
     const name = `test-e-${process.pid}`;
     await withPlayground(name, 0, async () => {
       await eventually(async () => (await runsOf(name, 'h1')) === 1);
@@ -138,7 +138,7 @@ describe('a playground', { skip }, () => {
     });
   });
 
-  it('shares nothing with another one that comes up at the same time', async () => {
+  it('is independent of another one that starts at the same time', async () => {
     const names = [`test-g-${process.pid}`, `test-h-${process.pid}`];
     try {
       const states = await Promise.all(
@@ -152,11 +152,11 @@ describe('a playground', { skip }, () => {
     for (const name of names) assert.deepEqual(await remains(name), []);
   });
 
-  it('is removed whole after a crash halfway up', async () => {
+  it('can be removed after its start was interrupted', async () => {
     const name = `test-f-${process.pid}`;
     try {
       await playground.up({ name, managers: 1, workers: 1, daemon: PLACEHOLDER });
-      // The file that tells what it is has not been written, or is lost.
+      // Act as if the start was interrupted before this file was written.
       await runCommand(['rm', '-rf', join(RUN_ROOT, name, 'playground.json')]);
       assert.ok((await playground.playgroundNames()).includes(name));
     } finally {

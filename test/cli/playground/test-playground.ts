@@ -13,16 +13,16 @@ import {
   RUN_ROOT,
 } from '../../../cli/playground/core/names.ts';
 import { down, execInHost, spawnInHost, up } from '../../../cli/playground/playground.ts';
-import type { ShapeWishes } from '../../../cli/playground/shape.ts';
+import type { ShapeOptions } from '../../../cli/playground/shape.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 
-/** Stands in for skepd: tells that it runs, keeps data, and leaves a child behind. */
+/** Replaces skepd: records its start, and leaves a child process behind. */
 export const PLACEHOLDER = [
   'sh',
   '-c',
   'echo run >> /var/lib/skep/runs; echo {host} > /run/skep/name; sleep 1000 & exec sleep 2000',
 ];
-/** Says when it listens on port 7000, and answers one connection with a word; ends when its input does. */
+/** Prints when it listens on port 7000, answers one connection, and ends with its input. */
 const SAY_HELLO = `
 echo hello | busybox nc -l -p 7000 &
 until cat /proc/net/tcp /proc/net/tcp6 | grep -qE ':1B58 [0-9A-F]+:0000 0A'; do sleep 0.05; done
@@ -30,10 +30,10 @@ echo ready
 cat > /dev/null
 kill $! 2> /dev/null
 `;
-/** Why tests with playgrounds cannot run here; false when they can. */
+/** The reason to skip tests of playgrounds, or false. */
 export const skip = process.getuid?.() === 0 ? false : 'needs root';
 
-/** Everything of a playground that can be found on the machine. */
+/** Returns all traces of a playground on this machine. */
 export async function remains(name: string): Promise<readonly string[]> {
   const hierarchies = await readHierarchies();
   const { switchName } = linkNames(name);
@@ -45,7 +45,7 @@ export async function remains(name: string): Promise<readonly string[]> {
   const network = (await runCommand(['sh', '-c', 'ip -o link show; ip netns list'])).stdout;
   if (network.includes(switchName)) found.push('links or their namespace');
   if ((await readFile('/proc/self/mountinfo', 'utf8')).includes(`/${name}/`)) found.push('mounts');
-  // There are hundreds of them, and a promise for each file would cost more than all the files.
+  // Synchronous, because promises would take longer than reading hundreds of small files.
   const readNow = (path: string) => {
     try {
       return readFileSync(path, 'utf8');
@@ -55,22 +55,22 @@ export async function remains(name: string): Promise<readonly string[]> {
   };
   for (const pid of (await readdir('/proc')).filter((entry) => /^\d+$/.test(entry))) {
     if (!readNow(`/proc/${pid}/cgroup`).includes(`/${CGROUP_ROOT}/${name}/`)) continue;
-    // What is dead and not yet collected by its parent holds nothing any more.
+    // Dead processes that their parent has not collected yet hold no resources.
     if (!/^State:\s+[ZX]/m.test(readNow(`/proc/${pid}/status`))) found.push(`process ${pid}`);
   }
   return found;
 }
 
-/** Runs with one manager and some workers, and sees that nothing is left of them afterwards. */
+/** Runs a playground with one manager and these workers, and checks that it leaves nothing behind. */
 export async function withPlayground(
   name: string,
   workers: number,
   use: () => Promise<void>,
-  wishes: ShapeWishes = {},
+  options: ShapeOptions = {},
 ): Promise<void> {
   const close = closeInAnyCase(() => down(name));
   try {
-    await up({ name, managers: 1, workers, daemon: PLACEHOLDER, ...wishes });
+    await up({ name, managers: 1, workers, daemon: PLACEHOLDER, ...options });
     await use();
   } finally {
     await close();
@@ -78,7 +78,7 @@ export async function withPlayground(
   assert.deepEqual(await remains(name), []);
 }
 
-/** True when a connection is made, and an answer comes back; where none is expected, the patience may be short. */
+/** Returns whether one host can connect to another and gets a response. */
 export async function reaches(
   name: string,
   from: string,
@@ -96,17 +96,17 @@ export async function reaches(
   return answer.stdout === 'hello\n';
 }
 
-/** How often the placeholder was started on a host. */
+/** Returns how often the placeholder was started on a host. */
 export async function runsOf(name: string, host: string): Promise<number> {
   const text = await readFile(join(hostPaths(name, host).data, 'runs'), 'utf8').catch(() => '');
   return text.split('\n').length - 1;
 }
 
-/** Looks again until it holds; the tests do not measure how long that takes. */
+/** Polls until the condition holds, without a measured timeout. */
 export async function eventually(holds: () => Promise<boolean>): Promise<void> {
   for (let attempt = 0; attempt < 2_400; attempt++) {
     if (await holds()) return;
     await new Promise((resolve) => setTimeout(resolve, 25));
   }
-  assert.fail('it never came true');
+  assert.fail('timeout: the condition does not hold');
 }

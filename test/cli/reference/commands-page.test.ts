@@ -4,17 +4,17 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { wholeProgram } from '../../../cli/program.ts';
 import { projectRoot } from '../../../cli/project.ts';
-import { commandsPage } from '../../../cli/reference/main.ts';
+import { commandsPage } from '../../../cli/reference/commands-page.ts';
 import { processTerminal } from '../../../cli/terminal.ts';
 import { SkepCommand } from '../../../cli/usage.ts';
 
-describe('the page on all commands', () => {
-  it('is what the command line says (else: npm run docs)', async () => {
+describe('the page with all commands', () => {
+  it('matches the command line (otherwise run npm run docs)', async () => {
     const page = readFileSync(join(projectRoot(), 'docs', 'commands.md'), 'utf8');
     assert.equal(page, commandsPage(await wholeProgram(processTerminal())));
   });
 
-  it('tells of a command once, however it is called, and spoils no table', () => {
+  it('lists a command once with its aliases, and escapes table characters', () => {
     const program = new SkepCommand('skep');
     const addList = (parent: SkepCommand, name: string) =>
       parent.command(name).alias('list').description('List pots').option('--sort <a|b>', 'By a|b');

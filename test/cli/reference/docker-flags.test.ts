@@ -22,7 +22,7 @@ const INPUTS = {
   platform: { os: 'linux', architecture: 'amd64', variant: '' },
 };
 
-/** What is made of the flags of each command, as its action does before it asks the daemon. */
+/** Validates the flags of each command, as the command does before it sends a request. */
 const READ: Readonly<Record<string, (flags: Flags) => void>> = {
   'service create': (flags) =>
     validateServiceSpec(specOfCreate('web:1', [], { name: 'web', ...flags }, INPUTS)),
@@ -35,19 +35,19 @@ const READ: Readonly<Record<string, (flags: Flags) => void>> = {
   create: (flags) => validateLocalContainer(specOfContainer('web:1', [], flags, INPUTS)),
 };
 
-/** What the page says of each flag of a command. */
-function toldOf(page: string, title: string): ReadonlyMap<string, string> {
+/** Returns the description of each flag of a command from the page. */
+function descriptionsOf(page: string, title: string): ReadonlyMap<string, string> {
   const table = page.split('\n').filter((line) => line.startsWith('|'));
   let column = -1;
-  const told = new Map<string, string>();
+  const descriptions = new Map<string, string>();
   for (const row of table) {
     const cells = row.split(/(?<!\\)\|/).map((cell) => cell.trim());
     if (cells.some((cell) => /^`(?:run|service create)`$/.test(cell))) column = cells.indexOf(`\`${title}\``);
     else
       for (const [, flag = ''] of (cells[column] ?? '').matchAll(/`(--[^`]+)`/g))
-        told.set(flag, cells.at(-2) ?? '');
+        descriptions.set(flag, cells.at(-2) ?? '');
   }
-  return told;
+  return descriptions;
 }
 
 function commandOf(program: SkepCommand, path: string): Command {
@@ -65,7 +65,7 @@ describe("the table of Docker's flags", () => {
     program = await wholeProgram(processTerminal());
   });
 
-  /** Why a line is refused; empty when it is taken. */
+  /** Returns the error for a line, or an empty string. */
   function refusalOf(path: string, words: readonly string[]): string {
     const command = commandOf(program, path);
     command.exitOverride().configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
@@ -88,14 +88,14 @@ describe("the table of Docker's flags", () => {
     ['create', CREATE],
   ];
   for (const [path, flags] of tables) {
-    it(`has every flag of ${path}, and no other`, () => {
-      assert.deepEqual([...toldOf(page, path).keys()].sort(), [...flags.keys()].sort());
+    it(`lists exactly the flags of ${path}`, () => {
+      assert.deepEqual([...descriptionsOf(page, path).keys()].sort(), [...flags.keys()].sort());
     });
 
-    it(`says of each flag of ${path} what becomes of it`, () => {
-      const told = toldOf(page, path);
+    it(`states correctly whether ${path} supports each flag`, () => {
+      const descriptions = descriptionsOf(page, path);
       for (const [flag, words] of flags) {
-        const [, reason] = /^refused: (.+)$/.exec(told.get(flag) ?? '') ?? [];
+        const [, reason] = /^refused: (.+)$/.exec(descriptions.get(flag) ?? '') ?? [];
         const refusal = refusalOf(path, words);
         if (reason === undefined) assert.equal(refusal, '', flag);
         else assert.ok(refusal.includes(`${flag} is not supported: ${reason}`), `${flag}: ${refusal}`);

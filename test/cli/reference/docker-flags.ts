@@ -1,7 +1,7 @@
 import { UsageError } from '../../../lib/errors.ts';
 import { readCommand } from '../../../lib/specification/field.ts';
 
-/** Flags by their long names, each as it is given, with what it needs beside it. */
+/** Maps the long name of each flag to an example, with other required flags. */
 export type FlagLines = ReadonlyMap<string, readonly string[]>;
 
 function linesOf(text: string): FlagLines {
@@ -70,7 +70,7 @@ const SERVICE = `
   --with-registry-auth
   --workdir /srv`;
 
-/** Lists, which an update changes by `-add` and `-rm`. */
+/** List flags, which updates change with `-add` and `-rm`. */
 const LISTS = `
   --config site.conf
   --constraint node.role==worker
@@ -91,14 +91,14 @@ const LISTS = `
   --sysctl net.core.somaxconn=1024
   --ulimit nofile=1024`;
 
-/** Of Docker's command line 29.8: `service create`. */
+/** The flags of `service create` in Docker 29.8. */
 export const SERVICE_CREATE = linesOf(`${SERVICE}${LISTS}
   --env-file variables
   --max-concurrent 2 --mode replicated-job
   --mode replicated
   --name web`);
 
-/** `service update`. */
+/** The flags of `service update`. */
 export const SERVICE_UPDATE = linesOf(`${SERVICE}
   ${LISTS.trim().replaceAll(/^ *(--[a-z-]+) (.*)$/gm, '$1-add $2\n$1-rm $2')}
   --args sleep
@@ -107,7 +107,7 @@ export const SERVICE_UPDATE = linesOf(`${SERVICE}
   --max-concurrent 2
   --rollback`);
 
-/** `container create`, which is also `create`. */
+/** The flags of `container create` and `create`. */
 export const CREATE = linesOf(`${HEALTH}
   --add-host db:10.0.0.2
   --annotation a=b
@@ -204,7 +204,7 @@ export const CREATE = linesOf(`${HEALTH}
   --volumes-from db
   --workdir /srv`);
 
-/** `container run`, which is also `run`. */
+/** The flags of `container run` and `run`. */
 export const RUN: FlagLines = new Map([
   ...CREATE,
   ...linesOf(`

@@ -13,7 +13,7 @@ import {
 import { makeFolder } from '../../harness/folder.ts';
 
 const KEY = 'https://index.docker.io/v1/';
-/** A helper that keeps one file for each key, as the protocol says. */
+/** A credential helper that stores each login in a file. */
 const HELPER = `#!/bin/sh
 folder=$(dirname "$0")/kept
 mkdir -p "$folder"
@@ -64,8 +64,8 @@ beforeEach(async () => {
   environment = { DOCKER_CONFIG: folder, PATH: `${folder}:${process.env.PATH ?? ''}` };
 });
 
-describe('a login in the configuration of Docker', () => {
-  it('is none where there is no file, or an empty one', async () => {
+describe("a login in Docker's configuration file", () => {
+  it('is absent without a file or with an empty one', async () => {
     assert.equal(await loginFor('docker.io', environment), null);
     await writeConfig('');
     assert.equal(await loginFor('docker.io', environment), null);
@@ -73,7 +73,7 @@ describe('a login in the configuration of Docker', () => {
     assert.equal(await loginFor('r.example', environment), null);
   });
 
-  it('is found under the host, whatever was written around it', async () => {
+  it('is found by host name for URLs with a scheme and path', async () => {
     for (const key of ['r.example:5000', 'https://r.example:5000', 'http://r.example:5000/v1/']) {
       await writeConfig({ auths: { [key]: { auth: encoded('ann:pa:ss') } } });
       assert.deepEqual(await loginFor('r.example:5000', environment), login('r.example:5000'));
@@ -81,12 +81,12 @@ describe('a login in the configuration of Docker', () => {
     }
   });
 
-  it('of the default registry is found under its old address', async () => {
+  it('for the default registry is found at its historic address', async () => {
     await writeConfig({ auths: { [KEY]: { auth: encoded('ann:pa:ss') } } });
     assert.deepEqual(await loginFor('docker.io', environment), login('docker.io'));
   });
 
-  it('under the usual key goes before other spellings', async () => {
+  it('with the plain host name has priority over URLs', async () => {
     const auths = {
       'https://r.example/v1/': { auth: encoded('old:old') },
       'r.example': { auth: encoded('ann:pa:ss') },
@@ -95,7 +95,7 @@ describe('a login in the configuration of Docker', () => {
     assert.deepEqual(await loginFor('r.example', environment), login('r.example'));
   });
 
-  it('can be a token that stands for user and password', async () => {
+  it('can be an identity token', async () => {
     await writeConfig({ auths: { 'r.example': { auth: encoded('ann:'), identitytoken: 'long' } } });
     assert.deepEqual(await loginFor('r.example', environment), {
       ...login('r.example', 'ann', ''),
@@ -103,14 +103,14 @@ describe('a login in the configuration of Docker', () => {
     });
   });
 
-  it('is looked for below HOME when DOCKER_CONFIG is not set', async () => {
+  it('is read below HOME without DOCKER_CONFIG', async () => {
     const home = { HOME: join(folder, 'home') };
     await keepLogin(login('r.example'), home);
     assert.equal((await stat(join(folder, 'home/.docker'))).mode & 0o777, 0o700);
     assert.deepEqual(await loginFor('r.example', home), login('r.example'));
   });
 
-  it('is found in a file that Windows wrote, and kept in UTF-8', async () => {
+  it('is read from a file in UTF-16, and written in UTF-8', async () => {
     const path = join(folder, 'config.json');
     const config = { auths: { 'r.example': { username: 'ann', password: 'käse' } } };
     const text = JSON.stringify(config, undefined, '\t').replaceAll('\n', '\r\n');
@@ -128,7 +128,7 @@ describe('a login in the configuration of Docker', () => {
     });
   });
 
-  it('cannot be had from a damaged file, whose content is not shown', async () => {
+  it('is not read from a damaged file, and errors do not show the content', async () => {
     await writeConfig('{"auths": {"r.example": {"auth": "c2VjcmV0"');
     await assert.rejects(loginFor('r.example', environment), (thrown: Error) => {
       assert.match(thrown.message, /cannot read the logins in .*config\.json/);
@@ -139,8 +139,8 @@ describe('a login in the configuration of Docker', () => {
   });
 });
 
-describe('keeping a login', () => {
-  it('writes a file for its owner alone, and keeps what else is in it', async () => {
+describe('keepLogin', () => {
+  it('sets mode 600, and keeps all other settings', async () => {
     const others = { auths: { 'other.example': { auth: encoded('a:b') } }, proxies: { x: 1 }, psFormat: 'p' };
     await writeConfig(others);
     await chmod(join(folder, 'config.json'), 0o644);
@@ -159,7 +159,7 @@ describe('keeping a login', () => {
     assert.deepEqual(await readConfig(), { auths: { 'r.example': { auth: encoded('ann:pa:ss') } } });
   });
 
-  it('writes through a link to where the file really is', async () => {
+  it('writes to the target of a symbolic link', async () => {
     await writeFile(join(folder, 'real.json'), '{}');
     await symlink('real.json', join(folder, 'config.json'));
     await keepLogin(login('r.example'), environment);
@@ -167,7 +167,7 @@ describe('keeping a login', () => {
     assert.deepEqual((await readdir(folder)).sort(), ['config.json', 'real.json']);
   });
 
-  it('is undone by forgetting it', async () => {
+  it('is reversed by forgetLogin', async () => {
     await writeConfig({ auths: { 'other.example': {} } });
     await keepLogin(login('r.example'), environment);
     assert.equal(await forgetLogin('r.example', environment), true);
@@ -177,7 +177,7 @@ describe('keeping a login', () => {
 });
 
 describe('a credential helper', () => {
-  it('keeps logins in the place of the file, which only says that there is one', async () => {
+  it('stores logins, while the file only lists the registry', async () => {
     await installHelper('vault', HELPER);
     await writeConfig({ credsStore: 'vault' });
     assert.equal(await loginFor('docker.io', environment), null);
@@ -189,7 +189,7 @@ describe('a credential helper', () => {
     assert.deepEqual(await readConfig(), { credsStore: 'vault', auths: {} });
   });
 
-  it('can be one for a single registry, which goes before the one for all', async () => {
+  it('for one registry has priority over the general one', async () => {
     await installHelper('vault', HELPER);
     await writeConfig({ credsStore: 'missing', credHelpers: { 'r.example': 'vault' } });
     await keepLogin({ ...login('r.example', '', ''), identityToken: 'long' }, environment);
@@ -203,7 +203,7 @@ describe('a credential helper', () => {
     );
   });
 
-  it('that fails is told by its own words', async () => {
+  it('can report an error with its own message', async () => {
     await installHelper('vault', '#!/bin/sh\ncat >/dev/null\necho the vault is locked\nexit 3\n');
     await writeConfig({ credsStore: 'vault' });
     await assert.rejects(
@@ -212,7 +212,7 @@ describe('a credential helper', () => {
     );
   });
 
-  it('that talks nonsense, too much or not at all is given up', async () => {
+  it('is stopped if its output is invalid, too long or missing', async () => {
     await installHelper('mute', '#!/bin/sh\nexec sleep 600\n');
     await installHelper('loud', '#!/bin/sh\nexec yes\n');
     await installHelper('odd', '#!/bin/sh\necho "{}"\n');
@@ -225,16 +225,16 @@ describe('a credential helper', () => {
     );
   });
 
-  it('cannot have a name that leads elsewhere', async () => {
+  it('cannot have a name with a path', async () => {
     await writeConfig({ credsStore: '../../bin/sh' });
     await assert.rejects(
       loginFor('r.example', environment),
-      /invalid name of a credential helper "\.\.\/\.\.\/bin\/sh"/,
+      /invalid credential helper name "\.\.\/\.\.\/bin\/sh"/,
     );
   });
 });
 
-describe('the name of a registry', () => {
+describe('registryHost', () => {
   const rows = [
     ['docker.io', 'docker.io'],
     ['https://index.docker.io/v1/', 'docker.io'],
@@ -242,6 +242,6 @@ describe('the name of a registry', () => {
     ['r.example', 'r.example'],
   ] as const;
   for (const [text, host] of rows) {
-    it(`of ${text} is ${host}`, () => assert.equal(registryHost(text), host));
+    it(`returns ${host} for ${text}`, () => assert.equal(registryHost(text), host));
   }
 });

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 
-/** What a command line may hold behind a command, whatever it means. */
+/** The arguments and flags that a command accepts. */
 export interface CommandSurface {
-  /** `<image> [command...]`: how many words, not what they are called. */
+  /** The number of arguments without their names: `one maybe...` for `<image> [command...]`. */
   readonly arguments: string;
-  /** By a blank: `-e --env=` takes a value, `--privileged=?` may have one, `--rm` has none. */
+  /** Separated by spaces: `-e --env=` requires a value, `--privileged=?` accepts one, and `--rm` has none. */
   readonly flags: string;
 }
 
@@ -22,7 +22,7 @@ function surfaceOf(command: Command): CommandSurface {
   };
 }
 
-/** Every path that calls a command, by aliases too, with what may follow it. */
+/** Returns the surface of each command and alias, by its full name. */
 export function commandSurfaces(command: Command, path = 'skep'): ReadonlyMap<string, CommandSurface> {
   const below = command.commands.flatMap((child) =>
     [child.name(), ...child.aliases()].flatMap((name) => [...commandSurfaces(child, `${path} ${name}`)]),

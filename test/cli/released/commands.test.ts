@@ -8,7 +8,7 @@ import { projectRoot } from '../../../cli/project.ts';
 import { processTerminal } from '../../../cli/terminal.ts';
 import { type CommandSurface, commandSurfaces } from './command-surface.ts';
 
-/** What the first release had. Entries are only ever added: with each further release, what it brought. */
+/** Commands by release. Add entries for each release, but never remove any. */
 interface ReleasedCommands extends CommandSurface {
   readonly paths: readonly string[];
 }
@@ -30,11 +30,11 @@ function argumentCounts({ arguments: text }: CommandSurface): { least: number; m
   };
 }
 
-/** What a script written for the release would miss now. */
+/** Returns what a script for the earlier release can no longer use. */
 function missing(path: string, before: CommandSurface, now: CommandSurface | undefined): readonly string[] {
   if (now === undefined) return [path];
   const flags = words(now.flags);
-  // A flag whose value may be left out takes one too, and one without a value takes `=true`.
+  // A flag with an optional value also accepts one, and a flag without a value accepts `=true`.
   const accepted = (flag: string) =>
     flags.includes(flag) || flags.includes(`${flag}?`) || flags.includes(`${flag}=?`);
   const counts = [argumentCounts(before), argumentCounts(now)] as const;
@@ -47,8 +47,8 @@ function missing(path: string, before: CommandSurface, now: CommandSurface | und
   ];
 }
 
-describe('what was released', () => {
-  it('has commands, arguments and flags that are all still there', async () => {
+describe('the released command line', () => {
+  it('still has all commands, arguments and flags', async () => {
     const now = commandSurfaces(await wholeProgram(processTerminal()));
     const gone = released.flatMap((before) =>
       before.paths.flatMap((path) => missing(path, before, now.get(path))),
@@ -56,7 +56,7 @@ describe('what was released', () => {
     assert.deepEqual(gone, []);
   });
 
-  it('is missed when it goes', () => {
+  it('is compared by a function that finds incompatible changes', () => {
     const before = { arguments: 'one maybe', flags: '-e= --env= --rm --privileged=?' };
     const compare = (now: CommandSurface | undefined) => missing('skep x', before, now);
     assert.deepEqual(compare(before), []);

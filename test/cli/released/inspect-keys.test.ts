@@ -7,18 +7,18 @@ import { projectRoot } from '../../../cli/project.ts';
 import { withDaemon } from '../daemon-double.ts';
 import { fullAnswers, INSPECTING, keyPaths } from './inspected-objects.ts';
 
-/** The keys that the first release gave for the same objects, by kind. */
+/** The keys in the first release, by kind of object. */
 const released: Readonly<Record<string, string>> = JSON.parse(
   readFileSync(join(projectRoot(), 'test', 'cli', 'released', 'inspect-keys.json'), 'utf8'),
 );
 
-describe('what was released', () => {
+describe('released keys', () => {
   const forms = [
     { form: 'inspect', flags: [], read: (stdout: string) => JSON.parse(stdout)[0] },
     { form: 'inspect --format json', flags: ['--format', 'json'], read: JSON.parse },
   ];
   for (const { form, flags, read } of forms) {
-    it(`has keys in the answers of ${form} that are all still there`, async () => {
+    it(`still exist in the output of ${form}`, async () => {
       await withDaemon(fullAnswers, async ({ run }) => {
         for (const [kind, argv] of Object.entries(INSPECTING)) {
           const { exitCode, stdout, stderr } = await run([...argv, ...flags]);

@@ -88,7 +88,7 @@ const task = {
   address: '10.0.1.3',
 };
 
-/** A daemon that knows one object of each kind, with every field that a user can bring about. */
+/** A daemon with one object of each kind, in which all possible fields are set. */
 export const fullAnswers: Answers = {
   control: {
     getService: async () => fullService(),
@@ -126,7 +126,7 @@ export const fullAnswers: Answers = {
   },
 };
 
-/** A command line for each kind of object. */
+/** The command line that inspects each kind of object. */
 export const INSPECTING: Readonly<Record<string, readonly string[]>> = {
   service: ['service', 'inspect', 'web'],
   task: ['inspect', 'web.1'],
@@ -137,7 +137,7 @@ export const INSPECTING: Readonly<Record<string, readonly string[]>> = {
   container: ['inspect', '--size', 'web'],
 };
 
-/** Every key of a value with those above it: `Config.Env`, `ports[].targetPort`. */
+/** Returns the path of each key, such as `Config.Env` or `ports[].targetPort`. */
 export function keyPaths(value: unknown, above = ''): readonly string[] {
   if (Array.isArray(value)) return [...new Set(value.flatMap((item) => keyPaths(item, `${above}[]`)))];
   if (value === null || typeof value !== 'object') return [];

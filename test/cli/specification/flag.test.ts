@@ -15,7 +15,6 @@ import { UsageError } from '../../../cli/usage.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import {
   inside,
-  keptByZero,
   labelsField,
   listField,
   placesOf,
@@ -23,8 +22,9 @@ import {
   readCount,
   readLabel,
   readText,
-  unlessIdle,
+  unchangedByZero,
   valueField,
+  withoutEmpty,
   wordsField,
 } from '../../../lib/specification/field.ts';
 
@@ -38,11 +38,11 @@ interface Hive {
 }
 
 const place = placesOf<Hive>();
-const roof = unlessIdle(place('roof'), ({ layers }) => layers.length === 0);
+const roof = withoutEmpty(place('roof'), ({ layers }) => layers.length === 0);
 const layers = inside(roof, placesOf<{ readonly layers: readonly string[] }>()('layers'), { layers: [] });
 
 const rows = [
-  valueFlag('--frames <count>', 'Frames', keptByZero(valueField(place('frames'), readCount))),
+  valueFlag('--frames <count>', 'Frames', unchangedByZero(valueField(place('frames'), readCount))),
   valueFlag('-k, --bee-keeper <name>', 'Who keeps it', valueField(place('keeper'), readText, '')),
   onOffFlag('--guarded', 'Guard the entrance', valueField(place('guarded'), readBoolean, false)),
   itemsFlag('-f, --flower <name>', 'flower nearby', wordsField(place('flowers'))),
@@ -59,20 +59,20 @@ const after = (flags: Flags, before = hive) =>
   applyFlags(before, rows, flags, { environment: {}, files: {} });
 
 describe('a flag', () => {
-  it('that is not given leaves the specification as it is', () => {
+  it('does not change the specification if it is not given', () => {
     assert.equal(after({}), hive);
     const service = blankServiceSpec('web', { kind: 'replicated', replicas: 1 }, 'web:1');
     const plain = applyFlags(service, UPDATE_FLAGS, { healthcheck: true }, { environment: {}, files: {} });
     assert.deepEqual(plain, service);
   });
 
-  it('sets its field, or takes it away by the word for that', () => {
+  it('sets a field, or removes it with a special value', () => {
     const kept = after({ frames: '12', beeKeeper: 'ann', guarded: 'true' });
     assert.deepEqual(kept, { ...hive, frames: 12, keeper: 'ann', guarded: true });
     assert.deepEqual(after({ frames: '0', beeKeeper: '', guarded: 'false' }, kept), { ...hive, frames: 12 });
   });
 
-  it('of a list is plain where something is made, and adds and removes where it is changed', () => {
+  it('of a list has the forms -add and -rm in an update', () => {
     assert.deepEqual(after({ flower: ['lime', 'clover'] }).flowers, ['clover', 'lime']);
     const changed = after({ flowerAdd: ['lime'], flowerRm: ['clover'], noteAdd: ['color=blue', 'old'] });
     assert.deepEqual([changed.flowers, changed.notes], [['lime'], { color: 'blue', old: '' }]);
@@ -89,21 +89,21 @@ describe('a flag', () => {
     );
   });
 
-  it('makes the part that its field stands in, and the part goes with the last of it', () => {
+  it('creates the object that contains its field, which is removed when it is empty', () => {
     assert.deepEqual(after({ roofLayer: ['straw'] }).roof, { layers: ['straw'] });
     assert.equal('roof' in roof.put(after({ roofLayer: ['straw'] }), { layers: [] }), false);
   });
 
-  it('works on a part as on the whole', () => {
+  it('also works for a nested specification', () => {
     const yard = { name: 'south', hive };
     const ofYard = flagsOf(placesOf<typeof yard>()('hive'), rows);
     const changed = applyFlags(yard, ofYard, { frames: '3' }, { environment: {}, files: {} });
     assert.deepEqual(changed, { name: 'south', hive: { ...hive, frames: 3 } });
   });
 
-  it('is named as the user wrote it when its value cannot be read', () => {
+  it('is named in errors as the user wrote it', () => {
     for (const [flags, message] of [
-      [{ frames: 'many' }, 'invalid value "many" for --frames: expected an integer'],
+      [{ frames: 'many' }, 'invalid value "many" for --frames: expected an integer of at least 0'],
       [{ guarded: 'maybe' }, 'invalid value "maybe" for --guarded: expected true or false'],
       [{ note: ['=x'] }, 'invalid value "=x" for --note: expected key=value'],
       [{ noteAdd: ['=x'] }, 'invalid value "=x" for --note-add: expected key=value'],
@@ -122,7 +122,7 @@ describe('the flags of services and containers', () => {
     ['service update', UPDATE_FLAGS.flatMap(({ update }) => update)],
     ['run', RUN_FLAGS.flatMap(({ create }) => create)],
   ] as const) {
-    it(`have a name, a value that help can show, and are there once: ${command}`, () => {
+    it(`have unique names, and values that the help can show: ${command}`, () => {
       const names = texts.map(
         ({ written }) => /^(?:-[a-zA-Z], )?(--[a-z0-9-]+)(?: <.+>| \[.+\])?$/.exec(written)?.[1],
       );

@@ -1,9 +1,9 @@
 import { readdir, readFile, readlink, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
+import { inspectHost } from '../../../cli/playground/boot.ts';
 import { groupProcesses, type Hierarchy, readHierarchies } from '../../../cli/playground/cgroup.ts';
 import { hostPaths } from '../../../cli/playground/core/names.ts';
 import { execInHost } from '../../../cli/playground/playground.ts';
-import { inspectHost } from '../../../cli/playground/processes.ts';
 import type { TestCluster } from '../test-cluster.ts';
 import type { Accounts, HostAccount } from './growth.ts';
 
@@ -26,7 +26,7 @@ async function accountOfProcesses(pids: readonly number[]): Promise<ProcessAccou
   );
 }
 
-/** The keeper and its forker. */
+/** Returns the processes of the keeper. */
 async function keepersOf(hierarchies: readonly Hierarchy[], cgroup: string): Promise<readonly number[]> {
   const pids = await groupProcesses(hierarchies, cgroup);
   const found = pids.map(async (pid) => {
@@ -37,7 +37,7 @@ async function keepersOf(hierarchies: readonly Hierarchy[], cgroup: string): Pro
 }
 
 async function countBelow(folder: string, isCounted: 'folders' | 'files'): Promise<number> {
-  // What is removed while it is looked at counts for nothing.
+  // Folders can disappear while they are read.
   const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
   const counts = entries.map(async (entry) => {
     if (!entry.isDirectory()) return isCounted === 'files' ? 1 : 0;
@@ -57,7 +57,7 @@ async function countElements(cluster: TestCluster, host: string): Promise<number
   return nftables.flatMap(Object.values).reduce((sum, { elem }) => sum + (elem?.length ?? 0), 0);
 }
 
-/** In all mount namespaces of these processes. What is mounted elsewhere was the machine's when the host was booted. */
+/** Counts mounts in all namespaces of these processes. Other mounts existed before the host started. */
 async function countMounts(pids: readonly number[]): Promise<number> {
   const namespaces = new Map<string, number>();
   for (const pid of pids) namespaces.set(await readlink(`/proc/${pid}/ns/mnt`), pid);
@@ -87,14 +87,14 @@ async function accountOf(cluster: TestCluster, host: string): Promise<HostAccoun
     'nft elements': await countElements(cluster, host),
     mounts: await countMounts([init, daemon.pid, ...keepers]),
     'control groups': (await Promise.all(groups)).reduce((sum, count) => sum + count, 0),
-    // Two lines of headings.
+    // The first two lines are headings.
     links: (await readFile(`/proc/${init}/net/dev`, 'utf8')).trim().split('\n').length - 2,
     files: await countBelow(paths.data, 'files'),
     data: ((blocks - bfree) * bsize) / 1024,
   };
 }
 
-/** What every host of a cluster holds at this moment, by looking at the machine. */
+/** Returns the resources that each host uses now. */
 export async function takeAccounts(cluster: TestCluster): Promise<Accounts> {
   const accounts = cluster.hosts.map(async (host) => [host, await accountOf(cluster, host)] as const);
   return new Map(await Promise.all(accounts));

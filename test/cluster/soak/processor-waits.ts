@@ -1,21 +1,21 @@
 import { readdir, readFile } from 'node:fs/promises';
+import { inspectHost } from '../../../cli/playground/boot.ts';
 import { readHierarchies } from '../../../cli/playground/cgroup.ts';
 import { hostPaths } from '../../../cli/playground/core/names.ts';
-import { inspectHost } from '../../../cli/playground/processes.ts';
 import type { TrialEvent } from '../network-verdict.ts';
 import type { TestCluster } from '../test-cluster.ts';
 import { starvations, type Wait } from './starvation.ts';
 
-const LOOK_MS = 1_000;
+const INTERVAL_MS = 1_000;
 
-/** How long the daemons were ready to run and had no processor: what others on the machine do to a trial. */
+/** Measures how long daemons were ready to run without a processor, because of other load on the machine. */
 export interface ProcessorWaits {
-  /** The times in which a host was as good as lost for it. */
+  /** Returns the periods in which a host was as unresponsive as a lost one. */
   starvations(): readonly TrialEvent[];
   close(): void;
 }
 
-/** How long each thread of a process has waited since it began (second number of schedstat, in nanoseconds). */
+/** Returns how long each thread of a process has waited for a processor (the second number of schedstat). */
 async function readThreads(pid: number): Promise<ReadonlyMap<string, number>> {
   const threads = await readdir(`/proc/${pid}/task`).catch(() => []);
   const waits = threads.map(async (thread) => {
@@ -25,16 +25,16 @@ async function readThreads(pid: number): Promise<ReadonlyMap<string, number>> {
   return new Map(await Promise.all(waits));
 }
 
-/** Looks every second, until it is closed. */
+/** Measures every second until it is closed. */
 export function watchProcessorWaits(cluster: TestCluster): ProcessorWaits {
   const waits: Wait[] = [];
-  const looks = new Map<string, { readonly atMs: number; readonly threads: ReadonlyMap<string, number> }>();
-  async function look(host: string): Promise<void> {
+  const last = new Map<string, { readonly atMs: number; readonly threads: ReadonlyMap<string, number> }>();
+  async function sample(host: string): Promise<void> {
     const { daemon } = await inspectHost(await readHierarchies(), hostPaths(cluster.name, host));
     const threads = daemon === undefined ? new Map<string, number>() : await readThreads(daemon.pid);
-    const before = looks.get(host);
+    const before = last.get(host);
     const atMs = Date.now();
-    looks.set(host, { atMs, threads });
+    last.set(host, { atMs, threads });
     const added = [...threads].map(
       ([thread, waitedMs]) => waitedMs - (before?.threads.get(thread) ?? waitedMs),
     );
@@ -43,8 +43,8 @@ export function watchProcessorWaits(cluster: TestCluster): ProcessorWaits {
   let isClosed = false;
   async function watch(): Promise<void> {
     while (!isClosed) {
-      await Promise.all(cluster.hosts.map((host) => look(host).catch(() => undefined)));
-      await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+      await Promise.all(cluster.hosts.map((host) => sample(host).catch(() => undefined)));
+      await new Promise((resolve) => setTimeout(resolve, INTERVAL_MS));
     }
   }
   void watch();

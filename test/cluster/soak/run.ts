@@ -1,14 +1,14 @@
-// The soak: `npm run soak -- [--minutes 60] [--seed N] [--size 0.4] [--interval 2000] [--rest 8000]
-// [--heartbeat 3000] [--changes A,B]`.
-// Ends with 0 when nothing acknowledged was lost, no request failed that need not, and nothing grew.
+// The soak test: `npm run soak -- [--minutes 60] [--seed N] [--size 0.4] [--interval 2000] [--rest 8000] [--heartbeat
+// 3000] [--changes A,B]`. Exits with 0 if no acknowledged write was lost, no request failed without a reason, and no
+// resource grew.
 import { parseArgs } from 'node:util';
 import { CHANGES } from '../network-changes.ts';
-import { runTrial, sayReport } from '../network-trial.ts';
+import { formatReport, runTrial } from '../network-trial.ts';
 import { createSoak } from './soak.ts';
 
-/** The daemons of a manager and of a worker live through all of it: only their memory tells of an hour. */
+/** The daemons of these hosts are never restarted, so that slow memory leaks are visible. */
 const STEADY_HOSTS = ['h1', 'h5'];
-/** Of the whole time, before the first account: 5 minutes of an hour. */
+/** The share of the duration before the first measurement: 5 minutes of an hour. */
 const WARM_UP_SHARE = 1 / 12;
 const ACCOUNT_SHARE = 1 / 6;
 
@@ -16,12 +16,12 @@ const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '60' },
     seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 32)) },
-    /** Of 1: 60 tasks. */
+    /** The scale of the services: 1 means 60 tasks. */
     size: { type: 'string', default: '0.4' },
-    /** Milliseconds between two requests of each client, and between two changes. */
+    /** Milliseconds between two requests of a client, and between two changes. */
     interval: { type: 'string', default: '2000' },
     rest: { type: 'string', default: '8000' },
-    /** Milliseconds between the heartbeats of a node. A machine that others use too gives none a processor in each second. */
+    /** Milliseconds between heartbeats. On a shared machine, a daemon may get no processor for a second. */
     heartbeat: { type: 'string', default: '3000' },
     changes: { type: 'string', default: CHANGES.join() },
   },
@@ -29,7 +29,7 @@ const { values } = parseArgs({
 const wanted = values.changes.split(',');
 const durationMs = Number(values.minutes) * 60_000;
 const startMs = Date.now();
-const tell = (line: string) =>
+const log = (line: string) =>
   console.log(`${((Date.now() - startMs) / 1_000).toFixed(1).padStart(6)} s  ${line}`);
 const report = await runTrial({
   name: 'soak',
@@ -48,9 +48,9 @@ const report = await runTrial({
     createSoak(trial, {
       warmUpMs: durationMs * WARM_UP_SHARE,
       accountEveryMs: durationMs * ACCOUNT_SHARE,
-      tell,
+      log,
     }),
-  tell,
+  log,
 });
-console.log(sayReport(report));
+console.log(formatReport(report));
 process.exitCode = report.problems.length === 0 ? 0 : 1;

@@ -5,48 +5,51 @@ import { ask, containersOf, eventually, pause, requireSkep } from '../test-clust
 import { createWriteLedger } from '../write-ledger.ts';
 import { awaitAcknowledged, keepWriting, newTally } from '../writers.ts';
 import { takeAccounts } from './account.ts';
-import { type Accounts, growth, sayAccounts } from './growth.ts';
+import { type AllParts, createAllParts } from './all-parts.ts';
+import { type Accounts, growth, growthTable } from './growth.ts';
 import { watchProcessorWaits } from './processor-waits.ts';
 
 const WRITERS = 2;
 const WRITE_PAUSE_MS = 3_000;
-/** Tasks that ended are removed from the store and the disks within this time. */
-const CALM_MS = 5_000;
-/** A daemon that was away finds what it missed within a minute. */
-const LOOKS_AT_THE_END = 15;
+const DOMAIN_PAUSE_MS = 2_000;
+/** After this time, completed tasks are removed from the store and disks. */
+const CLEANUP_MS = 5_000;
+/** The attempts to find no growth, because a restarted daemon needs up to a minute to clean up. */
+const FINAL_ATTEMPTS = 15;
 
 export interface SoakOptions {
-  /** The account that the last one is compared with is taken after this time, */
+  /** When to take the first measurement, which the last one is compared with. */
   readonly warmUpMs: number;
-  /** and others, to see the way between both, in these distances. */
+  /** The interval between further measurements, which show the trend. */
   readonly accountEveryMs: number;
-  readonly tell: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
-/** Writes to a cluster under trial, remembers what was acknowledged, and counts what its hosts hold. */
+/** Writes to a cluster during a trial, and checks acknowledged writes and the resources of hosts. */
 export async function createSoak(trial: TrialCluster, options: SoakOptions): Promise<Companion> {
   const { cluster, managers, services } = trial;
-  // Otherwise each update adds to what is kept, and growth that is wanted hides the other.
+  // Otherwise, the task history would grow with each update and hide real leaks.
   await requireSkep(cluster, 'h1', 'swarm', 'update', '--task-history-limit', '1');
-  // Writers take numbers when answers come: those of the changes are to be the same in every run of a seed.
+  // A separate generator, because the times of writes vary, and the changes must be the same for each seed.
   const random = randomNumbers(trial.random() * 2 ** 32);
-  const { tell } = options;
+  const { log } = options;
   const ledger = createWriteLedger();
   const tally = newTally();
   const waits = watchProcessorWaits(cluster);
   const replicasAtFirst = services.map(({ replicas }) => replicas);
   const problems: string[] = [];
   let stopWriting = startWriting();
+  let allParts: AllParts | undefined = await createAllParts(trial, DOMAIN_PAUSE_MS);
   let nextAccountMs = Date.now() + options.warmUpMs;
   let first: Accounts | undefined;
 
-  /** Answers with a function that ends it. */
+  /** Starts the writers, and returns a function that stops them. */
   function startWriting(): () => Promise<unknown> {
     let isStopped = false;
     const stopped = () => isStopped;
     const writing = Array.from({ length: WRITERS }, (_, writer) =>
       keepWriting(cluster, managers, WRITE_PAUSE_MS, tally, { ledger, writer, random, stopped }).catch(
-        (thrown: unknown) => void problems.push(`writer ${writer} got an answer that is not fair: ${thrown}`),
+        (thrown: unknown) => void problems.push(`writer ${writer} got an unexpected error: ${thrown}`),
       ),
     );
     return () => {
@@ -55,7 +58,7 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
     };
   }
 
-  /** Looks whether all is there that was acknowledged, and removes it. */
+  /** Checks that all acknowledged writes are present, and removes their services. */
   async function settleWrites(): Promise<void> {
     await stopWriting();
     await awaitAcknowledged(cluster, managers, ledger);
@@ -66,9 +69,11 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
     }
   }
 
-  /** Makes the cluster what it was in the beginning, so that two accounts can be compared. */
+  /** Restores the initial state of the cluster, so that measurements can be compared. */
   async function rest(): Promise<Accounts> {
     await settleWrites();
+    problems.push(...((await allParts?.remove()) ?? []));
+    allParts = undefined;
     for (const [place, service] of services.entries()) service.replicas = replicasAtFirst[place] ?? 0;
     await settle(trial);
     const wanted = services.reduce((sum, { replicas }) => sum + replicas, cluster.hosts.length);
@@ -76,24 +81,24 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
       const { length } = await containersOf(cluster);
       return length === wanted ? '' : `${length} do, ${wanted} are wanted`;
     });
-    await pause(CALM_MS);
+    await pause(CLEANUP_MS);
     return takeAccounts(cluster);
   }
 
   async function finish(): Promise<readonly string[]> {
     const before = first ?? (await rest());
     let last = await rest();
-    // What ended a moment ago may still be on its way out.
-    for (let look = 1; look < LOOKS_AT_THE_END && growth(before, last).length > 0; look++) {
-      await pause(CALM_MS);
+    // Resources of recently ended tasks may not be free yet.
+    for (let look = 1; look < FINAL_ATTEMPTS && growth(before, last).length > 0; look++) {
+      await pause(CLEANUP_MS);
       last = await takeAccounts(cluster);
     }
-    tell(
+    log(
       `${ledger.acknowledgedCount()} acknowledged writes, none lost; longest silence ${tally.longestSilenceMs} ms`,
     );
-    tell(`refused writes: ${JSON.stringify(Object.fromEntries(tally.refusals))}`);
-    tell(
-      `what the hosts held after the warm-up, and at the end (memory and data in KB):\n${sayAccounts(before, last)}`,
+    log(`refused writes: ${JSON.stringify(Object.fromEntries(tally.refusals))}`);
+    log(
+      `resources of the hosts after the warm-up, and at the end (memory and data in KB):\n${growthTable(before, last)}`,
     );
     return [...problems, ...growth(before, last)];
   }
@@ -103,14 +108,16 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
       if (Date.now() < nextAccountMs) return;
       const accounts = await rest();
       first ??= accounts;
-      tell(`account\n${sayAccounts(first, accounts)}`);
+      log(`account\n${growthTable(first, accounts)}`);
       nextAccountMs = Date.now() + options.accountEveryMs;
       stopWriting = startWriting();
+      allParts = await createAllParts(trial, DOMAIN_PAUSE_MS);
     },
     finish,
     starvations: waits.starvations,
     close() {
       waits.close();
+      allParts?.close();
       void stopWriting();
     },
   };

@@ -1,6 +1,6 @@
 import { RETURN_MS, type TrialEvent } from '../network-verdict.ts';
 
-/** How long a host's daemon was ready to run and had no processor, between two looks at it. */
+/** How long a host's daemon was ready to run without a processor in this period. */
 export interface Wait {
   readonly host: string;
   readonly startMs: number;
@@ -8,11 +8,11 @@ export interface Wait {
   readonly waitedMs: number;
 }
 
-/** With less than this a daemon still answers heartbeats in time: they are sent every second, and three may be missed. */
-const NOTICED_MS = 500;
+/** After shorter waits, a daemon still sends its heartbeats in time. */
+const MIN_WAIT_MS = 500;
 
-/** Who starved in a time, in words that go behind a failure; empty when nobody did. */
-export function sayStarved(starved: readonly TrialEvent[], startMs: number, endMs: number): string {
+/** Returns a text about hosts without processor time in a period, to append to a failure, or an empty string. */
+export function starvationText(starved: readonly TrialEvent[], startMs: number, endMs: number): string {
   const hosts = starved
     .filter((event) => event.startMs <= endMs && startMs <= event.endMs + RETURN_MS)
     .map(({ lost = '' }) => lost);
@@ -20,16 +20,16 @@ export function sayStarved(starved: readonly TrialEvent[], startMs: number, endM
     const count = hosts.filter((other) => other === host).length;
     return `${host} ${count} times`;
   });
-  return times.length === 0 ? '' : `; for want of a processor stood still: ${times.join(', ')}`;
+  return times.length === 0 ? '' : `; no processor for ${times.join(', ')}`;
 }
 
 /**
- * The times in which the machine gave a host no processor, as losses of that host: nobody can tell them from others. A host
- * that starves for long is lost anew at each look, so that its loss may be felt for as long.
+ * Returns the periods in which hosts got no processor time, as losses of these hosts. A long period consists of several
+ * losses, so that it explains failures for as long.
  */
 export function starvations(waits: readonly Wait[]): readonly TrialEvent[] {
   return waits
-    .filter(({ waitedMs }) => waitedMs >= NOTICED_MS)
+    .filter(({ waitedMs }) => waitedMs >= MIN_WAIT_MS)
     .map(({ host, startMs, endMs, waitedMs }) => ({
       what: `${host} waited ${waitedMs.toFixed(0)} ms for a processor`,
       lost: host,

@@ -1,8 +1,8 @@
 /*
- * traffic spoof SOURCE DESTINATION PORT WORD: a UDP datagram with any source, out of the link that leads there.
- * traffic vxlan NODE UDPPORT VNI SOURCEMAC DESTINATIONMAC SOURCE DESTINATION PORT WORD: a datagram wrapped as if a peer
- *   had sent it, from an ordinary socket.
- * traffic claim LINK ADDRESS TARGET: an ARP answer that the address is at LINK's own MAC, to TARGET's (or everybody).
+ * traffic spoof SOURCE DESTINATION PORT WORD: sends a UDP datagram with any source address.
+ * traffic vxlan NODE UDPPORT VNI SOURCEMAC DESTINATIONMAC SOURCE DESTINATION PORT WORD: sends an overlay packet, as
+ *   another node would, from an ordinary socket.
+ * traffic claim LINK ADDRESS TARGET: sends TARGET an ARP reply that maps ADDRESS to the MAC address of LINK.
  */
 #include "traffic.h"
 #include <arpa/inet.h>
@@ -29,7 +29,7 @@ static uint16_t checksum(const void *data, size_t length) {
   return htons((uint16_t)~sum);
 }
 
-/* An IPv4 packet with a UDP datagram (without its optional checksum) in it; its length. */
+/* Writes an IPv4 packet with a UDP datagram (without the optional checksum), and returns its length. */
 static size_t make_packet(unsigned char *packet, const char *source, const char *destination, int port, const char *word) {
   size_t length = sizeof(struct iphdr) + sizeof(struct udphdr) + strlen(word);
   struct iphdr head = {.version = 4, .ihl = 5, .ttl = 64, .protocol = IPPROTO_UDP, .tot_len = htons((uint16_t)length)};

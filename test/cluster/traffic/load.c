@@ -1,11 +1,10 @@
 /*
- * traffic load INTERVAL_MS LOG KIND:HOST:PORT:LABEL …: a thread for each flow asks `traffic serve` every so often. Kinds:
- * new (a TCP connection each), kept (one as long as it lasts), udp (a socket each), flow (one socket for all).
- * Into the log goes a line for each failure, and for each flow what it counted in the last seconds:
+ * traffic load INTERVAL_MS LOG KIND:HOST:PORT:LABEL …: sends requests to `traffic serve`, with a thread for each flow.
+ * Kinds: new (a TCP connection for each request), kept (a lasting one), udp (a socket for each), flow (a lasting one).
+ * The log has a line for each failure (F), and a summary of each flow every few seconds (S):
  *   F startMs endMs kind label lastAnswerer stage/reason@address
  *   S nowMs kind label answered again worstMs
- * A datagram that is not answered is sent once more, as resolvers do, and counts as `again` then; so does a kept connection
- * that had to be opened anew.
+ * `again` counts reopened connections, and datagrams that were sent once more without a response.
  */
 #include "traffic.h"
 #include <arpa/inet.h>
@@ -66,7 +65,7 @@ static void remember(struct flow *flow, const char *answerer) {
   snprintf(flow->answerer, sizeof flow->answerer, "%.*s", (int)strcspn(answerer, "\r\n"), answerer);
 }
 
-/* One exchange over the open connection; 1 when the server wants it closed. */
+/* Sends a request over the open connection. Returns 1 if the server wants to close it. */
 static int exchange(struct flow *flow, int keeps) {
   char request[128], answer[1024];
   int length = snprintf(request, sizeof request, "GET / HTTP/1.1\r\nHost: x\r\nConnection: %s\r\n\r\n", keeps ? "keep-alive" : "close");
@@ -94,7 +93,7 @@ static int ask_new(struct flow *flow) {
 
 static int ask_kept(struct flow *flow) {
   char byte;
-  /* A server may close between two requests, and says so by an end before anything was asked. */
+  /* A server can close a connection between two requests. */
   if (flow->descriptor >= 0 && recv(flow->descriptor, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0) hang_up(flow);
   if (flow->descriptor < 0) {
     flow->again++;
@@ -105,7 +104,7 @@ static int ask_kept(struct flow *flow) {
   return result < 0 ? -1 : 0;
 }
 
-/* Waits for the answer to `data`; one to an earlier datagram counts for nothing. */
+/* Waits for the response to `data`, and ignores late responses to earlier datagrams. */
 static int await_answer(struct flow *flow, const char *data, size_t length) {
   char answer[1024];
   int64_t limit = now_ms() + DATAGRAM_MS;
@@ -159,7 +158,7 @@ static void *run_flow(void *argument) {
     int result = ask_once(flow);
     int64_t end = now_ms();
     if (result != 0) {
-      /* A socket of datagrams stays: a client that keeps its source must come through by itself. */
+      /* The socket of a flow stays open, to test that a client with a constant source address recovers. */
       if (strcmp(flow->kind, "flow") != 0) hang_up(flow);
       fprintf(report, "F %lld %lld %s %s %s %s/%s@%s\n", (long long)start, (long long)end, flow->kind, flow->label,
               flow->answerer[0] == '\0' ? "-" : flow->answerer, flow->stage, flow->reason, flow->address);

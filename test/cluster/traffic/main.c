@@ -1,4 +1,4 @@
-/* traffic serve PORT | ask HOST PORT | load … | tcp|udp|listen … | spoof|vxlan|claim … : see the file of each. */
+/* traffic serve PORT | ask HOST PORT | load … | tcp|udp|listen … | spoof|vxlan|claim …: see the other files. */
 #include "traffic.h"
 #include <errno.h>
 #include <stdio.h>

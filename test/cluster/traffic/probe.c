@@ -1,7 +1,7 @@
 /*
- * traffic tcp ADDRESS PORT: prints `open`, or why not (`ECONNREFUSED`, `EAGAIN` when nobody answers).
- * traffic udp ADDRESS PORT WORD: sends the word and prints what comes back, or why nothing does.
- * traffic listen PORT: prints for each datagram the sender's address and its text, and sends the text back.
+ * traffic tcp ADDRESS PORT: prints `open` or the error (`ECONNREFUSED`, or `EAGAIN` without a response).
+ * traffic udp ADDRESS PORT WORD: sends the word, and prints the response or the error.
+ * traffic listen PORT: prints the sender and text of each datagram, and returns the text.
  */
 #include "traffic.h"
 #include <arpa/inet.h>

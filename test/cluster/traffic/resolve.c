@@ -1,4 +1,4 @@
-/* A name server is asked by hand: a static program has no resolver of its own, and a trial wants to see every answer. */
+/* A DNS client, because a static program has no resolver, and to report each kind of error. */
 #include "traffic.h"
 #include <arpa/inet.h>
 #include <errno.h>
@@ -81,7 +81,7 @@ int resolve(const char *name, struct in_addr *address, const char **reason) {
       size_t length = write_query(query, name, ++id);
       if (send(descriptor, query, length, 0) < 0) continue;
       ssize_t got;
-      /* An answer to the attempt before may come late: it is passed over, and the right one follows. */
+      /* Ignore late responses to the previous attempt. */
       do got = recv(descriptor, answer, sizeof answer, 0);
       while (got >= 2 && (answer[0] != query[0] || answer[1] != query[1]));
       if (got < 2) continue;

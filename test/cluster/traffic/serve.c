@@ -1,6 +1,6 @@
 /*
- * traffic serve PORT: an HTTP server that keeps connections, and an echo over UDP at the same port. Both answer with the
- * environment's IDENTITY. Told to stop it goes on for a while and asks its clients to close, as a good server does.
+ * traffic serve PORT: an HTTP server with persistent connections, and a UDP echo server on the same port. Both return
+ * the variable IDENTITY. After SIGTERM, the server continues for a while, and asks clients to close their connections.
  */
 #include "traffic.h"
 #include <errno.h>
@@ -14,7 +14,7 @@
 
 #define CONNECTIONS 1000
 #define REQUEST_BYTES 2048
-/* Clients that send four requests a second have learnt of the end by then; for slower ones there is LINGER_MS. */
+/* Long enough for clients with four requests per second to close. For slower ones, set LINGER_MS. */
 #define LINGER_MS 1500
 #define QUIET_MS 200
 
@@ -42,7 +42,7 @@ static const char *identity(void) {
   return text == NULL ? "?" : text;
 }
 
-/* A plain echo: it leaves the source of the answer to the kernel, as most servers do. */
+/* Lets the kernel select the source address of the response, as most servers do. */
 static void answer_datagram(int descriptor) {
   char data[512], answer[1024];
   struct sockaddr_in from;
@@ -54,7 +54,7 @@ static void answer_datagram(int descriptor) {
   sendto(descriptor, answer, (size_t)length, 0, (struct sockaddr *)&from, size);
 }
 
-/* False when the connection is done. */
+/* Returns 0 if the connection should be closed. */
 static int answer_request(int place, int descriptor) {
   ssize_t got = recv(descriptor, requests[place] + lengths[place], REQUEST_BYTES - 1 - lengths[place], MSG_DONTWAIT);
   if (got < 0 && (errno == EAGAIN || errno == EINTR)) return 1;

@@ -1,17 +1,16 @@
-/* What the parts of the trials' load share. One program, so that it is one file in an image without libraries. */
+/* Shared functions of the load program. It is a single static program, because images may have no libraries. */
 #pragma once
 #include <netinet/in.h>
 #include <stddef.h>
 #include <stdint.h>
 
-/* Milliseconds since 1970: every process of a trial is on one machine, so their clocks are the same. */
+/* Milliseconds since 1970. All processes of a trial use the clock of the same machine. */
 int64_t now_ms(void);
 void sleep_ms(int64_t duration_ms);
 
-/* A socket whose every call gives up after so long; -1 with errno. */
+/* Opens a socket with a timeout for all calls. Returns -1 with errno after an error. */
 int open_socket(int type, int64_t timeout_ms);
-/* The IPv4 address of a name, by one A query to the first name server of /etc/resolv.conf, or of an address as it is
- * written. 0, or -1 with a word about it in `reason`. The first address of the answer counts. */
+/* Resolves a name with the first server of /etc/resolv.conf, or parses an address. Returns 0, or -1 with `reason`. */
 int resolve(const char *name, struct in_addr *address, const char **reason);
 
 int serve(int port);

@@ -1,5 +1,5 @@
-// Upgrades five hosts from the first release and back, under load: `npm run test:upgrade`. It takes minutes, most of them for
-// the services that are created, scaled, updated and healed by way of managers of both versions.
+// Upgrades five hosts from the first release and back, under load: `npm run test:upgrade`. This takes minutes, mostly
+// for testing services through managers of both versions.
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 
@@ -28,7 +28,7 @@ describe('five hosts of the first release under load', { skip }, () => {
     for (const host of hosts) await rolling.install(host, release);
   };
 
-  it('are upgraded but for one manager, with services by way of managers of both versions', async () => {
+  it('can be upgraded except for one manager, and managers of both versions accept changes', async () => {
     await roll(PRESENT, ['h4', 'h5']);
     await rolling.tryService('h1');
     await roll(PRESENT, ['h3', 'h2']);
@@ -36,12 +36,12 @@ describe('five hosts of the first release under load', { skip }, () => {
     await rolling.tryService('h1');
   });
 
-  it('go back to the first release', async () => {
+  it('can be downgraded to the first release', async () => {
     await roll(released, ['h2', 'h3', 'h5', 'h4']);
     await rolling.tryService('h1');
   });
 
-  it('are upgraded whole, in the order of the plan', async () => {
+  it('can all be upgraded in the planned order', async () => {
     const plan: { readonly Steps: readonly { readonly node: string }[] } = JSON.parse(
       await cluster.runPresent('h1', 'system', 'upgrade', '--plan', '--format', 'json'),
     );
@@ -53,7 +53,7 @@ describe('five hosts of the first release under load', { skip }, () => {
     await cluster.run('h1', 'secret', 'create', 'word', '/etc/hostname');
   });
 
-  it('take workers of the first release back', async () => {
+  it('accept downgraded workers', async () => {
     await roll(released, ['h5', 'h4']);
     await rolling.tryService('h2');
   });

@@ -1,40 +1,40 @@
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { inspectHost } from '../../../cli/playground/boot.ts';
 import { readHierarchies } from '../../../cli/playground/cgroup.ts';
 import { requireCommand } from '../../../cli/playground/command.ts';
 import { CLIENT_HOST, hostPaths } from '../../../cli/playground/core/names.ts';
 import { awaitAnswer, awaitReady, formSwarm } from '../../../cli/playground/form.ts';
 import { down, execInHost, killDaemon, up } from '../../../cli/playground/playground.ts';
-import { inspectHost } from '../../../cli/playground/processes.ts';
 import { projectRoot } from '../../../cli/project.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually, type TestCluster } from '../test-cluster.ts';
 import { PRESENT, type Release } from './release.ts';
 
-/** Becomes the daemon of the release that a host has at present. */
+/** Starts the daemon of the release that is currently installed on a host. */
 const LAUNCHER = `
 folder=$1 host=$2 group=$3
 exec "$(cat "$folder/$host.release")/bin/skepd" --hostname "$host" --cgroup-parent "/$group/containers"
 `;
 
-/** A cluster in which every host runs a release of its own. */
+/** A cluster in which each host can run a different release. */
 export interface MixedCluster extends TestCluster {
-  /** Runs the command line that a host's release brings; it has to succeed. */
+  /** Runs `skep` of the installed release on a host. Throws if it fails. */
   run(host: string, ...words: string[]): Promise<string>;
-  /** The same with the command line of this version, whatever the host runs. */
+  /** Runs `skep` of the current version on a host. Throws if it fails. */
   runPresent(host: string, ...words: string[]): Promise<string>;
-  /** Replaces the release of a host as a package does: new files, then a restart of the daemon. */
+  /** Installs a release on a host as a package does: replaces the files and restarts the daemon. */
   install(host: string, release: Release): Promise<void>;
 }
 
-/** The program of a host's daemon, from the kernel. */
+/** Returns the command line of a host's daemon from the kernel. */
 async function daemonProgram(name: string, host: string): Promise<string> {
   const { daemon } = await inspectHost(await readHierarchies(), hostPaths(name, host));
   return daemon === undefined ? '' : readFile(`/proc/${daemon.pid}/cmdline`, 'utf8').catch(() => '');
 }
 
-/** Forms a swarm of hosts that all run one release, with `hello-web:1` on each. */
+/** Creates a swarm with one release on all hosts, and `hello-web:1` on each. */
 export async function bringUpRelease(
   purpose: string,
   shape: { readonly managers: number; readonly workers: number },

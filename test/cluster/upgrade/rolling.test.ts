@@ -10,7 +10,7 @@ const unreachable = (await isInHistory(FIRST_RELEASE))
   ? false
   : 'the first release is not in the history of this checkout';
 
-describe('a swarm of the first release, upgraded host by host under load', {
+describe('a swarm of the first release that is upgraded under load', {
   skip: skip || unreachable,
 }, () => {
   let cluster: MixedCluster;
@@ -28,27 +28,27 @@ describe('a swarm of the first release, upgraded host by host under load', {
     await cluster?.close();
   });
 
-  it('takes a new manager, with services by way of old and new ones', async () => {
+  it('accepts a new manager, and managers of both versions accept changes', async () => {
     await rolling.install('h3', PRESENT);
     await rolling.tryService('h3');
     await rolling.tryService('h1');
   });
 
-  it('lets new abilities wait until all managers know them, and says so', async () => {
+  it('refuses new features until all managers are upgraded', async () => {
     const earlier = /(?:manager|leader) "h\d" runs an earlier version of Skep/;
     await assert.rejects(cluster.run('h3', 'secret', 'create', 'word', '/etc/hostname'), earlier);
     const flags = ['--detach', '--name', 'eager', '--priority', '5'];
     await assert.rejects(cluster.run('h3', 'service', 'create', ...flags, 'hello-web:1'), earlier);
   });
 
-  it('goes back as long as one manager is old', async () => {
+  it('can be downgraded until the last manager is upgraded', async () => {
     await rolling.install('h2', PRESENT);
     await rolling.tryService('h2');
     await rolling.install('h3', released);
     await rolling.install('h3', PRESENT);
   });
 
-  it('has all abilities once the last manager is new', async () => {
+  it('supports all features after the last manager is upgraded', async () => {
     await rolling.install('h1', PRESENT);
     await rolling.tryService('h1');
     await cluster.run('h1', 'secret', 'create', 'word', '/etc/hostname');

@@ -6,30 +6,30 @@ import {
   awaitUp,
   containersOf,
   eventually,
+  formatContainer,
   pause,
-  sayContainer,
   serviceOf,
   tasksOf,
 } from '../test-cluster.ts';
 import type { MixedCluster } from './mixed-cluster.ts';
 import type { Release } from './release.ts';
 
-/** Long enough for answers from every task, over every host. */
-const LOOK_MS = 1_000;
+/** Long enough for responses from each task through each host. */
+const SAMPLE_MS = 1_000;
 const STEADY_REPLICAS = 3;
 
-/** A cluster under load while its hosts change their release one after the other. */
+/** A cluster under load whose hosts can change their release. */
 export interface Rolling {
-  /** Replaces a host's release: no request fails meanwhile, and every container goes on. */
+  /** Installs a release on a host, and checks that no request fails and no container stops. */
   install(host: string, release: Release): Promise<void>;
-  /** A service that is created, scaled, updated and healed by way of this host, and removed. */
+  /** Creates, scales, updates, repairs and removes a service through this host. */
   tryService(host: string): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Creates the service that is asked all the time. */
+/** Creates the service that gets continuous requests. */
 export async function startRolling(cluster: MixedCluster): Promise<Rolling> {
-  // On a machine that is shared a daemon takes longer to start than three heartbeats of a second.
+  // On a shared machine, a daemon can take longer to start than three default heartbeats.
   await cluster.run('h1', 'swarm', 'update', '--dispatcher-heartbeat', '20s');
   const flags = ['--detach', '--name', 'web', '--replicas', String(STEADY_REPLICAS)];
   await cluster.run('h1', 'service', 'create', ...flags, ...(await steadyServer(cluster)));
@@ -39,7 +39,7 @@ export async function startRolling(cluster: MixedCluster): Promise<Rolling> {
   return {
     async install(host, release) {
       await cluster.install(host, release);
-      await pause(LOOK_MS);
+      await pause(SAMPLE_MS);
       assertAnswered(await load.report());
       assert.deepEqual(await steadyContainers(cluster), containers, `after ${release.name} came to ${host}`);
     },
@@ -57,11 +57,11 @@ function assertAnswered({ failures, answers, keptAnswers, tasks }: SteadyReport)
   assert.equal(Object.keys(tasks).length, STEADY_REPLICAS);
 }
 
-/** The containers of the steady service, as the kernel knows them. */
+/** Returns the containers of the service `web`, according to the kernel. */
 async function steadyContainers(cluster: MixedCluster): Promise<readonly string[]> {
   const ids = new Set((await tasksOf(cluster, 'web')).map(({ id }) => id));
   const containers = (await containersOf(cluster)).filter(({ id }) => ids.has(id));
-  return containers.map(sayContainer).sort();
+  return containers.map(formatContainer).sort();
 }
 
 async function tryService(cluster: MixedCluster, host: string): Promise<void> {
@@ -81,9 +81,9 @@ async function tryService(cluster: MixedCluster, host: string): Promise<void> {
   const victim = (await containersOf(cluster)).find(({ id }) => id === updated[0]?.id);
   assert.ok(victim !== undefined);
   process.kill(victim.pid, 'SIGKILL');
-  await eventually('another task in the place of the one that was killed', async () => {
+  await eventually('a replacement of the killed task', async () => {
     const running = await awaitUp(cluster, 'other', 4);
-    return running.some(({ id }) => id === victim.id) ? `${victim.id} is still called running` : '';
+    return running.some(({ id }) => id === victim.id) ? `${victim.id} is still listed as running` : '';
   });
   await manage('rm', 'other');
 }

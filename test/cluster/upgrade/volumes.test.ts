@@ -10,11 +10,11 @@ for (const commit of [FIRST_RELEASE, SECOND_RELEASE]) {
     ? false
     : `${commit} is not in the history of this checkout`;
 
-  describe(`a volume that ${commit} created`, { skip: skip || unreachable }, () => {
-    it('stays as it is after the upgrade, and can move with its service', async () => {
+  describe(`a volume of release ${commit}`, { skip: skip || unreachable }, () => {
+    it('keeps its data after the upgrade, and can move with its service', async () => {
       const cluster = await bringUpRelease('data', { managers: 3, workers: 0 }, await buildRelease(commit));
       try {
-        // On a busy machine, a node that restarts would count as lost, and its task would move without the data.
+        // On a busy machine, a restarting node would count as lost, and its task would start elsewhere without data.
         await cluster.run('h1', 'swarm', 'update', '--dispatcher-heartbeat', '30s');
         await cluster.run('h1', 'service', 'create', '--detach', '--name', 'db', ...COUNTING);
         const first = await placeOf(cluster, 'db');
@@ -24,7 +24,7 @@ for (const commit of [FIRST_RELEASE, SECOND_RELEASE]) {
         assert.equal(await placeOf(cluster, 'db'), first);
         assert.ok((await countOn(cluster, first)) > before);
         assert.match(await cluster.run('h1', 'volume', 'ls'), new RegExp(`data +${first}`));
-        // From here on, the tasks of the service are bound to the node of the volume.
+        // After the move, the tasks of the service are bound to the node of the volume.
         await cluster.run('h1', 'service', 'move', 'db', '--to', second);
         await cluster.run('h1', 'service', 'update', '--env-add', 'A=b', 'db');
         assert.equal(await placeOf(cluster, 'db'), second);

@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
-import { connectAuthorities } from '../../../daemon/certificates/ask-authority.ts';
+import { after, afterEach, before, describe, it } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import { connectAuthorities } from '../../../daemon/engine.ts';
 import type { AcmeSpec, SiteCertificate } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
@@ -41,8 +42,8 @@ function certificateFor(name: string): SiteCertificate {
   };
 }
 
-/** What the managers told the authority to do. */
-function orderOf(body = ''): Readonly<Record<string, unknown>> {
+/** Returns the payload of a request to the authority. */
+function orderOf(body = '{}'): Readonly<Record<string, unknown>> {
   const { payload = '' } = JSON.parse(body) as { payload?: string };
   return payload === '' ? {} : JSON.parse(Buffer.from(payload, 'base64url').toString());
 }
@@ -52,7 +53,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
   let httpPort: number;
   let pebble: Pebble;
   let connection: ReturnType<typeof connectAuthorities>;
-  /** The stores whose challenges the only node answers. */
+  /** The stores whose challenges the node answers. */
   const answered = new Set<ReplicatedStore>();
   const node = createServer((request, response) => {
     const token = request.url?.split('/').at(-1);
@@ -89,13 +90,18 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     const manager = { role: 'manager', availability: 'active', labels: {} } as const;
     const node = nodeObject('m', { spec: manager, description });
     await put(store, node);
-    // Only now the store knows that the manager can read the rest.
+    // Must follow the node, whose version allows the other objects.
     await put(store, node, clusterObject(authority, undefined, spec));
     await put(store, ...names.map(certificateFor));
     answered.add(store);
     return store;
   }
 
+  const closeLeaders: (() => void)[] = [];
+  // A failed test leaves its leaders running.
+  afterEach(() => {
+    for (const close of closeLeaders.splice(0)) close();
+  });
   function lead(store: ReplicatedStore, ask: AskAuthority = connection.ask, clock: Clock = systemClock) {
     const record = createLogRecord();
     const close = startCertificateLoop({
@@ -103,6 +109,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
       changeRecord: createDnsProviders(folder),
       isAnswered: () => true,
     });
+    closeLeaders.push(close);
     return { close, record };
   }
 
@@ -113,7 +120,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
       return certificate?.server === undefined ? undefined : certificate;
     });
 
-  it('are ordered over HTTP, while the cluster signs one for the time until then', async () => {
+  it('are ordered over HTTP, while the cluster signs a temporary one', async () => {
     const store = await openStore({}, 'shop.example.com', 'blog.example.com');
     const issuers = new Set<string>();
     const unwatch = store.watch(() => {
@@ -136,7 +143,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     assert.equal(store.view().cluster?.acmeAccounts?.items.length, 1);
   });
 
-  /** Reports whether the leader stopped before the end, because an order has more requests than these. */
+  /** Stops a leader after this request, and lets another one continue. False if the order was complete. */
   async function isOrderedOnce(stopAfter: number): Promise<boolean> {
     const name = `stop${stopAfter}.example.com`;
     const store = await openStore({}, name);
@@ -148,7 +155,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
       if (answer.status === 201 && orderOf(request.body).identifiers !== undefined) orders.push(request.url);
       requests++;
       if (requests !== stopAfter) return answer;
-      // The authority has done it, but this manager never hears of it.
+      // The authority has processed the request, but this manager gets no response.
       first.close();
       isStopped = true;
       throw new SkepError('CANCELLED', 'the manager is gone');
@@ -164,16 +171,31 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     return isStopped;
   }
 
-  it('are ordered once, wherever a leader stops and the next one continues', async () => {
+  it('are ordered only once if a leader stops after any request and the next one continues', async () => {
     const stopped = await Promise.all(Array.from({ length: 30 }, (_, place) => isOrderedOnce(place + 1)));
-    assert.deepEqual(
-      [stopped[0], stopped.at(-1)],
-      [true, false],
-      'every request of an order was the last one once',
-    );
+    assert.deepEqual([stopped[0], stopped.at(-1)], [true, false], 'the stops cover all requests of an order');
   });
 
-  it('for wildcards are proven by DNS records, which are removed afterwards', async () => {
+  it('are completed if a request is repeated after the authority has processed it', async () => {
+    const store = await openStore({}, 'twice.example.com');
+    const repeated: string[] = [];
+    const ask: AskAuthority = async (request, signal) => {
+      const answer = await connection.ask(request, signal);
+      const payload = Object.keys(orderOf(request.body)).join();
+      const isOnce = payload === 'csr' || request.url.includes('/chalZ/');
+      if (!isOnce || answer.status >= 400 || repeated.includes(payload)) return answer;
+      repeated.push(payload);
+      await pause(300);
+      // The authority rejects the used nonce, so the manager signs the request again.
+      return connection.ask(request, signal);
+    };
+    const leader = lead(store, ask);
+    await issued(store, 'twice.example.com');
+    leader.close();
+    assert.deepEqual(repeated, ['', 'csr']);
+  });
+
+  it('for wildcards are validated with DNS records, which are removed afterwards', async () => {
     const calls = join(folder, 'calls');
     const lines = [
       '#!/bin/sh',
@@ -195,9 +217,9 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     assert.equal(removeWords, `remove ${record} ${value}`);
   });
 
-  it('that were refused say why, and are ordered again when a user asks', async () => {
+  it('that were refused have a problem message, and are ordered again on request', async () => {
     const store = await openStore({}, 'moved.example.com');
-    // The domain leads elsewhere.
+    // The domain now refers to another server.
     answered.delete(store);
     const leader = lead(store);
     const failed = await eventually('the order fails', () => {
@@ -218,7 +240,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     assert.equal(store.view().certificates.get('moved.example.com')?.problem, undefined);
   });
 
-  it('of an authority for customers need their credentials', async () => {
+  it('of an authority that only serves its customers require their credentials', async () => {
     const key = randomBytes(32).toString('base64url');
     const closed = await startPebble(join(folder, 'customers'), {
       httpPort,
@@ -244,15 +266,15 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     await closed.close();
   });
 
-  it('are renewed when the authority suggests it, and name the replaced one', async () => {
+  it('are renewed when the authority suggests it, with a reference to the previous one', async () => {
     let offsetMs = 0;
     const clock: Clock = { ...systemClock, nowMs: () => Date.now() + offsetMs };
     const replaced: unknown[] = [];
-    const asked: string[] = [];
-    /** Adds what this version of Pebble lacks. */
+    const requested: string[] = [];
+    /** Adds renewal information, which this version of Pebble does not support. */
     const ask: AskAuthority = async (request, signal) => {
       if (request.url.startsWith('https://renewal.example/')) {
-        asked.push(request.url.slice('https://renewal.example/'.length));
+        requested.push(request.url.slice('https://renewal.example/'.length));
         const [start, end] = [Date.now() + HOUR_MS, Date.now() + 2 * HOUR_MS].map((ms) =>
           new Date(ms).toISOString(),
         );
@@ -262,9 +284,10 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
           header: () => undefined,
         };
       }
-      const { replaces } = request.body === undefined ? {} : orderOf(request.body);
-      if (replaces !== undefined) replaced.push(replaces);
       const answer = await connection.ask(request, signal);
+      // Pebble refuses some requests at random, which are then repeated.
+      const { replaces } = answer.status === 201 ? orderOf(request.body) : {};
+      if (replaces !== undefined) replaced.push(replaces);
       if (request.url !== pebble.server) return answer;
       const directory: object = JSON.parse(answer.text);
       return { ...answer, text: JSON.stringify({ ...directory, renewalInfo: 'https://renewal.example/' }) };
@@ -277,7 +300,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
       return atMs > issuedAtMs + 3 * HOUR_MS ? undefined : atMs;
     });
     assert.ok(renewAtMs >= issuedAtMs + HOUR_MS - 1_000);
-    assert.deepEqual(asked, [renewalIdOf(chainPem)]);
+    assert.deepEqual(requested, [renewalIdOf(chainPem)]);
     leader.close();
     offsetMs = 3 * HOUR_MS;
     const next = lead(store, ask, clock);

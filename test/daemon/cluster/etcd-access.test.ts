@@ -11,12 +11,12 @@ function filesOf(...words: string[]) {
   return parseDaemonOptions(['node', 'skepd', ...words]).etcd;
 }
 
-describe('the files that open an etcd', () => {
-  it('are none unless skepd is told of some', async () => {
+describe('the files for access to etcd', () => {
+  it('are not read without options', async () => {
     assert.deepEqual(await readEtcdAccess(filesOf()), {});
   });
 
-  it('are read whole, and the password without its end of line', async () => {
+  it('are read completely, and the password without its line break', async () => {
     const folder = makeFolder();
     const file = (name: string) => {
       writeFileSync(join(folder, name), `${name} \n`);
@@ -30,7 +30,7 @@ describe('the files that open an etcd', () => {
     });
   });
 
-  it('are named when they cannot be read', async () => {
+  it('are named in the error if they cannot be read', async () => {
     const files = filesOf('--etcd-ca', '/nowhere/ca.pem');
     await assert.rejects(
       readEtcdAccess(files),

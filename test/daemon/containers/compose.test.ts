@@ -23,14 +23,14 @@ const FILE = `services:
     stop_grace_period: 0s
   seed:
     image: box
-    command: [sh, -c, "echo said > /data/word"]
+    command: [sh, -c, "echo text > /data/word"]
     volumes: [data:/data]
 volumes: {data: {}}
 secrets: {key: {content: hidden}}
 configs: {site: {file: ./page}}
 `;
 
-describe('a project of one node, by skep compose', { skip: skipReason }, () => {
+describe('skep compose on a node', { skip: skipReason }, () => {
   let node: LocalNode;
   let file: string;
   before(async () => {
@@ -57,7 +57,7 @@ describe('a project of one node, by skep compose', { skip: skipReason }, () => {
   const changesOf = (stderr: string) =>
     stderr.split('\n').filter((line) => /^(?:Container|Network|Volume) /.test(line));
 
-  it('comes up in the order of its dependencies, with its networks, volumes and files', async () => {
+  it('starts containers in the order of dependencies, with networks, volumes and files', async () => {
     const { stderr } = await compose('up', '-d');
     assert.deepEqual(changesOf(stderr), [
       'Network shop_default  Created',
@@ -70,14 +70,14 @@ describe('a project of one node, by skep compose', { skip: skipReason }, () => {
     assert.equal(bytes.toString(), 'built\npage\nhidden');
   });
 
-  it('shows its containers, and what they wrote', async () => {
+  it('lists containers and prints their logs', async () => {
     const { stdout } = await compose('ps', '--format', '{{.Name}} {{.Service}}');
     assert.equal(stdout, 'shop-db-1 db\nshop-web-1 web\n');
     const logs = await compose('logs');
-    assert.equal(logs.stdout, 'shop-db-1    | db up\nshop-web-1   | said\nshop-web-1   | web up\n');
+    assert.equal(logs.stdout, 'shop-db-1    | db up\nshop-web-1   | text\nshop-web-1   | web up\n');
   });
 
-  it('changes only what changed', async () => {
+  it('recreates only changed containers', async () => {
     await compose('up', '-d', '--no-deps', 'db', 'web');
     assert.deepEqual(changesOf((await compose('up', '-d', 'db')).stderr), []);
     writeFileSync(file, FILE.replace('WORD: one', 'WORD: two'));
@@ -87,11 +87,11 @@ describe('a project of one node, by skep compose', { skip: skipReason }, () => {
     ]);
   });
 
-  it('shows the logs without -d, and stops with Ctrl-C', async () => {
+  it('prints logs without -d, and stops the containers after Ctrl-C', async () => {
     const options: RunOptions = {
       input: '',
-      onOutput: (said, interrupt) => {
-        if (said.includes('web up')) interrupt();
+      onOutput: (output, interrupt) => {
+        if (output.includes('web up')) interrupt();
       },
     };
     const { exitCode, stdout, stderr } = await run(options, 'up', '--force-recreate');
@@ -104,7 +104,7 @@ describe('a project of one node, by skep compose', { skip: skipReason }, () => {
     assert.equal((await compose('ps', '-q')).stdout, '');
   });
 
-  it('leaves nothing behind', async () => {
+  it('removes everything with down -v', async () => {
     await compose('down', '-v');
     assert.deepEqual((await node.containers().list({ all: true, size: false })).containers, []);
     assert.deepEqual((await node.local().listVolumes({})).volumes, []);

@@ -10,24 +10,24 @@ const folder = mkdtempSync(join(tmpdir(), 'skep-defaults-'));
 const defaultsOf = (...flags: readonly string[]) =>
   readContainerDefaults(parseDaemonOptions(['node', 'skepd', ...flags]));
 
-describe('what skepd is told of every container', () => {
+describe('the container defaults of skepd', () => {
   after(() => rmSync(folder, { recursive: true }));
 
-  it('is nothing without a flag', async () => {
+  it('are unrestricted without a flag', async () => {
     const { noNewPrivileges, seccompProfile, idMap } = await defaultsOf();
     assert.deepEqual([noNewPrivileges, seccompProfile, idMap], [false, undefined, undefined]);
   });
 
-  it('is no new privileges, and a profile', async () => {
+  it('can include no new privileges and a seccomp profile', async () => {
     const path = join(folder, 'profile.json');
     writeFileSync(path, '\uFEFF{"defaultAction":"SCMP_ACT_ALLOW"}');
-    const told = await defaultsOf('--no-new-privileges', '--seccomp-profile', path);
-    assert.equal(told.noNewPrivileges, true);
-    assert.equal(told.seccompProfile, '{"defaultAction":"SCMP_ACT_ALLOW"}');
+    const defaults = await defaultsOf('--no-new-privileges', '--seccomp-profile', path);
+    assert.equal(defaults.noNewPrivileges, true);
+    assert.equal(defaults.seccompProfile, '{"defaultAction":"SCMP_ACT_ALLOW"}');
     assert.equal((await defaultsOf('--seccomp-profile', 'unconfined')).seccompProfile, 'unconfined');
   });
 
-  it('keeps a daemon from starting with less than it was asked for', async () => {
+  it('prevent the start of the daemon if they are invalid', async () => {
     const path = join(folder, 'broken.json');
     writeFileSync(path, '{"defaultAction":"MAYBE"}');
     for (const file of [path, join(folder, 'missing.json')])

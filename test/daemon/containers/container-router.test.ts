@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type Containers,
-  type Elsewhere,
   mergeStats,
+  type RemoteContainers,
   routeContainers,
 } from '../../../daemon/containers/container-router.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
@@ -22,7 +22,7 @@ import { sampleService, sampleTask } from '../../manager/store/store-samples.ts'
 import { LOCAL_CALL } from '../../samples/call.ts';
 import { PLAIN_EXEC } from '../../samples/container.ts';
 
-/** A node whose containers are these; it says which one a call was for, and under which reference it came. */
+/** Returns a node with these containers. Each response names the container and node. */
 function nodeWith(node: string, ...names: readonly string[]): Containers {
   const find = (reference: string): string => {
     if (names.includes(reference)) return `${reference} on ${node}`;
@@ -68,10 +68,10 @@ function usage(name: string, sampledAtMs = 0): ContainerUsage {
   return { name, sampledAtMs } as ContainerUsage;
 }
 
-/** Makes calls of another node's handlers as a tunnel does: over encoded messages. */
-function nodesBehind(
+/** Calls the handlers of other nodes with encoded messages, as a tunnel does. */
+function callThroughTunnel(
   nodes: Readonly<Record<string, Containers>>,
-): Extract<Elsewhere, { kind: 'tasks' }>['callNode'] {
+): Extract<RemoteContainers, { kind: 'tasks' }>['callNode'] {
   return async function* ({ nodeId, method: path }, requests) {
     const [name, method] = Object.entries(containerMethods).find(([, one]) => one.path === path) ?? [];
     const handlers = nodes[nodeId];
@@ -98,16 +98,16 @@ function task(id: string, nodeId: string, slot: number): Task {
   };
 }
 
-/** A manager n1 with a container of its own and a task, and tasks on n2 and n3. */
+/** Returns a manager n1 with a standalone container and a task, and tasks on n2 and n3. */
 function manager(): Containers {
   const tasks = [task('t1', 'n1', 1), task('t2', 'n2', 2), task('t3', 'n3', 3)];
   const service = sampleService('s', 'web');
   const view = viewOfState(stateFromObjects([...tasks, service], 1));
-  const elsewhere: Elsewhere = {
+  const elsewhere: RemoteContainers = {
     kind: 'tasks',
     nodeId: 'n1',
     replica: { readBarrier: async () => undefined, store: { view: () => view } as Store },
-    callNode: nodesBehind({ n2: nodeWith('n2', 't2'), n3: nodeWith('n3', 't3') }),
+    callNode: callThroughTunnel({ n2: nodeWith('n2', 't2'), n3: nodeWith('n3', 't3') }),
   };
   return routeContainers(nodeWith('n1', 'own', 't1'), () => elsewhere);
 }
@@ -134,8 +134,8 @@ function isError(code: string, message: RegExp, help = /(?:)/) {
   };
 }
 
-describe('calls about containers', () => {
-  it('are answered here for what is here, and on its node for a task elsewhere', async () => {
+describe('requests for containers', () => {
+  it('are handled by the node that runs the container', async () => {
     const calls = manager();
     const wait = async (reference: string) =>
       (await calls.wait({ reference, condition: '' }, LOCAL_CALL)).error;
@@ -146,22 +146,22 @@ describe('calls about containers', () => {
     assert.equal((await calls.inspect({ reference: 't2', size: false }, LOCAL_CALL)).name, 't2 on n2');
   });
 
-  it('stream from where the container is', async () => {
+  it('return streams from the node of the container', async () => {
     const calls = manager();
-    for (const [reference, said] of [
+    for (const [reference, name] of [
       ['own', 'own on n1'],
       ['web.1', 't1 on n1'],
       ['web.2', 't2 on n2'],
     ] as const) {
       const request = { reference, follow: false, tail: -1 };
       const [message] = await gather(calls.logs(request, LOCAL_CALL));
-      assert.equal(Buffer.from(message?.lines[0]?.data ?? []).toString(), said);
+      assert.equal(Buffer.from(message?.lines[0]?.data ?? []).toString(), name);
     }
   });
 
-  it('carry their requests to where the container is, with the reference that holds there', async () => {
+  it('send streams to the node of the container, with its reference there', async () => {
     const calls = manager();
-    for (const [reference, said] of [
+    for (const [reference, name] of [
       ['own', 'own on n1'],
       ['web.1', 't1 on n1'],
       ['web.3', 't3 on n3'],
@@ -171,7 +171,7 @@ describe('calls about containers', () => {
       const answers = await gather(calls.exec(of<StreamInput>(first, ...more), LOCAL_CALL));
       assert.deepEqual(
         answers.map(({ stream, data }) => `${stream}: ${Buffer.from(data)}`),
-        [`${said}: `, `${said}: a`, `${said}: b`, `${said}: `],
+        [`${name}: `, `${name}: a`, `${name}: b`, `${name}: `],
       );
       assert.deepEqual([answers.at(-1)?.closed, answers.at(-1)?.exitCode], [true, 7]);
       const header = { reference, path: '/', keepOwner: false };
@@ -182,7 +182,7 @@ describe('calls about containers', () => {
     }
   });
 
-  it('say what is missing inside a container, not that the container is', async () => {
+  it('distinguish a missing file from a missing container', async () => {
     const calls = manager();
     for (const [reference, where] of [
       ['own', /own on n1 has no \/x/],
@@ -196,7 +196,7 @@ describe('calls about containers', () => {
     }
   });
 
-  it('are refused for what nobody knows and for what fits several, with the choices', async () => {
+  it('fail for unknown and ambiguous references, and list the choices', async () => {
     const calls = manager();
     const wait = (reference: string) => calls.wait({ reference, condition: '' }, LOCAL_CALL);
     await assert.rejects(wait('zzz'), isError('NOT_FOUND', /no such container: zzz/, /look/));
@@ -205,7 +205,7 @@ describe('calls about containers', () => {
     await assert.rejects(gather(calls.exec(of(first), LOCAL_CALL)), isError('NOT_FOUND', /zzz/));
   });
 
-  it('tell on a worker that managers know the tasks of all nodes, and where they are', async () => {
+  it('on a worker fail with the addresses of the managers', async () => {
     const worker = routeContainers(nodeWith('n1', 'own'), () => ({
       kind: 'nothing',
       help: 'managers can access the containers of all nodes: 10.0.0.1:2377',
@@ -221,7 +221,7 @@ describe('calls about containers', () => {
     );
   });
 
-  it('show the figures of containers on several nodes as one stream', async () => {
+  it('combine statistics of several nodes in one stream', async () => {
     const calls = manager();
     const names = async (...references: string[]) =>
       (await gather(calls.stats({ references, stream: false }, LOCAL_CALL))).map(({ containers }) =>
@@ -234,23 +234,23 @@ describe('calls about containers', () => {
   });
 });
 
-describe('the figures of several nodes', () => {
+describe('mergeStats', () => {
   const message = (name: string, at: number): ContainerStatsMessage => ({ containers: [usage(name, at)] });
   const times = (messages: readonly ContainerStatsMessage[]) =>
     messages.map(({ containers }) =>
       containers.map(({ name, sampledAtMs }) => `${name}${sampledAtMs}`).join(' '),
     );
 
-  it('come in rounds; a node that is done is shown once more and then left out', async () => {
+  it('combines one message of each node, and omits nodes whose stream has ended', async () => {
     const left = of(message('a', 1), message('a', 2), message('a', 3));
     const right = of(message('b', 1));
     assert.deepEqual(times(await gather(mergeStats([left, right]))), ['a1 b1', 'a2', 'a3']);
   });
 
-  it('are not held back by a slow node', async () => {
-    let goOn: () => void = () => undefined;
+  it('does not wait for a slow node', async () => {
+    let resume: () => void = () => undefined;
     const held = new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
     const slow = (async function* () {
       yield message('slow', 1);
@@ -259,7 +259,7 @@ describe('the figures of several nodes', () => {
     })();
     const fast = (async function* () {
       for (const at of [1, 2, 3]) yield message('fast', at);
-      goOn();
+      resume();
     })();
     assert.deepEqual(times(await gather(mergeStats([slow, fast]))), [
       'slow1 fast1',
@@ -268,7 +268,7 @@ describe('the figures of several nodes', () => {
     ]);
   });
 
-  it('end with the failure of one', async () => {
+  it('fails if one of the streams fails', async () => {
     const broken = (async function* () {
       yield message('a', 1);
       throw new SkepError('UNAVAILABLE', 'the node is lost');

@@ -8,11 +8,11 @@ import { skipReason } from '../../agent/executor/test-node.ts';
 import { tarOf } from '../../agent/image/tar-writer.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, header, NODE_ADDRESS, startLocalNode, until } from '../local-node.ts';
-import { contentIn, lookNode } from './look-node.ts';
+import { containerApi, contentIn } from './container-api.ts';
 
 const SWARM_TIMEOUT_MS = 60_000;
 
-describe('containers of a node that joins a swarm and leaves it', { skip: skipReason }, () => {
+describe('containers on a node that joins and leaves a swarm', { skip: skipReason }, () => {
   const node = duringSuite(startLocalNode);
   let web = '';
 
@@ -32,17 +32,17 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
       if (message.closed) exitCode = message.exitCode;
     return exitCode;
   }
-  /** Between two answers nobody listens for a moment. */
+  /** The server needs a moment between two connections. */
   const ask = () => node.outside(`busybox nc -w 2 ${NODE_ADDRESS} 8080 < /dev/null || true`);
   const answers = (when: string) => until(`an answer ${when}`, () => ask() === 'web\n');
   const tasks = async (): Promise<readonly LocalContainerMessage[]> =>
     (await calls().list({ all: true, size: false })).containers.filter(({ taskId }) => taskId !== '');
 
-  /** What is asked of a container of the node alone is answered of a task's too. */
-  async function lookInto(reference: string): Promise<void> {
-    const look = lookNode(node);
-    await look.copyTo(reference, '/tmp', tarOf([{ name: 'sent', data: 'to a task' }]));
-    assert.equal(contentIn(await look.copyFrom(reference, '/tmp/sent'), 'sent'), 'to a task');
+  /** Checks that commands for standalone containers also work for tasks. */
+  async function checkCommands(reference: string): Promise<void> {
+    const api = containerApi(node);
+    await api.copyTo(reference, '/tmp', tarOf([{ name: 'sent', data: 'to a task' }]));
+    assert.equal(contentIn(await api.copyFrom(reference, '/tmp/sent'), 'sent'), 'to a task');
     const { changes } = await calls().diff({ reference });
     assert.deepEqual(
       changes.map(({ kind, path }) => `${kind} ${path}`),
@@ -57,7 +57,7 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
       assert.ok(containers.some(({ name }) => name === reference));
   }
 
-  it('keep their links and ports when the node makes a swarm', async () => {
+  it('keep their networks and ports when the node creates a swarm', async () => {
     const ports = [{ protocol: 'tcp' as const, hostAddress: '', hostPort: 8080, containerPort: 80 }];
     web = await run(boxOf('while :; do echo web | nc -l -p 80; done', { name: 'web', network: '', ports }));
     const { pid, address } = await calls().inspect({ reference: web, size: false });
@@ -80,9 +80,9 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
     await answers('in the new swarm');
   });
 
-  it('run beside those of tasks, which are asked like them but belong to their service', async () => {
+  it('coexist with tasks, which support the same commands except for changes', async () => {
     const blank = blankServiceSpec('svc', { kind: 'replicated', replicas: 1 }, 'box');
-    // `sleep` as the first process ignores the signal to stop.
+    // `sleep` ignores the stop signal as the first process.
     const args = ['sh', '-c', 'echo task; exec sleep 1000'];
     const container = { ...blank.task.container, args, stopGracePeriodMs: 0 };
     const restart = { ...blank.task.restart, delayMs: 0 };
@@ -100,20 +100,20 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
     await assert.rejects(calls().start({ reference: task.id }), refused);
     await assert.rejects(calls().remove({ reference: task.id, force: true, volumes: false }), refused);
     await assert.rejects(calls().rename({ reference: task.id, name: 'mine' }), refused);
-    await lookInto(task.name);
+    await checkCommands(task.name);
     await calls().pause({ reference: task.id });
     await calls().unpause({ reference: task.id });
     await calls().stop({ reference: task.id.slice(0, 15), signal: '', graceMs: 0 });
     const others = async () =>
       (await tasks()).filter(({ id, state }) => id !== task.id && state === 'running');
-    await until('the task in its place', async () => (await others()).length === 1);
-    // Nothing is left of it but its log, and how it ended.
+    await until('the replacement task', async () => (await others()).length === 1);
+    // Only its log and exit code remain.
     const ended = (await tasks()).find(({ id }) => id === task.id);
     assert.deepEqual([ended?.state, ended?.exitCode, ended?.pid], ['exited', 137, 0]);
     await assert.rejects(calls().diff({ reference: task.id }), /its files were removed/);
   });
 
-  it('are found by a daemon that starts in the swarm, where nobody takes them for tasks’', async () => {
+  it('are found by a restarted daemon, and not confused with tasks', async () => {
     const { pid } = await calls().inspect({ reference: 'web', size: false });
     await node.crash();
     await node.restart();
@@ -125,7 +125,7 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
     await answers('after the restart');
   });
 
-  it('are refused a port that a service has', async () => {
+  it('cannot use the published port of a service', async () => {
     const blank = blankServiceSpec('published', { kind: 'replicated', replicas: 1 }, 'box');
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8090, publishMode: 'ingress' } as const;
     const container = { ...blank.task.container, stopGracePeriodMs: 0 };
@@ -149,7 +149,7 @@ describe('containers of a node that joins a swarm and leaves it', { skip: skipRe
     await calls().remove({ reference: id, force: true, volumes: false });
   });
 
-  it('keep their links and ports when the node leaves, and the overlay goes', async () => {
+  it('keep their networks and ports when the node leaves the swarm', async () => {
     await node.local().swarmLeave({ force: true }, { timeoutMs: SWARM_TIMEOUT_MS });
     assert.equal(node.inNetwork('ip -o link').includes('skep0'), false);
     assert.deepEqual(await tasks(), []);

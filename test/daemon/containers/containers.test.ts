@@ -10,7 +10,7 @@ import { boxOf, header, NODE_ADDRESS, startLocalNode, until } from '../local-nod
 
 const NO_INPUT = new Uint8Array(0);
 
-describe('containers of one node, over its socket', { skip: skipReason }, () => {
+describe('standalone containers', { skip: skipReason }, () => {
   const node = duringSuite(startLocalNode);
 
   const calls = () => node.containers();
@@ -48,7 +48,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     return (await calls().list({ all: true, size: false })).containers;
   }
 
-  it('run, end with their exit code, keep what they wrote, and run again', async () => {
+  it('run, exit with a code, keep their files and logs, and run again', async () => {
     const id = await run(boxOf('echo round >> /count; cat /count; exit 3', { name: 'rounds' }));
     assert.deepEqual(await wait('rounds'), { exitCode: 3, error: '' });
     await calls().start({ reference: id.slice(0, 12) });
@@ -62,14 +62,14 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     assert.equal(existsSync(join(node.dataRoot, 'containers.local', id)), false);
   });
 
-  it('answer the caller that attached at the start with every byte and the exit code', async () => {
+  it('send all output and the exit code to a client that attaches at the start', async () => {
     const id = await create(boxOf('echo out; exit 4', {}, { openStdin: true }));
     const attach = { reference: id, stdin: false, output: true, start: true };
     assert.deepEqual(await outputOf(header({ attach }), 'attach'), { output: 'out\n', exitCode: 4 });
     await remove(id);
   });
 
-  it('take what the attached caller types', async () => {
+  it('receive the input of the attached client', async () => {
     const id = await create(boxOf('cat; echo end', { autoRemove: true }, { openStdin: true }));
     async function* typed(): AsyncGenerator<StreamInput> {
       const attach = { reference: id, stdin: true, output: true, start: true };
@@ -82,7 +82,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await removed;
   });
 
-  it('end their input with that of the first caller where it was asked for, whoever started them', async () => {
+  it('with stdinOnce end their input after the first client, even if they were already running', async () => {
     const id = await create(boxOf('cat; echo end', { stdinOnce: true }, { openStdin: true }));
     await calls().start({ reference: id });
     async function* typed(): AsyncGenerator<StreamInput> {
@@ -95,7 +95,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove(id);
   });
 
-  it('are entered by other programs, which see their environment', async () => {
+  it('can run additional programs with their environment', async () => {
     const id = await run(boxOf('sleep 1000', {}, { env: ['Y=2'] }));
     const found = await exec(id, 'sh', '-c', 'echo $X$Y; exit 5');
     assert.deepEqual(found, { output: '12\n', exitCode: 5 });
@@ -104,7 +104,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await assert.rejects(exec(id, 'true'), { code: 'NOT_FOUND' });
   });
 
-  it('are paused, go on, and are stopped while paused', async () => {
+  it('can be paused, resumed, and stopped while paused', async () => {
     const id = await run(boxOf('trap "exit 9" TERM; while :; do sleep 0.02; done'));
     await calls().pause({ reference: id });
     assert.equal((await inspect(id)).state, 'paused');
@@ -117,7 +117,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove(id);
   });
 
-  it('are killed after their grace, and by their name or the start of their id', async () => {
+  it('are killed after the grace period, and found by name or the start of their ID', async () => {
     const id = await run(boxOf('trap "" TERM; while :; do sleep 0.02; done', { name: 'stubborn' }));
     await calls().stop({ reference: id.slice(0, 10), signal: '', graceMs: 50 });
     assert.equal((await inspect('stubborn')).exitCode, 137);
@@ -125,7 +125,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove('stubborn');
   });
 
-  it('have names of their own, made up when they need none', async () => {
+  it('have unique names, which are generated if absent', async () => {
     const id = await create(boxOf('true'));
     const { name } = await inspect(id);
     assert.match(name, /^[a-z]+_[a-z]+$/);
@@ -138,7 +138,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove('renamed');
   });
 
-  it('say why they could not be started, and rest', async () => {
+  it('store the error if they cannot start', async () => {
     const id = await create(boxOf('', {}, { args: ['/nothing'] }));
     await assert.rejects(calls().start({ reference: id }), {
       code: 'FAILED_PRECONDITION',
@@ -150,7 +150,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove(id);
   });
 
-  it('are refused when nothing can come of them', async () => {
+  it('are refused if their network, image or options are invalid', async () => {
     const help = /skep network ls/;
     await assert.rejects(create(boxOf('true', { network: 'front' })), { code: 'NOT_FOUND', help });
     await assert.rejects(create(boxOf('true', {}, { image: 'nowhere:1' })), { code: 'NOT_FOUND' });
@@ -159,7 +159,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await assert.rejects(create(both), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('keep their image, and volumes in use, from being removed', async () => {
+  it('prevent the removal of their image and volumes', async () => {
     const mounts = [{ kind: 'volume' as const, source: 'kept', target: '/kept', readOnly: false }];
     const own = [...mounts, { kind: 'volume' as const, source: '', target: '/own', readOnly: false }];
     const id = await run(boxOf('echo stays > /kept/file; echo own > /own/file', {}, { mounts: own }));
@@ -179,7 +179,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await node.local().pruneVolumes({ all: true, labels: [] });
   });
 
-  it('are seen healthy, with the last runs of their check', async () => {
+  it('become healthy, and have the last results of their health check', async () => {
     const health = {
       test: ['CMD-SHELL', 'echo fine'],
       intervalMs: 10,
@@ -196,7 +196,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove(id);
   });
 
-  it('reach the node and its neighbours over the bridge, and each other by address alone', async () => {
+  it('can reach external addresses over the default bridge, but resolve no container names', async () => {
     const server = await run(boxOf('echo hi | nc -l -p 7000', { network: '' }));
     const { address } = await inspect(server);
     assert.match(address, /^169\.254\./);
@@ -208,9 +208,9 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     for (const id of [server, seen]) await remove(id);
   });
 
-  it('share the network of another that runs', async () => {
+  it('can share the network of another running container', async () => {
     const server = await run(boxOf('echo hi | nc -l -p 7000', { name: 'server', network: '' }));
-    // The server is started, and may not listen yet.
+    // The server may not listen yet.
     const ask = 'for try in $(seq 200); do nc 127.0.0.1 7000 && exit; sleep 0.05; done; exit 1';
     const inside = await create(boxOf(ask, { network: 'container:server' }));
     try {
@@ -225,7 +225,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     }
   });
 
-  it('are reached through published ports, from the node and beside it, as long as they run', async () => {
+  it('are available through published ports while they run', async () => {
     const ports = [
       { protocol: 'tcp' as const, hostAddress: '', hostPort: 8080, containerPort: 80 },
       { protocol: 'tcp' as const, hostAddress: NODE_ADDRESS, hostPort: 0, containerPort: 80 },
@@ -251,7 +251,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     for (const reference of [id, second]) await remove(reference);
   });
 
-  it('outlive the daemon: what runs is found again, what ended meanwhile is seen, what goes at its end is gone', async () => {
+  it('survive a restart of the daemon, which then handles all exits in the meantime', async () => {
     const running = await run(boxOf('sleep 1000', { name: 'lasting', network: '' }));
     const ended = await run(boxOf('sleep 0.3; exit 6'));
     const gone = await run(boxOf('sleep 0.3', { autoRemove: true }));
@@ -273,7 +273,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     for (const id of [running, ended, restarted, stopped]) await remove(id);
   });
 
-  it('come back after a reboot as their rule says', async () => {
+  it('restart after a reboot according to their policy', async () => {
     const rule = (name: 'no' | 'always' | 'unless-stopped') => ({ restart: { name, maxRetries: 0 } });
     const always = await run(boxOf('sleep 1000', { name: 'always', ...rule('always') }));
     const stopped = await run(boxOf('sleep 1000', { name: 'stopped', ...rule('unless-stopped') }));
@@ -295,23 +295,23 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     assert.deepEqual(await listed(), []);
   });
 
-  it('are waited for until they are removed, and leave nothing in the keeper’s folder', async () => {
+  it('can be waited for until they are removed, and leave no files of the keeper', async () => {
     const id = await create(boxOf('exit 7', { autoRemove: true, network: '' }));
     const removed = wait(id, 'removed');
-    const rested = wait(id, 'next-exit');
+    const nextExit = wait(id, 'next-exit');
     await calls().start({ reference: id });
-    assert.deepEqual([(await rested).exitCode, (await removed).exitCode], [7, 7]);
+    assert.deepEqual([(await nextExit).exitCode, (await removed).exitCode], [7, 7]);
     assert.equal(existsSync(join(node.dataRoot, 'containers', id)), false);
   });
 
-  it('share the volumes of another one, which stay as long as one has them', async () => {
+  it('can share the volumes of another container, which remain while one of them exists', async () => {
     const mounts = [{ kind: 'volume' as const, source: '', target: '/shared', readOnly: false }];
     const first = await run(boxOf('echo mine > /shared/file', { name: 'first' }, { mounts }));
     await wait(first);
     const command = 'cat /shared/file; echo x > /shared/other || echo refused; sleep 1000';
     const id = await run(boxOf(command, { volumesFrom: ['first:ro'] }));
     await remove('first');
-    await until('its words', async () => (await logsOf(id)).includes('refused'));
+    await until('its output', async () => (await logsOf(id)).includes('refused'));
     assert.match(await logsOf(id), /^mine\n/);
     const anonymous = async () => (await node.local().listVolumes({})).volumes.filter((one) => one.anonymous);
     assert.equal((await anonymous()).length, 1);
@@ -320,7 +320,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await assert.rejects(create(boxOf('true', { volumesFrom: ['first'] })), { code: 'NOT_FOUND' });
   });
 
-  it('take other limits and another rule while they run, and keep them for the next start', async () => {
+  it('can get new limits and a new restart policy while they run', async () => {
     const id = await run(boxOf('exec sleep 1000', { name: 'grown', limits: { memoryBytes: 67_108_864 } }));
     const { pid } = await inspect(id);
     const limits = { memoryBytes: 134_217_728, pids: 20 };
@@ -341,7 +341,7 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
     await remove(id);
   });
 
-  it('are stopped in the middle of a restart rule, and started again by hand', async () => {
+  it('can be stopped despite their restart policy', async () => {
     const id = await run(boxOf('exit 1', { restart: { name: 'always', maxRetries: 0 } }));
     await until('some restarts', async () => (await inspect(id)).restartCount >= 2);
     await calls().stop({ reference: id, signal: '' });
@@ -355,15 +355,15 @@ describe('containers of one node, over its socket', { skip: skipReason }, () => 
   });
 
   for (const autoRemove of [false, true]) {
-    it(`are restarted by hand, one run after the other${autoRemove ? ', also those that go at their end' : ''}`, async () => {
+    it(`can be restarted${autoRemove ? ' with automatic removal' : ''}`, async () => {
       const id = await run(boxOf('echo up >> /runs; cat /runs; exec sleep 1000', { autoRemove }));
       const { pid } = await inspect(id);
-      await until('its words', async () => (await logsOf(id)) === 'up\n');
+      await until('its output', async () => (await logsOf(id)) === 'up\n');
       await calls().restart({ reference: id, signal: 'KILL' });
       const second = await inspect(id);
       assert.equal(second.state, 'running');
       assert.notEqual(second.pid, pid);
-      await until('what it kept', async () => (await logsOf(id)) === 'up\nup\nup\n');
+      await until('the output after the restart', async () => (await logsOf(id)) === 'up\nup\nup\n');
       const record = join(node.dataRoot, 'containers.local', id, 'container.json');
       assert.equal(JSON.parse(readFileSync(record, 'utf8')).goal, 'running');
       await remove(id);

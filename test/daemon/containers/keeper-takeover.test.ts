@@ -10,7 +10,7 @@ import { keeperBinaryPath, skipReason } from '../../agent/executor/test-node.ts'
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, startLocalNode, until } from '../local-node.ts';
 
-describe('a daemon that brings another keeper than the one that runs', { skip: skipReason }, () => {
+describe('a daemon with another version of the keeper', { skip: skipReason }, () => {
   const node = duringSuite(startLocalNode);
 
   const connectToKeeper = () =>
@@ -24,7 +24,7 @@ describe('a daemon that brings another keeper than the one that runs', { skip: s
     }
   }
 
-  it('replaces it while its containers run, and knows how those ended that ended meanwhile', async () => {
+  it('replaces the running keeper, keeps containers running, and gets all exit codes', async () => {
     const calls = node.containers();
     const { id: running } = await calls.create({ spec: boxOf('sleep 1000', { name: 'running' }) });
     const { id: ending } = await calls.create({ spec: boxOf('sleep 0.2; exit 6', { name: 'ending' }) });

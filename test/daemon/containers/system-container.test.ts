@@ -11,17 +11,17 @@ import { boxOf, header, type LocalNode, startLocalNode, until } from '../local-n
 const PACKAGES = ['systemd-sysv', 'busybox-static'];
 const hasPackages = spawnSync('apt-cache', ['show', ...PACKAGES]).status === 0;
 const skip = skipReason || (hasPackages ? false : 'needs apt and its list of Debian packages');
-/** Nobody logs in to it, and it has been set up. */
-const LEFT_OUT = ['getty.target', 'systemd-firstboot.service'];
-/** Of systemd: it shall power off. */
+/** Units that are not needed in the container. */
+const DISABLED_UNITS = ['getty.target', 'systemd-firstboot.service'];
+/** Makes systemd power off. */
 const STOP_SIGNAL = 'SIGRTMIN+3';
 
-/** Makes the image `system`: systemd out of Debian's packages. */
+/** Creates the image `system` with systemd from Debian packages. */
 async function importSystem({ folder, local }: LocalNode): Promise<void> {
   const files = join(folder, 'files');
   const units = join(files, 'etc', 'systemd', 'system');
   mkdirSync(units, { recursive: true });
-  for (const unit of LEFT_OUT) symlinkSync('/dev/null', join(units, unit));
+  for (const unit of DISABLED_UNITS) symlinkSync('/dev/null', join(units, unit));
   writeFileSync(join(files, 'etc', 'passwd'), 'root:x:0:0:root:/root:/bin/sh\n');
   writeFileSync(join(files, 'etc', 'group'), 'root:x:0:\n');
   const archive = join(folder, 'system.tar');
@@ -35,10 +35,10 @@ async function importSystem({ folder, local }: LocalNode): Promise<void> {
   await local().importImage(upload());
 }
 
-describe('a container with systemd as its first process', { skip }, () => {
+describe('a container with systemd', { skip }, () => {
   const node = duringSuite(startLocalNode, importSystem);
 
-  it('starts its units in groups of its own, is asked by systemctl, and powers off when it is stopped', async () => {
+  it('starts its units in separate cgroups, responds to systemctl, and powers off when it is stopped', async () => {
     const calls = node.containers();
     const spec = boxOf('', {}, { image: 'system', args: [], privileged: true });
     const { id } = await calls.create({ spec });
@@ -46,15 +46,15 @@ describe('a container with systemd as its first process', { skip }, () => {
 
     const argv = ['systemctl', 'is-system-running', '--wait'];
     const settings = { env: [], workdir: '', user: '', tty: false, stdin: false, privileged: false };
-    let said = '';
+    let output = '';
     const isRunning = async () => {
-      said = '';
-      const asked = header({ exec: { reference: id, argv, ...settings, detach: false } });
-      for await (const { data } of calls.exec(asked)) said += Buffer.from(data).toString();
-      return said === 'running\n';
+      output = '';
+      const request = header({ exec: { reference: id, argv, ...settings, detach: false } });
+      for await (const { data } of calls.exec(request)) output += Buffer.from(data).toString();
+      return output === 'running\n';
     };
     await until('a running system', isRunning).catch((thrown: unknown) => {
-      throw new Error(`systemctl says: ${said}`, { cause: thrown });
+      throw new Error(`systemctl returned: ${output}`, { cause: thrown });
     });
     const { pid } = await calls.inspect({ reference: id, size: false });
     const groups = readFileSync(`/proc/${pid}/cgroup`, 'utf8');
@@ -62,7 +62,7 @@ describe('a container with systemd as its first process', { skip }, () => {
 
     await calls.stop({ reference: id, signal: '', graceMs: 60_000 });
     const { exitCode } = await calls.inspect({ reference: id, size: false });
-    // 128 + SIGINT, by which the kernel ends the first process of a namespace that powers off (reboot(2)).
+    // 128 + SIGINT, with which the kernel ends the first process after a power off (reboot(2)).
     assert.equal(exitCode, 130);
     await calls.remove({ reference: id, force: false, volumes: true });
   });

@@ -29,24 +29,24 @@ import {
 } from '../../manager/dispatcher/cluster-fixture.ts';
 import { gather, text, words } from '../../proto/streaming-server.ts';
 
-const toys = {
+const methods = {
   echo: unary('/toy/Echo', text, text),
   count: serverStream('/toy/Count', text, text),
   join: clientStream('/toy/Join', text, text),
   talk: bidi('/toy/Talk', text, text),
 } as const;
 
-type Toys = Handlers<typeof toys>;
-type ToyName = keyof typeof toys;
+type TestCalls = Handlers<typeof methods>;
+type MethodName = keyof typeof methods;
 
 const unused = () => assert.fail('not part of the test');
-const NO_TOYS: Toys = { echo: unused, count: unused, join: unused, talk: unused };
+const NO_HANDLERS: TestCalls = { echo: unused, count: unused, join: unused, talk: unused };
 
-/** A leader, a node with a session, and a manager that calls the node, each over connections of its own. */
-interface World {
+/** A leader, a node with a session, and a manager that calls the node. Each has a separate connection. */
+interface TestCluster {
   readonly broker: TunnelBroker;
   call(
-    name: ToyName | 'unknown',
+    name: MethodName | 'unknown',
     requests: AsyncIterable<string>,
     signal?: AbortSignal,
   ): AsyncIterable<string>;
@@ -63,7 +63,10 @@ async function listenOn(server: Server): Promise<string> {
   return `127.0.0.1:${port}`;
 }
 
-async function withWorld(handlers: Partial<Toys>, body: (world: World) => Promise<void>): Promise<void> {
+async function withCluster(
+  handlers: Partial<TestCalls>,
+  body: (_: TestCluster) => Promise<void>,
+): Promise<void> {
   const store = createTestStore();
   const status = { state: 'ready', message: '', address: '' } as const;
   await put(store, nodeObject('n1', { status, description: descriptionOf('host-n1') }));
@@ -78,7 +81,7 @@ async function withWorld(handlers: Partial<Toys>, body: (world: World) => Promis
   const node = connect(tunnelAgentMethods, address, ChannelCredentials.createInsecure());
   const manager = connect(tunnelMethods, address, ChannelCredentials.createInsecure());
   const session = new AbortController();
-  const service = { table: toys, handlers: { ...NO_TOYS, ...handlers } };
+  const service = { table: methods, handlers: { ...NO_HANDLERS, ...handlers } };
   const serving = serveTunnels(node.call, 's1', service, session.signal).catch((thrown: unknown) => thrown);
   let leadership: ReplicaLeadership = { isLeader: false, leaderId: 'n9', term: 1 };
   const followers = new Set<(now: ReplicaLeadership) => void>();
@@ -98,7 +101,7 @@ async function withWorld(handlers: Partial<Toys>, body: (world: World) => Promis
     await body({
       broker,
       async *call(name, requests, signal = never) {
-        const path = name === 'unknown' ? '/toy/Unknown' : toys[name].path;
+        const path = name === 'unknown' ? '/toy/Unknown' : methods[name].path;
         const encoded = async function* () {
           for await (const request of requests) yield text.encode(request);
         };
@@ -111,7 +114,7 @@ async function withWorld(handlers: Partial<Toys>, body: (world: World) => Promis
       },
       disconnectNode: () => session.abort(),
     });
-    assert.equal(followers.size, 0, 'nobody watches who leads any more');
+    assert.equal(followers.size, 0, 'all listeners for the leader are removed');
   } finally {
     session.abort();
     await serving;
@@ -130,24 +133,24 @@ function isError(code: string, message: RegExp): (thrown: unknown) => boolean {
   };
 }
 
-async function noTunnels(broker: TunnelBroker): Promise<void> {
+async function awaitNoTunnels(broker: TunnelBroker): Promise<void> {
   for (let turn = 0; broker.load().tunnels > 0 && turn < 500; turn++) await settle();
   assert.equal(broker.load().tunnels, 0);
 }
 
 const LARGE = 'x'.repeat(64 * 1024);
 const unhandled: unknown[] = [];
-const noteUnhandled = (reason: unknown): void => void unhandled.push(reason);
+const recordUnhandled = (reason: unknown): void => void unhandled.push(reason);
 
 describe('a call to a node through the leader', () => {
-  before(() => process.on('unhandledRejection', noteUnhandled));
+  before(() => process.on('unhandledRejection', recordUnhandled));
   after(() => {
-    process.off('unhandledRejection', noteUnhandled);
+    process.off('unhandledRejection', recordUnhandled);
     assert.deepEqual(unhandled, []);
   });
 
-  it('can be of any kind', () =>
-    withWorld(
+  it('can have single or streamed requests and responses', () =>
+    withCluster(
       {
         echo: async (request) => `${request}!`,
         async *count(request) {
@@ -168,19 +171,19 @@ describe('a call to a node through the leader', () => {
         assert.deepEqual(await gather(call('join', words('a', 'b'))), ['a+b']);
         assert.deepEqual(await gather(call('join', words())), ['']);
         assert.deepEqual(await gather(call('talk', words('a', 'b'))), ['hello', 'a?', 'b?', 'bye']);
-        await noTunnels(broker);
+        await awaitNoTunnels(broker);
       },
     ));
 
-  it('carries messages that are larger than a frame', () =>
-    withWorld({ echo: async (request) => request + request }, async ({ call }) => {
+  it('can have messages that are larger than a frame', () =>
+    withCluster({ echo: async (request) => request + request }, async ({ call }) => {
       const large = LARGE.repeat(20);
       const [answer] = await gather(call('echo', words(large)));
       assert.ok(answer === large + large);
     }));
 
-  it('fails with what the handler threw, help and causes and all', () =>
-    withWorld(
+  it('fails with the error of the handler, including its help and causes', () =>
+    withCluster(
       {
         async *talk() {
           yield 'one';
@@ -205,23 +208,23 @@ describe('a call to a node through the leader', () => {
           return true;
         });
         await assert.rejects(gather(call('echo', words('a'))), isError('INTERNAL', /^plain$/));
-        await noTunnels(broker);
+        await awaitNoTunnels(broker);
       },
     ));
 
-  it('fails with what its requests threw', () =>
-    withWorld({ join: async (requests) => (await gather(requests)).join() }, async ({ call, broker }) => {
+  it('fails with the error of its request stream', () =>
+    withCluster({ join: async (requests) => (await gather(requests)).join() }, async ({ call, broker }) => {
       const requests = async function* () {
         yield 'a';
         throw new Error('the disk is broken');
       };
       await assert.rejects(gather(call('join', requests())), /the disk is broken/);
-      await noTunnels(broker);
+      await awaitNoTunnels(broker);
     }));
 
-  it('ends on the node when the caller gives up, while the handler waits or reads nothing', async () => {
+  it('is canceled on the node when the caller cancels it', async () => {
     const seen: string[] = [];
-    await withWorld(
+    await withCluster(
       {
         echo: async (_request, { signal }) => {
           await untilAborted(signal);
@@ -246,18 +249,18 @@ describe('a call to a node through the leader', () => {
           await assert.rejects(answers, isError('CANCELLED', /./));
           while (!seen.includes(name)) await settle();
         }
-        await noTunnels(broker);
+        await awaitNoTunnels(broker);
       },
     );
   });
 
-  it('is read only as fast as the other side reads', async () => {
+  it('limits messages in transit to the speed of the receiver', async () => {
     let made = 0;
-    let goOn: () => void = () => undefined;
+    let resume: () => void = () => undefined;
     const held = new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
-    await withWorld(
+    await withCluster(
       {
         async *count() {
           for (; made < 1_000; made++) yield LARGE;
@@ -268,7 +271,7 @@ describe('a call to a node through the leader', () => {
         },
       },
       async ({ call }) => {
-        const rest = async (read: () => number): Promise<number> => {
+        const untilStable = async (read: () => number): Promise<number> => {
           for (let last = -1, same = 0; same < 10; ) {
             await new Promise((resolve) => setTimeout(resolve, 10));
             same = read() === last ? same + 1 : 0;
@@ -278,7 +281,7 @@ describe('a call to a node through the leader', () => {
         };
         const answers = call('count', words(''))[Symbol.asyncIterator]();
         await answers.next();
-        const ahead = await rest(() => made);
+        const ahead = await untilStable(() => made);
         assert.ok(ahead < 250, `${ahead} answers were made ahead`);
         let taken = 1;
         while ((await answers.next()).done !== true) taken++;
@@ -288,30 +291,30 @@ describe('a call to a node through the leader', () => {
           for (; sent < 1_000; sent++) yield LARGE;
         };
         const answer = gather(call('join', many()));
-        const sentAhead = await rest(() => sent);
+        const sentAhead = await untilStable(() => sent);
         assert.ok(sentAhead < 250, `${sentAhead} requests were taken ahead`);
-        goOn();
+        resume();
         assert.deepEqual(await answer, ['1000']);
       },
     );
   });
 
-  it('ends with an error when the node is lost, the leader changes, or the leader does not lead any more', async () => {
+  it('fails if the node is lost or the leader changes', async () => {
     const lose = {
-      node: (world: World) => world.disconnectNode(),
-      leader: (world: World) => world.setLeader('n8'),
-      nobody: (world: World) => world.setLeader(null),
-      lead: (world: World) => world.broker.stop(),
+      node: (cluster: TestCluster) => cluster.disconnectNode(),
+      leader: (cluster: TestCluster) => cluster.setLeader('n8'),
+      none: (cluster: TestCluster) => cluster.setLeader(null),
+      stopped: (cluster: TestCluster) => cluster.broker.stop(),
     };
     const messages = {
       node: /connection to node host-n1 was lost/,
       leader: /because the leader changed or failed/,
-      nobody: /because the leader changed or failed/,
-      lead: /the leader changed/,
+      none: /because the leader changed or failed/,
+      stopped: /the leader changed/,
     };
-    for (const what of ['node', 'leader', 'nobody', 'lead'] as const) {
+    for (const what of ['node', 'leader', 'none', 'stopped'] as const) {
       let isAborted = false;
-      await withWorld(
+      await withCluster(
         {
           async *talk(_requests, { signal }) {
             yield 'hello';
@@ -319,22 +322,22 @@ describe('a call to a node through the leader', () => {
             isAborted = true;
           },
         },
-        async (world) => {
+        async (cluster) => {
           await assert.rejects(
             async () => {
-              for await (const _ of world.call('talk', words('a'))) lose[what](world);
+              for await (const _ of cluster.call('talk', words('a'))) lose[what](cluster);
             },
             isError('UNAVAILABLE', messages[what]),
           );
           while (!isAborted) await settle();
-          await noTunnels(world.broker);
+          await awaitNoTunnels(cluster.broker);
         },
       );
     }
   });
 
-  it('is refused by a node that answers as many as it can, and by one that does not know the method', () =>
-    withWorld(
+  it('fails if the node has too many calls, or does not know the method', () =>
+    withCluster(
       {
         async *talk(_requests, { signal }) {
           yield 'hello';
@@ -355,16 +358,16 @@ describe('a call to a node through the leader', () => {
         );
         for (const abort of aborts) abort.abort();
         await Promise.allSettled(all);
-        await noTunnels(broker);
+        await awaitNoTunnels(broker);
         const unknown = gather(call('unknown', words('a')));
         await assert.rejects(unknown, isError('UNIMPLEMENTED', /does not support the call \/toy\/Unknown/));
-        await noTunnels(broker);
+        await awaitNoTunnels(broker);
       },
     ));
 });
 
-describe('a call to a node while the lead changes', () => {
-  it('is begun anew at the next leader with its first request, as long as no node has taken it', async () => {
+describe('a call to a node while the leader changes', () => {
+  it('is repeated with the next leader if no node has started it', async () => {
     const store = createTestStore();
     await put(store, nodeObject('n1', { description: descriptionOf('host-n1') }));
     const replica = {
@@ -390,10 +393,10 @@ describe('a call to a node while the lead changes', () => {
         present.serve(answers, { nodeId: 'n1', signal: session.signal }),
     };
     const handlers = {
-      ...NO_TOYS,
+      ...NO_HANDLERS,
       join: async (requests: AsyncIterable<string>) => (await gather(requests)).join('+'),
     };
-    const service = { table: toys, handlers };
+    const service = { table: methods, handlers };
     const serving = serveTunnels(wire, 's1', service, session.signal).catch(() => undefined);
     const requests = async function* () {
       yield text.encode('a');
@@ -410,8 +413,8 @@ describe('a call to a node while the lead changes', () => {
       answers.push(text.decode(answer));
     }
     assert.deepEqual(answers, ['a+b']);
-    // A leader that calls a node itself is told what its own requests threw, as others are.
-    const here = {
+    // The leader also returns errors of its own request streams.
+    const leader = {
       ...toLeader,
       run: (local: (leading: Leading) => unknown) => local({ tunnels: present } as never),
     };
@@ -420,7 +423,7 @@ describe('a call to a node while the lead changes', () => {
       throw new Error('the disk is broken');
     };
     const failing = openTunnel(
-      { toLeader: here as unknown as ToLeader, replica },
+      { toLeader: leader as unknown as ToLeader, replica },
       target,
       broken(),
       new AbortController().signal,

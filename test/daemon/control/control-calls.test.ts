@@ -18,7 +18,7 @@ import { refusal } from '../../harness/refusal.ts';
 import { CLUSTER, openApi } from '../../manager/api/api-store.ts';
 import { serviceSpec } from '../../manager/api/cluster-samples.ts';
 import { nodeDescription } from '../../samples/node.ts';
-import { certificatesOf, volumesOf } from './volumes-of.ts';
+import { certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
 const CALL: Call = {
   peerCertificate: null,
@@ -29,7 +29,7 @@ const CALL: Call = {
 
 const described = () => Promise.resolve();
 
-/** A manager over a real store, which notes what it does before it answers. */
+/** Returns a manager with a real store, which records its steps. */
 async function openManager(...more: readonly StoreObject[]) {
   const { api, store } = await openApi(...CLUSTER, ...more);
   const steps: string[] = [];
@@ -43,6 +43,7 @@ async function openManager(...more: readonly StoreObject[]) {
   const handlers = controlHandlers({
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
+    repositories: repositoriesOf(store),
     api,
     root: createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined }),
     store,
@@ -55,7 +56,7 @@ async function openManager(...more: readonly StoreObject[]) {
 }
 
 describe('the control interface of a manager', () => {
-  it('answers a read itself, once its state is as new as the call', async () => {
+  it('handles a read locally after a read barrier', async () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnSocket(() => ({ answerControl }), described);
     const { networks } = await control.listNetworks({}, CALL);
@@ -66,7 +67,7 @@ describe('the control interface of a manager', () => {
     assert.deepEqual(steps, ['read barrier']);
   });
 
-  it('answers a stream of reads in the same way', async () => {
+  it('handles a stream of reads locally after a read barrier', async () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnSocket(() => ({ answerControl }), described);
     let bytes = 0;
@@ -75,7 +76,7 @@ describe('the control interface of a manager', () => {
     assert.deepEqual(steps, ['read barrier']);
   });
 
-  it('takes a change to the leader', async () => {
+  it('forwards a change to the leader', async () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnSocket(() => ({ answerControl }), described);
     const { service } = await control.createService({ spec: serviceSpec() }, CALL);
@@ -83,7 +84,7 @@ describe('the control interface of a manager', () => {
     assert.deepEqual(steps, ['to the leader']);
   });
 
-  it('waits until the managers know the images of this node, where a request may name one', async () => {
+  it('reports the images of this node before requests that may use them', async () => {
     const { answerControl, steps } = await openManager();
     const control = controlOnSocket(
       () => ({ answerControl }),
@@ -94,7 +95,7 @@ describe('the control interface of a manager', () => {
     assert.deepEqual(steps, ['read barrier', 'described', 'to the leader']);
   });
 
-  it('takes no change to a leader of an earlier version that would leave a part of it out', async () => {
+  it('refuses a change that a leader of an earlier version would partly ignore', async () => {
     const earlier = {
       ...sampleNode('old', 'old', true),
       description: nodeDescription('old', { logFormat: 0 }),
@@ -118,7 +119,7 @@ describe('the control interface of a manager', () => {
     );
   });
 
-  it('refuses on the cluster port whoever is no manager, before it does anything', async () => {
+  it('refuses requests of other nodes on the cluster port before any other step', async () => {
     const { answerControl, steps } = await openManager();
     const refused: string[] = [];
     const refuse = (_call: Call, method: string) => {

@@ -11,12 +11,12 @@ import { refusal } from '../../harness/refusal.ts';
 import { tryAsOtherUser } from './other-user.ts';
 
 const PERMISSIONS = 0o777;
-/** Of no group here. */
+/** A group without members on this machine. */
 const GROUP_ID = 54_321;
 const skip = process.getuid?.() === 0 ? false : 'needs root';
 
 describe('a socket of the daemon', () => {
-  it('has its rights from the moment on at which it is there', async () => {
+  it('has its permissions as soon as it exists', async () => {
     await withFolder(async (folder) => {
       const path = join(folder, 'docker.sock');
       const server = createServer();
@@ -34,33 +34,33 @@ describe('a socket of the daemon', () => {
     });
   });
 
-  it('lets no other user in at any moment, and whoever is of its group', { skip }, async () => {
+  it('only accepts its group, and never other users', { skip }, async () => {
     await withFolder(async (folder) => {
       chmodSync(folder, 0o755);
       const path = join(folder, 'docker.sock');
       const server = createServer();
-      const stranger = tryAsOtherUser(path);
+      const otherUser = tryAsOtherUser(path);
       const member = tryAsOtherUser(path, GROUP_ID);
       try {
         await eventually(
           'tries',
-          () => stranger.outcomes.includes('ENOENT') && member.outcomes.includes('ENOENT'),
+          () => otherUser.outcomes.includes('ENOENT') && member.outcomes.includes('ENOENT'),
         );
         await listenOnSocket(server, path, { groupId: GROUP_ID });
         await eventually(
           'an answer for each',
-          () => stranger.outcomes.length > 1 && member.outcomes.length > 1,
+          () => otherUser.outcomes.length > 1 && member.outcomes.length > 1,
         );
       } finally {
-        await Promise.all([stranger.leave(), member.leave()]);
+        await Promise.all([otherUser.leave(), member.leave()]);
         server.close();
       }
-      assert.deepEqual(stranger.outcomes, ['ENOENT', 'EACCES']);
+      assert.deepEqual(otherUser.outcomes, ['ENOENT', 'EACCES']);
       assert.deepEqual(member.outcomes, ['ENOENT', 'connected']);
     });
   });
 
-  it('takes the place of a dead one, and not that of a living one', async () => {
+  it('replaces an unused socket, but not an active one', async () => {
     await withFolder(async (folder) => {
       const path = join(folder, 'docker.sock');
       const [first, second] = [createServer(), createServer()];

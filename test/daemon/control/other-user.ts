@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 
-/** Tries the socket over and over until its input ends; says each different outcome once. */
+/** Repeatedly connects to the socket until its input ends, and prints each new result once. */
 const TRIER = `
 const { connect } = require('node:net');
 const seen = new Set();
@@ -16,13 +16,13 @@ go();
 const NOBODY = 65_534;
 
 export interface OtherUser {
-  /** What came of the tries until now, each outcome once: `connected`, or the code of an error. */
+  /** The different results so far: `connected` or an error code. */
   readonly outcomes: readonly string[];
-  /** Resolves when there is no more of that user. */
+  /** Ends the process. */
   leave(): Promise<void>;
 }
 
-/** A process of a user without rights, in that group, who tries to reach a socket from now on. */
+/** Starts an unprivileged process with this group, which repeatedly connects to a socket. */
 export function tryAsOtherUser(path: string, groupId = NOBODY): OtherUser {
   const child: ChildProcess = spawn(process.execPath, ['-e', TRIER, path], {
     uid: NOBODY,

@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import { passedSockets } from '../../../daemon/control/docker-sockets.ts';
 import { listenOnPassed } from '../../../daemon/control/local-socket.ts';
 
-// Answers each request with its own number, on every socket that it was passed.
+// Returns its PID for each request, on all passed sockets.
 for (const descriptor of (await passedSockets()).values()) {
   await listenOnPassed(
     createServer((_, response) => response.end(String(process.pid))),

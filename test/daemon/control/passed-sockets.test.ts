@@ -10,7 +10,7 @@ import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { withFolder } from '../../harness/folder.ts';
 
-/** As systemd does: listens, and starts the program anew whenever it ends. */
+/** Listens on a socket and restarts the program after each exit, as systemd does. */
 const SUPERVISOR = `
 import os, socket, subprocess, sys
 listener = socket.socket(socket.AF_UNIX)
@@ -22,15 +22,15 @@ while True:
 `;
 const PROGRAM = join(import.meta.dirname, `passed-program${import.meta.filename.slice(-3)}`);
 
-describe('a socket that a supervisor passes', () => {
-  it('is meant for the process that it names alone', () => {
+describe('a socket passed by a supervisor', () => {
+  it('is used only by the process that the variables name', () => {
     assert.deepEqual(passedDescriptors({ LISTEN_PID: '7', LISTEN_FDS: '2' }, 7), [3, 4]);
     assert.deepEqual(passedDescriptors({ LISTEN_PID: '7', LISTEN_FDS: '2' }, 8), []);
     assert.deepEqual(passedDescriptors({ LISTEN_PID: '7', LISTEN_FDS: 'x' }, 7), []);
     assert.deepEqual(passedDescriptors({}, 7), []);
   });
 
-  it('is known by its path', () => {
+  it('is identified by its path', () => {
     const sockets = `Num       RefCount Protocol Flags    Type St Inode Path
 00000000ebda1913: 00000003 00000000 00000000 0001 03 19996882
 00000000ebda1914: 00000002 00000000 00010000 0001 01    21 /run/skep/docker.sock
@@ -39,11 +39,11 @@ describe('a socket that a supervisor passes', () => {
     assert.equal(pathOfSocket(sockets, '19996882'), undefined);
   });
 
-  it('stays the same file over a restart, and clients wait there meanwhile', async () => {
+  it('remains during a restart, while new clients wait', async () => {
     await withFolder(async (folder) => {
       const path = join(folder, 'docker.sock');
       const words = ['-c', SUPERVISOR, path, process.execPath, PROGRAM];
-      // With its program it is a group of its own, which is ended as one.
+      // Creates a process group, so that both processes can be ended together.
       const supervisor = spawn('/usr/bin/python3', words, { stdio: 'inherit', detached: true });
       const end = closeInAnyCase(async () => {
         process.kill(-(supervisor.pid ?? 0), 'SIGKILL');
@@ -54,7 +54,7 @@ describe('a socket that a supervisor passes', () => {
         const first = Number((await ask(path, 'GET', '/')).text);
         process.kill(first, 'SIGKILL');
         const second = await eventually('another program', async () => {
-          // A connection that the first one had taken ends with it.
+          // Connections to the first process end with it.
           const answer = await ask(path, 'GET', '/').catch(() => undefined);
           return answer === undefined ? undefined : Number(answer.text);
         });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { controlHandlers } from '../../../daemon/control/control-handlers.ts';
-import type { Change } from '../../../lib/domain/objects.ts';
+import type { Change, StoreObject } from '../../../lib/domain/objects.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
@@ -9,11 +9,11 @@ import type { StoreView } from '../../../manager/store/store.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { type DaemonDouble, withDaemon } from '../../cli/daemon-double.ts';
 import { openApi, PRESENT_CLUSTER } from '../../manager/api/api-store.ts';
-import { counter, NOW_MS, task } from '../../manager/api/cluster-samples.ts';
-import { certificatesOf, volumesOf } from './volumes-of.ts';
+import { counter, NOW_MS, network, task } from '../../manager/api/cluster-samples.ts';
+import { certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
 
-/** Each service has one task that does what its name says, and it goes with the service. */
-function playNodes(view: StoreView): readonly Change[] {
+/** Creates a task for each service with a status according to its name, and removes tasks without a service. */
+function simulateNodes(view: StoreView): readonly Change[] {
   const changes: Change[] = [];
   for (const { id, spec, specVersion } of view.services.values()) {
     if (view.tasksOfService(id).length > 0 || spec.name.endsWith('slow')) continue;
@@ -28,29 +28,35 @@ function playNodes(view: StoreView): readonly Change[] {
   return changes;
 }
 
-function playCluster(store: ReplicatedStore): void {
+function simulateCluster(store: ReplicatedStore): void {
   const step = (decide: (view: StoreView) => readonly Change[]) => void store.update(decide);
   store.watch(() => {
-    step(playNodes);
+    step(simulateNodes);
     step((view) => decideStacks(view, { nowMs: NOW_MS, newId: counter('new') }).changes);
   });
 }
 
-/** Runs lines against the control interface of a manager; each answers with its exit code and all that it said. */
-async function withStacks(
-  use: (skep: (line: string, input?: string) => Promise<readonly [number, string]>) => Promise<void>,
-): Promise<void> {
-  const { api, store } = await openApi(...PRESENT_CLUSTER);
+async function openControl(...objects: readonly StoreObject[]) {
+  const { api, store } = await openApi(...PRESENT_CLUSTER, ...objects);
   const root = createRootControl({ store, nowMs: Date.now, random: systemRandom, log: () => undefined });
   const control = controlHandlers({
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
+    repositories: repositoriesOf(store),
     ...{ api, root, store, authorOf: () => 'm1' },
     logBroker: () => assert.fail('nobody asked for logs'),
     dispatcher: () => assert.fail('nobody asked for connections'),
     resolve: () => assert.fail('the nodes have the image'),
   });
-  playCluster(store);
+  return { control, store };
+}
+
+/** Runs commands with a manager. Each returns the exit code and all output. */
+async function withStacks(
+  use: (skep: (line: string, input?: string) => Promise<readonly [number, string]>) => Promise<void>,
+): Promise<void> {
+  const { control, store } = await openControl();
+  simulateCluster(store);
   await withDaemon({ control }, async ({ run }: DaemonDouble) => {
     await use(async (line, input = '') => {
       const { exitCode, stdout, stderr } = await run(line.split(' '), { input });
@@ -62,16 +68,16 @@ async function withStacks(
 const DEPLOY = 'stack deploy --quiet --wait-timeout 300ms -c - shop';
 const web = (more = '') => `services:\n  web:\n    image: web:1\n${more}`;
 
-describe('stacks by the command line, from the control interface of a manager', () => {
-  it('are deployed, listed and removed', () =>
+describe('skep stack', () => {
+  it('deploys, lists and removes a stack', () =>
     withStacks(async (skep) => {
-      const [code, said] = await skep('stack deploy -c - shop', web('  db: {image: "web:2"}\n'));
-      assert.equal(code, 0, said);
+      const [code, output] = await skep('stack deploy -c - shop', web('  db: {image: "web:2"}\n'));
+      assert.equal(code, 0, output);
       assert.match(
-        said,
+        output,
         /^Creating network shop_default\nCreating service shop_web\nCreating service shop_db\n/,
       );
-      assert.match(said, /\nverify: 2 of 2 services running\n$/);
+      assert.match(output, /\nverify: 2 of 2 services running\n$/);
       assert.deepEqual(await skep('stack ls'), [0, 'NAME      SERVICES\nshop      2\n']);
       assert.deepEqual(await skep('stack services --format {{.Name}}:{{.Replicas}} shop'), [
         0,
@@ -93,7 +99,7 @@ describe('stacks by the command line, from the control interface of a manager', 
       assert.equal((await skep('stack ps shop'))[0], 1);
     }));
 
-  it('are compared with their files, which changes nothing', () =>
+  it('diff compares a stack with its file, without changes', () =>
     withStacks(async (skep) => {
       const diff = (more = '') => skep('stack diff --prune -c - shop', web(more));
       assert.match(
@@ -101,10 +107,10 @@ describe('stacks by the command line, from the control interface of a manager', 
         /^network shop_default: created\n\nservice shop_web: created\nFIELD .*\nimage +web:1\n/s,
       );
       await skep(DEPLOY, web('  old: {image: "web:1"}\n'));
-      const [code, said] = await diff('    deploy: {replicas: 3}\n');
-      assert.equal(code, 1, said);
+      const [code, output] = await diff('    deploy: {replicas: 3}\n');
+      assert.equal(code, 1, output);
       assert.match(
-        said,
+        output,
         /^service shop_web: updated\nFIELD +BEFORE +AFTER\nmode.replicas +1 +3\n\nservice shop_old: removed\n$/,
       );
       assert.match((await skep('stack services shop'))[1], /shop_old .*\n.*shop_web +replicated +1\/1/);
@@ -113,12 +119,12 @@ describe('stacks by the command line, from the control interface of a manager', 
       assert.equal((await diff('    imagee: x\n'))[0], 2);
     }));
 
-  it('bring their secrets and configs with them', () =>
+  it('deploy creates, updates and removes secrets and configs', () =>
     withStacks(async (skep) => {
       const files = 'configs: {motd: {content: "hello"}}\n';
-      const [code, said] = await skep(DEPLOY, web(`    configs: [motd]\n${files}`));
-      assert.equal(code, 0, said);
-      assert.match(said, /Creating config shop_motd\nCreating service shop_web\n/);
+      const [code, output] = await skep(DEPLOY, web(`    configs: [motd]\n${files}`));
+      assert.equal(code, 0, output);
+      assert.match(output, /Creating config shop_motd\nCreating service shop_web\n/);
       const [, shown] = await skep('config inspect shop_motd');
       assert.match(shown, /"com\.docker\.stack\.namespace": "shop"/);
       const other = web(`    configs: [motd]\n${files.replace('hello', 'bye')}`);
@@ -130,7 +136,7 @@ describe('stacks by the command line, from the control interface of a manager', 
       assert.equal((await skep('config ls --quiet'))[1], '');
     }));
 
-  it('say by the exit code how it went', () =>
+  it('deploy returns an exit code for each kind of result', () =>
     withStacks(async (skep) => {
       const broken = '  broken: {image: "web:1", deploy: {restart_policy: {condition: none}}}\n';
       const outcomes = [
@@ -154,13 +160,13 @@ describe('stacks by the command line, from the control interface of a manager', 
         ],
       ] as const;
       for (const [file, exitCode, words] of outcomes) {
-        const [code, said] = await skep(DEPLOY, file);
-        assert.equal(code, exitCode, said);
-        assert.match(said, words);
+        const [code, output] = await skep(DEPLOY, file);
+        assert.equal(code, exitCode, output);
+        assert.match(output, words);
       }
     }));
 
-  it('are waited for after a deploy that did not wait', () =>
+  it('wait waits for a deployment that was started with --detach', () =>
     withStacks(async (skep) => {
       const waited = async (more = '') => {
         await skep('stack deploy --detach --prune -c - shop', web(more));
@@ -174,9 +180,9 @@ describe('stacks by the command line, from the control interface of a manager', 
       const [failed, why] = await waited(broken);
       assert.equal(failed, 1);
       assert.match(why, /Error: service shop_broken: task shop_broken\.1\.\S+ failed.*: no such file\n$/);
-      const [late, standing] = await waited('  slow: {image: "web:1"}\n');
-      assert.equal(late, 3, standing);
-      assert.match(standing, /Error: timeout while waiting for the stack shop: .*shop_slow 0\/1/);
+      const [late, progress] = await waited('  slow: {image: "web:1"}\n');
+      assert.equal(late, 3, progress);
+      assert.match(progress, /Error: timeout while waiting for the stack shop: .*shop_slow 0\/1/);
       assert.deepEqual(await skep('stack wait other'), [
         1,
         'Error: nothing found in stack: other (list the stacks with skep stack ls)\n',
@@ -186,4 +192,20 @@ describe('stacks by the command line, from the control interface of a manager', 
         /no such service in the stack shop: wen \(did you mean web\?\)/,
       );
     }));
+});
+
+describe('the removal of a network', () => {
+  it('succeeds if the managers remove it with its stack while tasks end', async () => {
+    const attachments = [{ networkId: 'back', address: '10.7.0.3', aliases: [] }];
+    const ending = task('db-1', 'removed', 'RUNNING', { attachments });
+    const { control, store } = await openControl(network('back', {}, '10.7.0.0/24'), ending);
+    const call = { signal: new AbortController().signal } as Parameters<typeof control.removeNetwork>[1];
+    const removal = control.removeNetwork({ reference: 'back' }, call);
+    await store.update(() => [
+      { kind: 'remove', objectKind: 'task', id: 'db-1' },
+      { kind: 'remove', objectKind: 'network', id: 'back' },
+    ]);
+    assert.deepEqual(await removal, {});
+    await assert.rejects(async () => control.removeNetwork({ reference: 'back' }, call), /back/);
+  });
 });

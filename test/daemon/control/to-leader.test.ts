@@ -9,12 +9,12 @@ import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.
 import type { Call } from '../../../proto/rpc.ts';
 import { refusal } from '../../harness/refusal.ts';
 
-const NOBODY: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
-const HERE: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
+const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
+const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
 const IDENTITIES = { watch: () => () => undefined } as unknown as IdentityHolder;
 const LEADING = {} as Leading;
 
-/** A clock that jumps to the next timer as soon as nothing else is to be done. */
+/** A clock that skips to the next timer when nothing else is pending. */
 function jumpingClock(): Clock {
   let nowMs = 0;
   return {
@@ -33,7 +33,7 @@ function jumpingClock(): Clock {
   };
 }
 
-/** A call that came straight from its caller, or by way of another manager. */
+/** Returns a call with headers, which can show that another manager forwarded it. */
 function callOf(headers: Readonly<Record<string, string>>): Call {
   return {
     peerCertificate: null,
@@ -43,7 +43,7 @@ function callOf(headers: Readonly<Record<string, string>>): Call {
   };
 }
 
-/** A manager whose leadership the test sets; `confirmed` is who leads once a read was confirmed. */
+/** Returns a manager with this leadership, which changes to `confirmed` after a read barrier. */
 function setUp(
   first: ReplicaLeadership,
   confirmed = first,
@@ -71,62 +71,62 @@ function setUp(
   return { toLeader, lead, clock };
 }
 
-const notHere = () => Promise.reject(new Error('it was sent to another manager'));
-const taken = () => Promise.reject(new SkepError('ALREADY_EXISTS', 'the name is taken'));
+const failRemote = () => Promise.reject(new Error('it was sent to another manager'));
+const nameInUse = () => Promise.reject(new SkepError('ALREADY_EXISTS', 'the name is taken'));
 
 describe('a request to the leader', () => {
-  it('is handled here when this manager leads', async () => {
-    const { toLeader } = setUp(HERE);
-    assert.equal(await toLeader.run(async () => 'done', notHere), 'done');
+  it('is handled locally on the leader', async () => {
+    const { toLeader } = setUp(LEADER);
+    assert.equal(await toLeader.run(async () => 'done', failRemote), 'done');
   });
 
-  it('waits while nobody leads, and is handled once this manager does', async () => {
-    const { toLeader, lead, clock } = setUp(NOBODY);
-    const answer = toLeader.run(async () => 'done', notHere);
-    clock.schedule(0, () => lead(HERE));
+  it('waits for an election, and is handled when this manager becomes the leader', async () => {
+    const { toLeader, lead, clock } = setUp(NO_LEADER);
+    const answer = toLeader.run(async () => 'done', failRemote);
+    clock.schedule(0, () => lead(LEADER));
     assert.equal(await answer, 'done');
   });
 
-  it('is made again when whoever handled it had ceased to lead, and changed nothing', async () => {
-    const { toLeader } = setUp(HERE);
+  it('is repeated if the manager was no longer the leader and changed nothing', async () => {
+    const { toLeader } = setUp(LEADER);
     let tries = 0;
     const answer = await toLeader.run(async () => {
       tries++;
       if (tries < 3) throw new SkepError('NOT_LEADER', 'not any more');
       return 'done';
-    }, notHere);
+    }, failRemote);
     assert.deepEqual([answer, tries], ['done', 3]);
   });
 
-  it('is never made again when it may have been carried out', async () => {
-    const { toLeader } = setUp(HERE);
+  it('is not repeated if it may have had an effect', async () => {
+    const { toLeader } = setUp(LEADER);
     let tries = 0;
     await assert.rejects(
       toLeader.run(async () => {
         tries++;
         throw new SkepError('UNAVAILABLE', 'the lead was lost meanwhile');
-      }, notHere),
+      }, failRemote),
       /lost meanwhile/,
     );
     assert.equal(tries, 1);
   });
 
-  it('is refused after a while without a leader, with the number of managers that are needed', async () => {
-    const { toLeader, clock } = setUp(NOBODY);
+  it('fails after a timeout without a leader, with the size of the quorum', async () => {
+    const { toLeader, clock } = setUp(NO_LEADER);
     await assert.rejects(
-      toLeader.run(async () => 'done', notHere),
+      toLeader.run(async () => 'done', failRemote),
       (error: SkepError) =>
         error.code === 'NOT_LEADER' && /nothing was changed: 1 of its 0/.test(error.message),
     );
-    assert.ok(clock.nowMs() >= 10_000, 'it waited');
+    assert.ok(clock.nowMs() >= 10_000, 'it waited for a leader');
   });
 
-  it('is refused with the name of the leader, and why it took nothing, when there is one', async () => {
+  it('fails with the name of the leader and its reason', async () => {
     const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
       { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
     ]);
     await assert.rejects(
-      toLeader.run(notHere, async () => {
+      toLeader.run(failRemote, async () => {
         throw new SkepError('NOT_LEADER', 'not any more');
       }),
       (error: SkepError) =>
@@ -134,52 +134,52 @@ describe('a request to the leader', () => {
     );
   });
 
-  it('is refused with the name of a leader whose version does not know it', async () => {
+  it('fails with the name of the leader if its version does not support the request', async () => {
     const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
       { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
     ]);
     await assert.rejects(
-      toLeader.run(notHere, async () => {
+      toLeader.run(failRemote, async () => {
         throw new SkepError('UNIMPLEMENTED', 'The server does not implement the method');
       }),
       refusal('FAILED_PRECONDITION', /^the leader "bee" runs an earlier version/),
     );
   });
 
-  it('that was passed on already is refused at once by a manager that does not lead', async () => {
-    const { toLeader, clock } = setUp(NOBODY);
+  it('fails immediately on another manager if it was already forwarded', async () => {
+    const { toLeader, clock } = setUp(NO_LEADER);
     await assert.rejects(
-      toLeader.answer(callOf({ 'skep-forwarded': '1' }), async () => 'done', notHere),
+      toLeader.answer(callOf({ 'skep-forwarded': '1' }), async () => 'done', failRemote),
       (error: SkepError) => error.code === 'NOT_LEADER',
     );
     assert.equal(clock.nowMs(), 0);
   });
 
-  it('is refused by the state of this manager when it still leads after that', async () => {
-    const { toLeader } = setUp(HERE);
-    const isTaken = (error: SkepError) => error.code === 'ALREADY_EXISTS';
-    await assert.rejects(toLeader.answer(callOf({}), taken, notHere), isTaken);
-    await assert.rejects(toLeader.run(taken, notHere), isTaken);
+  it('fails because of the local state if this manager is still the leader', async () => {
+    const { toLeader } = setUp(LEADER);
+    const isInUse = (error: SkepError) => error.code === 'ALREADY_EXISTS';
+    await assert.rejects(toLeader.answer(callOf({}), nameInUse, failRemote), isInUse);
+    await assert.rejects(toLeader.run(nameInUse, failRemote), isInUse);
   });
 
-  it('is not refused by the state of a leader that others have replaced meanwhile', async () => {
-    for (const now of [NOBODY, { ...HERE, term: 7 }]) {
-      const { toLeader } = setUp(HERE, now);
-      const passedOn = callOf({ 'skep-forwarded': '1' });
+  it('does not fail because of the state of a replaced leader', async () => {
+    for (const now of [NO_LEADER, { ...LEADER, term: 7 }]) {
+      const { toLeader } = setUp(LEADER, now);
+      const forwarded = callOf({ 'skep-forwarded': '1' });
       await assert.rejects(
-        toLeader.answer(passedOn, taken, notHere),
+        toLeader.answer(forwarded, nameInUse, failRemote),
         (error: SkepError) => error.code === 'NOT_LEADER',
       );
     }
   });
 
-  it('is made again where the leader is when a former one refused it', async () => {
-    const { toLeader } = setUp(HERE, { ...HERE, term: 7 });
+  it('is repeated with the new leader if a replaced one refused it', async () => {
+    const { toLeader } = setUp(LEADER, { ...LEADER, term: 7 });
     let tries = 0;
     const answer = toLeader.run(async () => {
       tries++;
-      return tries === 1 ? taken() : 'done';
-    }, notHere);
+      return tries === 1 ? nameInUse() : 'done';
+    }, failRemote);
     assert.equal(await answer, 'done');
   });
 });

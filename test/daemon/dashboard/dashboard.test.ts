@@ -15,7 +15,7 @@ import { type PageCall, type Seen, startBrowser, type Visit } from './visits.ts'
 const SWARM_TIMEOUT_MS = 60_000;
 const TEAM = 'https://localhost:8443';
 const PASSWORD = 'correct horse battery';
-/** Kept by the cluster, and for nobody that looks at its page. */
+/** Secrets of the cluster, which the page must never contain. */
 const SECRETS = ['a-login-of-a-registry', 'the-content-of-a-secret', PASSWORD, 'the-password-of-a-share'];
 
 const blank = blankServiceSpec('web', { kind: 'replicated', replicas: 1 }, 'box');
@@ -31,7 +31,8 @@ const container = {
   mounts: [SHARE],
 };
 const WEB = { ...blank, task: { ...blank.task, container } };
-/** Nobody asks a registry for an image that the node has. */
+const NIGHTLY = { mode: { kind: 'replicated-job', replicas: 1 }, schedule: { cron: '0 3 * * *' } } as const;
+/** The node has the image, so a request to a registry is not needed. */
 const noResolveImage = true;
 
 async function prepare(node: LocalNode): Promise<void> {
@@ -41,8 +42,8 @@ async function prepare(node: LocalNode): Promise<void> {
     dataPathAddress: '',
     storeAddress: '',
   };
-  const asked = { availability: 'active', spec: DEFAULT_CLUSTER_SPEC, forceNewCluster: false } as const;
-  await node.local().swarmInit({ ...addresses, ...asked }, { timeoutMs: SWARM_TIMEOUT_MS });
+  const settings = { availability: 'active', spec: DEFAULT_CLUSTER_SPEC, forceNewCluster: false } as const;
+  await node.local().swarmInit({ ...addresses, ...settings }, { timeoutMs: SWARM_TIMEOUT_MS });
   const [password = '', secret = ''] = SECRETS;
   const registryLogin = { server: 'registry.invalid', username: 'ada', password, identityToken: '' };
   await node.control().createService({ spec: WEB, registryLogin, noResolveImage });
@@ -66,7 +67,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
   const node = duringSuite(() => startLocalNode(['--dashboard', '127.0.0.1:8443']), prepare);
   const browser = duringSuite(async () => startBrowser(node.enter));
 
-  /** Comes in by a new link. */
+  /** Opens a session with a new link. */
   async function enter(role: Role) {
     const { url } = await node.local().openDashboard({ readOnly: role === 'viewer' });
     const [entered] = await browser.visit({ url });
@@ -74,7 +75,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     return { url, origin: new URL(url).origin, cookie: cookieOf(entered) };
   }
 
-  /** Every call with a request that works, in an order in which all do. */
+  /** Returns a valid request for each method, in an order that works. */
   async function everyCall(): Promise<readonly PageCall[]> {
     const [service, [task], { nodes }] = await Promise.all([
       node.control().getService({ reference: 'web' }),
@@ -85,7 +86,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.ok(task !== undefined && own !== undefined);
     const of = (reference: string) => ({ reference });
     const base64 = (text: string) => Buffer.from(text).toString('base64');
-    // The page sends back what it has seen.
+    // The page sends back the specification without passwords.
     const labelled = { ...(withoutPasswords(service.spec) as ServiceSpec), labels: { changed: 'yes' } };
     const plain = { env: [], workdir: '', user: '', privileged: false, detach: false, tty: false };
     const requests: Readonly<Record<CallName, unknown>> = {
@@ -126,14 +127,18 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       planRollBack: { reference: 'web', number: 1 },
       rollBackService: { reference: 'web', number: 1 },
       rebalanceService: of('web'),
+      promoteService: { reference: 'web', full: false },
+      abortService: of('web'),
       updateNode: { reference: own.id, spec: { ...own.spec, labels: { changed: 'yes' } } },
-      createService: { spec: { ...WEB, name: 'other' }, noResolveImage },
+      createService: { spec: { ...WEB, ...NIGHTLY, name: 'other' }, noResolveImage },
+      runService: of('other'),
+      suspendService: { reference: 'other', suspended: true },
       removeService: of('other'),
     };
-    const says = [{ data: Buffer.from('typed').toString('base64') }, { end: true }];
+    const inputs = [{ data: Buffer.from('typed').toString('base64') }, { end: true }];
     return Object.entries(requests).map(([method, request]) => ({
       ...{ method, request },
-      ...(method === 'exec' ? { says } : {}),
+      ...(method === 'exec' ? { inputs } : {}),
     }));
   }
 
@@ -145,7 +150,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     return [...services, ...nodes].map(({ id, spec }) => [id, spec]);
   };
 
-  it('shows nothing to whoever has no session', async () => {
+  it('shows nothing without a session', async () => {
     const { url, origin } = await enter('operator');
     const before = await state();
     const live = `${origin}/live`;
@@ -167,12 +172,12 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.deepEqual(await state(), before);
   });
 
-  it('lets a viewer read, and change nothing', async () => {
+  it('lets a viewer read, but not change anything', async () => {
     const { origin, cookie } = await enter('viewer');
     const before = await state();
     const calls = (await everyCall()).filter(({ method }) => method !== 'planRollBack');
-    const [seen] = await browser.visit({ url: `${origin}/live`, headers: { cookie, origin }, calls });
-    const outcomes = seen?.answers.map(([first], place) => {
+    const [responses] = await browser.visit({ url: `${origin}/live`, headers: { cookie, origin }, calls });
+    const outcomes = responses?.answers.map(([first], place) => {
       const { method = '' } = calls[place] ?? {};
       return [method, first?.kind === 'refused' ? first.code : 'answered'];
     });
@@ -184,40 +189,41 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.deepEqual(await state(), before);
   });
 
-  it('answers every call of an operator, and tells no secret', async () => {
+  it('lets an operator call all methods, and never shows a secret', async () => {
     const { origin, cookie } = await enter('operator');
     await node.control().addDashboardUser({ name: 'grace', role: 'viewer', password: PASSWORD });
     const calls = await everyCall();
-    const [seen] = await browser.visit({ url: `${origin}/live`, headers: { cookie, origin }, calls });
-    assert.ok(seen !== undefined);
-    for (const [place, answers] of seen.answers.entries()) {
+    const [responses] = await browser.visit({ url: `${origin}/live`, headers: { cookie, origin }, calls });
+    assert.ok(responses !== undefined);
+    for (const [place, answers] of responses.answers.entries()) {
       const refused = answers.find(({ kind }) => kind === 'refused');
       const method = calls[place]?.method;
-      // The cluster keeps its last manager, whoever asks, and a volume cannot move where it is.
+      // The last manager cannot be removed, and a volume cannot move to its current node.
       const code = refused?.kind === 'refused' ? refused.code : undefined;
-      const isRefused = method === 'removeNode' || method === 'moveVolume';
+      // There is no canary to promote or abort.
+      const isRefused = ['removeNode', 'moveVolume', 'promoteService', 'abortService'].includes(method ?? '');
       const expected = isRefused ? 'FAILED_PRECONDITION' : undefined;
       assert.equal(code, expected, `${method}: ${JSON.stringify(refused)}`);
     }
     const changed = await node.control().getRevision({ reference: 'web', number: 2 });
     assert.deepEqual(changed.spec?.task.container.mounts, container.mounts);
-    const typed = seen.answers[calls.findIndex(({ method }) => method === 'exec')] ?? [];
+    const typed = responses.answers[calls.findIndex(({ method }) => method === 'exec')] ?? [];
     assert.match(JSON.stringify(typed), new RegExp(Buffer.from('typed').toString('base64')));
     const { joinTokens } = await node.control().getCluster({});
-    const text = JSON.stringify(seen);
+    const text = JSON.stringify(responses);
     for (const secret of [...SECRETS, joinTokens.worker, joinTokens.manager, 'PRIVATE KEY', 'scrypt$']) {
       assert.ok(!text.includes(secret), secret);
       assert.ok(!text.includes(Buffer.from(secret).toString('base64').replace(/=+$/, '')), secret);
     }
   });
 
-  it('takes nothing that another site asks for in the name of its visitor', async () => {
+  it('refuses requests from pages of other sites', async () => {
     const { origin, cookie } = await enter('operator');
     const live = { url: `${origin}/live`, calls: await everyCall() };
-    const strangers = ['https://other.example', origin.replace('127.0.0.1', 'localhost'), 'null'];
-    const foreign = strangers.flatMap((stranger) => [
-      { ...live, headers: { cookie, origin: stranger } },
-      { url: `${origin}/logout`, method: 'POST', headers: { cookie, origin: stranger } },
+    const otherOrigins = ['https://other.example', origin.replace('127.0.0.1', 'localhost'), 'null'];
+    const foreign = otherOrigins.flatMap((otherOrigin) => [
+      { ...live, headers: { cookie, origin: otherOrigin } },
+      { url: `${origin}/logout`, method: 'POST', headers: { cookie, origin: otherOrigin } },
     ]);
     const host = 'other.example';
     const rebound = ['/', '/live', '/link/x', '/login'].map((path) => ({
@@ -232,27 +238,27 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.deepEqual(await state(), before);
   });
 
-  it('lets one browser in by a link, however often that one opens it', async () => {
+  it('accepts a link repeatedly, but only in one browser', async () => {
     const { url, cookie } = await enter('operator');
     const [again, other] = await browser.visit({ url, headers: { cookie } }, { url });
     assert.deepEqual([again?.status, again?.headers['set-cookie'], other?.status], [200, undefined, 401]);
   });
 
-  it('ends a session when its visitor says so', async () => {
+  it('ends a session at log out', async () => {
     const { origin, cookie } = await enter('operator');
     const headers = { cookie, origin };
-    const seen = await browser.visit(
+    const responses = await browser.visit(
       { url: origin, headers },
       { url: `${origin}/logout`, method: 'POST', headers },
       { url: origin, headers },
     );
     assert.deepEqual(
-      seen.map(({ status }) => status),
+      responses.map(({ status }) => status),
       [200, 303, 401],
     );
   });
 
-  it('lets the users of a team log in over TLS, until they are removed', async () => {
+  it('accepts users with a password over TLS until they are removed', async () => {
     await node.control().addDashboardUser({ name: 'ada', role: 'operator', password: PASSWORD });
     const { users, authorityPem: ca } = await node.control().listDashboardUsers({});
     assert.ok(users.some(({ name, role }) => name === 'ada' && role === 'operator'));
@@ -260,7 +266,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       ...{ url: `${TEAM}/login`, method: 'POST', headers: { origin: TEAM }, ca },
       body: new URLSearchParams({ name: 'ada', password }).toString(),
     });
-    const shows = () => browser.visit({ url: TEAM, ca }).then(([seen]) => seen?.status === 401);
+    const shows = () => browser.visit({ url: TEAM, ca }).then(([responses]) => responses?.status === 401);
     await until('a certificate', () => shows().catch(() => false));
     const [wrong, right] = await browser.visit(login('wrong horse'), login(PASSWORD));
     assert.ok(wrong !== undefined && right !== undefined);
@@ -268,21 +274,21 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     assert.match(String(right.headers['set-cookie']), /^__Host-skep=.*HttpOnly; SameSite=Strict;.*Secure$/);
     const headers = { cookie: cookieOf(right), origin: TEAM };
     const page = { url: `${TEAM}/live`, headers, ca, calls: [] };
-    const [hello] = (await browser.visit(page))[0]?.told ?? [];
+    const [hello] = (await browser.visit(page))[0]?.received ?? [];
     assert.ok(hello?.kind === 'hello' && hello.user === 'ada' && hello.role === 'operator');
     await node.control().removeDashboardUser({ reference: 'ada' });
     assert.equal((await browser.visit(page))[0]?.status, 401);
   });
 
-  it('says nothing of managers elsewhere when there is none here', async () => {
+  it('does not show addresses of other managers after the node has left the swarm', async () => {
     const { origin, cookie } = await enter('operator');
     await node.local().swarmLeave({ force: true });
-    const seen = await browser.visit({ url: origin, headers: { cookie } }, { url: origin });
+    const responses = await browser.visit({ url: origin, headers: { cookie } }, { url: origin });
     assert.deepEqual(
-      seen.map(({ status }) => status),
+      responses.map(({ status }) => status),
       [503, 503],
     );
-    for (const { text } of seen) assert.ok(!text.includes(NODE_ADDRESS));
+    for (const { text } of responses) assert.ok(!text.includes(NODE_ADDRESS));
     await assert.rejects(node.local().openDashboard({ readOnly: false }), refusal('FAILED_PRECONDITION'));
   });
 });

@@ -17,34 +17,34 @@ import { applyTransaction, createState, viewOfState } from '../../../manager/sto
 import type { StoreView } from '../../../manager/store/store.ts';
 import { sampleObject, sampleService, sampleTask } from '../../manager/store/store-samples.ts';
 
-type Told = Map<string, unknown>;
+type Rows = Map<string, unknown>;
 
-/** What a page knows after a message: each row by its table and id. */
-function hear(told: Told, text: string): void {
+/** Applies a message to the rows that a page knows, which are identified by table and ID. */
+function applyMessage(known: Rows, text: string): void {
   const message = JSON.parse(text) as ServerMessage;
-  if (message.kind === 'all') told.clear();
+  if (message.kind === 'all') known.clear();
   const put = message.kind === 'all' ? message.tables : message.kind === 'changes' ? message.put : {};
   for (const [table, rows] of Object.entries(put))
-    for (const row of rows) told.set(`${table} ${row.id}`, row);
+    for (const row of rows) known.set(`${table} ${row.id}`, row);
   const gone = message.kind === 'changes' ? message.gone : {};
-  for (const [table, ids] of Object.entries(gone)) for (const id of ids) told.delete(`${table} ${id}`);
+  for (const [table, ids] of Object.entries(gone)) for (const id of ids) known.delete(`${table} ${id}`);
 }
 
-/** Tells everything that may differ, so many rows at a time. */
-function tellRest(tables: LiveTables, view: StoreView, limit: number, told: Told): void {
+/** Sends all pending changes in messages with at most this number of rows. */
+function sendRest(tables: LiveTables, view: StoreView, limit: number, rows: Rows): void {
   while (countDue(tables) > 0) {
     const text = takeChanges(tables, view, limit);
-    if (text !== undefined) hear(told, text);
+    if (text !== undefined) applyMessage(rows, text);
   }
 }
 
-function everything(view: StoreView): Told {
+function allRows(view: StoreView): Rows {
   const tables = emptyTables();
   noteEverything(tables, view);
   while (countDue(tables) > 0) takeChanges(tables, view, 1_000);
-  const told: Told = new Map();
-  hear(told, [...formatAll(tables, 2)].join(''));
-  return told;
+  const rows: Rows = new Map();
+  applyMessage(rows, [...formatAll(tables, 2)].join(''));
+  return rows;
 }
 
 const id = fc.constantFrom('a', 'b', 'c');
@@ -85,53 +85,53 @@ function started(taskId: string, serviceId: string, desiredState: TaskState): St
   return { ...task, desiredState, status: { ...task.status, state: 'RUNNING' } };
 }
 
-/** Three nodes with a service each, of which the first waits for the second. */
-const BEGINNING: readonly Change[] = [
+/** Three nodes with one service each. The first service depends on the second. */
+const INITIAL: readonly Change[] = [
   ...['a', 'b', 'c'].map((nodeId) => sampleObject('node', nodeId, 'ready')),
   waitingFor(sampleService('a', 'a'), 'b'),
   ...['b', 'c'].map((serviceId) => sampleService(serviceId, serviceId)),
   ...[started('ta', 'a', 'READY'), started('tb', 'b', 'RUNNING'), started('tc', 'c', 'RUNNING')],
 ].map((object) => ({ kind: 'put', object }));
 
-describe('what all pages are told', () => {
-  it('comes to the same by differences as at once, whatever changes in whatever order', () => {
+describe('the tables of the dashboard', () => {
+  it('are equal after single updates and after a complete one, for any changes', () => {
     const steps = fc.array(fc.tuple(fc.array(anyChange, { maxLength: 4 }), fc.integer({ min: 0, max: 5 })), {
       maxLength: 8,
       size: 'max',
     });
     fc.assert(
       fc.property(steps, (transactions) => {
-        const [stored, tables, told] = [createState(), emptyTables(), new Map()];
+        const [stored, tables, rows] = [createState(), emptyTables(), new Map()];
         const view = viewOfState(stored);
-        [[BEGINNING, 100] as const, ...transactions].forEach(([changes, limit], place) => {
+        [[INITIAL, 100] as const, ...transactions].forEach(([changes, limit], place) => {
           const happened = applyTransaction(stored, { changes, proposedAtMs: place }, place + 1);
           noteChanges(tables, view, happened);
           if (countDue(tables) > 0) noteHeld(tables);
-          // At times only a part of it is told before more changes.
+          // Sometimes only a part is sent before further changes.
           const text = takeChanges(tables, view, limit);
-          if (text !== undefined) hear(told, text);
+          if (text !== undefined) applyMessage(rows, text);
         });
-        tellRest(tables, view, 2, told);
-        assert.deepEqual(told, everything(view));
+        sendRest(tables, view, 2, rows);
+        assert.deepEqual(rows, allRows(view));
       }),
       { seed: 24, numRuns: 300 },
     );
   });
 
-  it('says nothing of changes that show nowhere', () => {
+  it('cause no message for invisible changes', () => {
     const [stored, tables] = [createState(), emptyTables()];
     const view = viewOfState(stored);
-    const tell = (object: StoreObject, index: number) => {
+    const change = (object: StoreObject, index: number) => {
       const transaction = { changes: [{ kind: 'put', object } as const], proposedAtMs: 1 };
       noteChanges(tables, view, applyTransaction(stored, transaction, index));
       return takeChanges(tables, view, 100);
     };
     const task = sampleTask('t', 's', 'n');
-    assert.match(tell(task, 1) ?? '', /"tasks":\[\{"id":"t"/);
-    assert.equal(tell({ ...task, specVersion: 2 }, 2), undefined);
+    assert.match(change(task, 1) ?? '', /"tasks":\[\{"id":"t"/);
+    assert.equal(change({ ...task, specVersion: 2 }, 2), undefined);
   });
 
-  it('has a row for each table, and no content of a secret', () => {
+  it('have rows for all objects, without the content of secrets', () => {
     const stored = createState();
     const service = sampleService('s', 'web');
     const ports = [
@@ -142,7 +142,7 @@ describe('what all pages are told', () => {
     const container = {
       ...service.spec.task.container,
       mounts: [{ kind: 'volume', source: 'data', target: '/data', readOnly: false } as const],
-      // Of its third version, and in two places.
+      // The third version, mounted at two paths.
       secrets: {
         items: [
           { ...key, id: 'x.3' },
@@ -161,8 +161,8 @@ describe('what all pages are told', () => {
     ];
     const changes = objects.map((object) => ({ kind: 'put', object }) as const);
     applyTransaction(stored, { changes, proposedAtMs: 1 }, 1);
-    const told = everything(viewOfState(stored));
-    const rowOf = (table: TableName, rowId: string) => told.get(`${table} ${rowId}`);
+    const rows = allRows(viewOfState(stored));
+    const rowOf = (table: TableName, rowId: string) => rows.get(`${table} ${rowId}`);
     assert.deepEqual(rowOf('services', 's'), {
       ...{ id: 's', version: 1, name: 'web', stack: '', mode: 'replicated', image: 'web:1' },
       ...{ running: 1, desired: 2, ports: ['*:8080->80/tcp'], domains: [] },
@@ -175,7 +175,7 @@ describe('what all pages are told', () => {
     assert.deepEqual(rowOf('files', 'x'), {
       ...{ id: 'x', kind: 'secret', name: 'password', stack: '', createdAtMs: 1, updatedAtMs: 1, number: 1 },
     });
-    const text = JSON.stringify([...told]);
+    const text = JSON.stringify([...rows]);
     for (const leak of ['hunter2', Buffer.from('hunter2').toString('base64')])
       assert.ok(!text.includes(leak));
   });

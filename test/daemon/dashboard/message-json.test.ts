@@ -7,15 +7,15 @@ import { containerMethods, controlMethods } from '../../../proto/services.ts';
 const updating = controlMethods.updateService.request;
 const typing = containerMethods.exec.request;
 
-describe('a message of a page', () => {
-  it('has defaults for what is left out', () => {
+describe('a message from the dashboard', () => {
+  it('has default values for missing fields', () => {
     assert.deepEqual(readMessage(updating, { reference: 'web', rollback: true }), {
       ...{ reference: 'web', version: 0, rollback: true },
     });
     assert.deepEqual(readMessage(controlMethods.listNodes.request, undefined), {});
   });
 
-  it('holds bytes in base64, both ways', () => {
+  it('contains bytes in base64 in both directions', () => {
     const typed = readMessage(typing, { data: 'bHMK' });
     assert.deepEqual(Buffer.from(typed.data).toString(), 'ls\n');
     assert.equal(
@@ -26,22 +26,22 @@ describe('a message of a page', () => {
 
   const spec = { name: 'web', labels: {}, mode: { kind: 'replicated', replicas: 2 } };
   const wrong: readonly [string, unknown, RegExp][] = [
-    ['a field that there is not', { referenc: 'web' }, /^referenc is not a field/],
-    ['a field that objects have', { constructor: 'web' }, /^constructor is not a field/],
+    ['an unknown field', { referenc: 'web' }, /^referenc is not a field/],
+    ['a field of JavaScript objects', { constructor: 'web' }, /^constructor is not a field/],
     [
       'text for a number',
       { spec: { ...spec, mode: { kind: 'replicated', replicas: '2' } } },
       /^spec\.mode\.replicas cannot/,
     ],
     [
-      'half a task',
+      'a fraction for an integer',
       { spec: { ...spec, mode: { kind: 'replicated', replicas: 2.5 } } },
       /^spec\.mode\.replicas cannot/,
     ],
     ['a number for text', { reference: 7 }, /^reference cannot be 7/],
     ['a list for text', { reference: ['web'] }, /^reference cannot be a list/],
     ['an object for text', { reference: { a: 1 } }, /^reference cannot be an object/],
-    ['half a specification', { spec }, /^spec\.task is missing/],
+    ['an incomplete specification', { spec }, /^spec\.task is missing/],
     ['a list', [], /must be an object/],
     ['text', 'web', /must be an object/],
     ['text for an object', { spec: 'web' }, /a field of the wrong type/],
@@ -51,16 +51,16 @@ describe('a message of a page', () => {
       assert.throws(
         () => readMessage(updating, given),
         (thrown) => {
-          const { code, message: said } = toSkepError(thrown);
+          const { code, message: text } = toSkepError(thrown);
           assert.equal(code, 'INVALID_ARGUMENT');
-          assert.match(said, message);
+          assert.match(text, message);
           return true;
         },
       );
     });
   }
 
-  it('is refused with bytes that are none', () => {
+  it('is refused with invalid base64', () => {
     assert.throws(() => readMessage(typing, { data: 'ls' }), /base64|not what this call takes/);
   });
 });

@@ -20,7 +20,7 @@ import { networkSpec } from '../../samples/network.ts';
 import { nodeDescription } from '../../samples/node.ts';
 
 const MIB = 1024 ** 2;
-const HERE = { reference: '' };
+const THIS_NODE = { reference: '' };
 const NO_IMAGES = { images: 0, imagesInUse: 0, layersBytes: 0, reclaimableBytes: 0 };
 
 function container(name: string, fields: Partial<LocalContainerMessage> = {}): LocalContainerMessage {
@@ -41,67 +41,67 @@ function volume(name: string, mountpoint: string, users: readonly string[] = [])
   return { name, mountpoint, users, ...about };
 }
 
-interface Held {
+interface Resources {
   readonly containers?: readonly LocalContainerMessage[];
   readonly volumes?: readonly VolumeMessage[];
   readonly networks?: readonly NodeNetworkMessage[];
 }
 
-function nodeWith(held: Held, fields: Partial<HoldingsSources> = {}) {
+function nodeWith(resources: Resources, fields: Partial<HoldingsSources> = {}) {
   return holdingsOfNode({
-    containers: { list: async () => ({ containers: held.containers ?? [] }) },
+    containers: { list: async () => ({ containers: resources.containers ?? [] }) },
     volumes: {
-      listVolumes: async () => ({ volumes: held.volumes ?? [] }),
+      listVolumes: async () => ({ volumes: resources.volumes ?? [] }),
       createVolume: async ({ name }) => volume(name, '/'),
       removeVolume: async () => ({}),
     },
-    networks: { list: async () => ({ networks: held.networks ?? [] }) },
+    networks: { list: async () => ({ networks: resources.networks ?? [] }) },
     images: { diskUsage: async () => ({ ...NO_IMAGES, buildCacheBytes: 0, buildCacheEntries: 0 }) },
     ...{ dataRoot: '/', layerFolders: [], nowMs: () => 0 },
     ...fields,
   });
 }
 
-/** Writes a mebibyte. */
+/** Writes a file of 1 MiB. */
 function fill(path: string): string {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, Buffer.alloc(MIB, 1));
   return path;
 }
 
-describe('what a node tells of itself', () => {
-  it('is its own containers, not those of tasks, and nothing of their environment', async () => {
+describe('the resources of a node', () => {
+  it('include standalone containers, but no tasks and no environment variables', async () => {
     const node = nodeWith({ containers: [container('db'), container('web.1', { taskId: 'a task' })] });
-    const answer = await node.nodeContainers(HERE, LOCAL_CALL);
+    const answer = await node.nodeContainers(THIS_NODE, LOCAL_CALL);
     assert.deepEqual([answer.total, answer.containers.map(({ name }) => name)], [1, ['db']]);
     assert.doesNotMatch(JSON.stringify(answer), /sesame/);
   });
 
-  it('has an end, and says how much there is', async () => {
+  it('are limited, with the total number', async () => {
     const many = Array.from({ length: MAX_ENTRIES + 1 }, (_, at) => container(`c${at}`));
     const members = many.map(({ id, name }) => ({ containerId: id, name, address: '' }));
     const network = { id: 'n', spec: networkSpec(), subnet: '10.0.0.0/24' } as NodeNetworkMessage['network'];
     const node = nodeWith({ containers: many, networks: [{ network, members }] });
-    const { containers, total } = await node.nodeContainers(HERE, LOCAL_CALL);
+    const { containers, total } = await node.nodeContainers(THIS_NODE, LOCAL_CALL);
     assert.deepEqual([containers.length, total], [MAX_ENTRIES, MAX_ENTRIES + 1]);
-    const [one] = (await node.nodeNetworks(HERE, LOCAL_CALL)).networks;
+    const [one] = (await node.nodeNetworks(THIS_NODE, LOCAL_CALL)).networks;
     assert.deepEqual([one?.members.length, one?.totalMembers], [MAX_NAMES, members.length]);
   });
 
-  it('has the size of a volume only if that is known soon', async () => {
+  it('include the size of a volume only if it can be measured quickly', async () => {
     await withFolder(async (folder) => {
       const data = dirname(fill(join(folder, 'data', 'file')));
       const volumes = [volume('first', data, ['db']), volume('second', data)];
-      // The clock goes on by a second each time that somebody looks at it.
+      // Each reading advances the clock by a second.
       let nowMs = 0;
       const node = nodeWith({ volumes }, { nowMs: () => (nowMs += 1_000) });
-      const told = (await node.nodeVolumes(HERE, LOCAL_CALL)).volumes;
-      assert.ok((told[0]?.usedBytes ?? 0) >= MIB);
-      assert.deepEqual([told[0]?.users, told[1]?.usedBytes], [['db'], undefined]);
+      const volumesOfNode = (await node.nodeVolumes(THIS_NODE, LOCAL_CALL)).volumes;
+      assert.ok((volumesOfNode[0]?.usedBytes ?? 0) >= MIB);
+      assert.deepEqual([volumesOfNode[0]?.users, volumesOfNode[1]?.usedBytes], [['db'], undefined]);
     });
   });
 
-  it('tells logs from what containers wrote', async () => {
+  it('distinguish logs from other files of containers', async () => {
     await withFolder(async (folder) => {
       const own = join(folder, 'own');
       const tasks = join(folder, 'tasks');
@@ -114,7 +114,7 @@ describe('what a node tells of itself', () => {
         container('web.1', { taskId: 'web', logPath: taskLog }),
       ];
       const node = nodeWith({ containers }, { dataRoot: folder, layerFolders: [own, tasks] });
-      const disk = await node.nodeDisk(HERE, LOCAL_CALL);
+      const disk = await node.nodeDisk(THIS_NODE, LOCAL_CALL);
       const inMib = disk.shares.map(({ kind, usedBytes = -1 }) => [kind, Math.floor(usedBytes / MIB)]);
       assert.deepEqual(Object.fromEntries(inMib), {
         ...{ images: 0, volumes: 0, containers: 2, logs: 2, 'build-cache': 0 },
@@ -124,7 +124,7 @@ describe('what a node tells of itself', () => {
   });
 });
 
-describe('a question to a node', () => {
+describe('a request for the resources of a node', () => {
   const own = nodeWith({ containers: [container('here')] });
   const control = {
     getNode: async ({ reference }: { readonly reference: string }) =>
@@ -136,23 +136,23 @@ describe('a question to a node', () => {
   const askThrough = (callNode: () => AsyncGenerator<Uint8Array>) =>
     holdingsOfNodes({
       ...{ control, own },
-      elsewhere: () => ({ kind: 'tasks', nodeId: 'id-of-h1', replica: {} as never, callNode }),
+      remoteContainers: () => ({ kind: 'tasks', nodeId: 'id-of-h1', replica: {} as never, callNode }),
     });
   const namesOf = async (reference: string, callNode: () => AsyncGenerator<Uint8Array>) => {
     const { containers } = await askThrough(callNode).nodeContainers({ reference }, LOCAL_CALL);
     return containers.map(({ name }) => name);
   };
 
-  it('goes there, or nowhere when it is this one', async () => {
-    const there = nodeWith({ containers: [container('there')] });
+  it('is forwarded unless it is for this node', async () => {
+    const other = nodeWith({ containers: [container('there')] });
     async function* callNode() {
-      yield holdingsMethods.nodeContainers.response.encode(await there.nodeContainers(HERE, LOCAL_CALL));
+      yield holdingsMethods.nodeContainers.response.encode(await other.nodeContainers(THIS_NODE, LOCAL_CALL));
     }
     assert.deepEqual(await namesOf('h1', callNode), ['here']);
     assert.deepEqual(await namesOf('h2', callNode), ['there']);
   });
 
-  it('is refused with the reason: an earlier version there, or nobody', async () => {
+  it('fails if the node is lost or runs an earlier version', async () => {
     const failing = (code: 'UNIMPLEMENTED' | 'UNAVAILABLE', message: string) =>
       // biome-ignore lint/correctness/useYield: it fails before it answers
       async function* () {

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { createPageHub, MAX_UNREAD_BYTES, type SendText } from '../../../daemon/dashboard/guests.ts';
+import {
+  createPageHub,
+  MAX_UNREAD_BYTES,
+  type SendText,
+} from '../../../daemon/dashboard/page-connections.ts';
 import type { ServerMessage } from '../../../dashboard/protocol.ts';
 import type { Store } from '../../../manager/store/store.ts';
 import {
@@ -10,20 +14,20 @@ import {
   put,
 } from '../../manager/dispatcher/cluster-fixture.ts';
 
-/** A page that takes what it is sent when it is told to. */
+/** Returns a page that confirms messages only when `read` is called. */
 function createPage() {
-  const heard: ServerMessage[] = [];
-  const untaken: (() => void)[] = [];
+  const received: ServerMessage[] = [];
+  const unconfirmed: (() => void)[] = [];
   const send: SendText = (text, onTaken) => {
-    heard.push(JSON.parse(text.toString()));
-    untaken.push(onTaken);
+    received.push(JSON.parse(text.toString()));
+    unconfirmed.push(onTaken);
   };
   return {
     send,
-    kinds: () => heard.map(({ kind }) => kind),
-    last: () => JSON.stringify(heard.at(-1)),
+    kinds: () => received.map(({ kind }) => kind),
+    last: () => JSON.stringify(received.at(-1)),
     read: () => {
-      for (const taken of untaken.splice(0)) taken();
+      for (const confirm of unconfirmed.splice(0)) confirm();
     },
   };
 }
@@ -40,8 +44,8 @@ async function open() {
   return { time, store, rename, hub: createPageHub(store, time.clock) };
 }
 
-describe('the pages of a manager', () => {
-  it('hear everything once, and then what changes', async () => {
+describe('the open pages of a manager', () => {
+  it('get all data once, and then changes', async () => {
     const { time, hub, rename } = await open();
     const [first, second] = [createPage(), createPage()];
     hub.add(first.send);
@@ -55,7 +59,7 @@ describe('the pages of a manager', () => {
     assert.doesNotMatch(first.last(), /host-b/);
   });
 
-  it('get no queue when they do not read, and everything when they do', async () => {
+  it('skip changes while they are slow, and then get all data again', async () => {
     const { time, hub, rename } = await open();
     const [slow, quick] = [createPage(), createPage()];
     for (const { send } of [slow, quick]) hub.add(send);
@@ -72,7 +76,7 @@ describe('the pages of a manager', () => {
     assert.match(slow.last(), /x5"/);
   });
 
-  it('cost nothing when there are none', async () => {
+  it('have no cost if there are none', async () => {
     const { time, store } = await open();
     let watchers = 0;
     const watched: Pick<Store, 'view' | 'watch'> = {

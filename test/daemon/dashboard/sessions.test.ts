@@ -12,18 +12,18 @@ import {
   visitorOf,
 } from '../../../daemon/dashboard/core/sessions.ts';
 import {
+  afterReading,
+  afterSnapshot,
+  afterUpdate,
   MAX_UNREAD_BYTES,
   NEW_READER,
-  offerChanges,
-  sentAll,
-  tookBytes,
-  wantsAll,
-} from '../../../daemon/dashboard/guests.ts';
-import { beginTurn, endTurn, noTurns } from '../../../daemon/dashboard/team-server.ts';
+  needsSnapshot,
+} from '../../../daemon/dashboard/page-connections.ts';
+import { beginAttempt, endAttempt, noAttempts } from '../../../daemon/dashboard/team-server.ts';
 import { MAX_FAILURES_PER_CALLER } from '../../../manager/ca/core/failure-limit.ts';
 
 describe('a link to the dashboard', () => {
-  it('lets one in, with its role', () => {
+  it('opens one session with its role', () => {
     const sessions = noSessions();
     addLink(sessions, 'link', 'viewer', 0);
     assert.equal(takeLink(sessions, 'other', 1), undefined);
@@ -31,7 +31,7 @@ describe('a link to the dashboard', () => {
     assert.equal(takeLink(sessions, 'link', 1), undefined);
   });
 
-  it('is too old after a while', () => {
+  it('expires', () => {
     const sessions = noSessions();
     addLink(sessions, 'link', 'operator', 0);
     assert.ok(isExpecting(sessions, LINK_MS - 1));
@@ -43,7 +43,7 @@ describe('a link to the dashboard', () => {
 describe('a session of the dashboard', () => {
   const visitor = { user: 'ada', role: 'operator', passwordHash: 'x' } as const;
 
-  it('ends by itself, or when it is told to', () => {
+  it('expires, or ends at log out', () => {
     const sessions = noSessions();
     beginSession(sessions, 'one', visitor, 0);
     beginSession(sessions, 'two', visitor, 0);
@@ -53,7 +53,7 @@ describe('a session of the dashboard', () => {
     assert.equal(visitorOf(sessions, 'two', 1), undefined);
   });
 
-  it('makes room for another one when there are too many', () => {
+  it('is ended by newer ones if there are too many', () => {
     const sessions = noSessions();
     for (let count = 0; count <= 1_000; count++) beginSession(sessions, String(count), visitor, count);
     assert.equal(visitorOf(sessions, '0', 1_000), undefined);
@@ -64,49 +64,49 @@ describe('a session of the dashboard', () => {
 describe('wrong passwords', () => {
   const guesser = { name: 'ada', address: '192.0.2.1' };
 
-  it('keep out whoever guesses, for a minute, and nobody else', () => {
-    const turns = noTurns();
+  it('block the same user and address for a minute, but no others', () => {
+    const attempts = noAttempts();
     for (let count = 0; count < MAX_FAILURES_PER_CALLER; count++) {
-      assert.equal(beginTurn(turns, guesser, 0), undefined);
-      endTurn(turns, guesser, false, 0);
+      assert.equal(beginAttempt(attempts, guesser, 0), undefined);
+      endAttempt(attempts, guesser, false, 0);
     }
-    assert.match(beginTurn(turns, guesser, 1) ?? '', /wait a minute/);
-    assert.equal(beginTurn(turns, { ...guesser, address: '192.0.2.2' }, 1), undefined);
-    assert.equal(beginTurn(turns, { ...guesser, name: 'grace' }, 1), undefined);
-    assert.equal(beginTurn(turns, guesser, 60_000), undefined);
+    assert.match(beginAttempt(attempts, guesser, 1) ?? '', /wait a minute/);
+    assert.equal(beginAttempt(attempts, { ...guesser, address: '192.0.2.2' }, 1), undefined);
+    assert.equal(beginAttempt(attempts, { ...guesser, name: 'grace' }, 1), undefined);
+    assert.equal(beginAttempt(attempts, guesser, 60_000), undefined);
   });
 
-  it('take few turns at a time from one address', () => {
-    const turns = noTurns();
+  it('can be tried only a few times at once from one address', () => {
+    const attempts = noAttempts();
     const names = ['a', 'b', 'c', 'd'];
-    for (const name of names) assert.equal(beginTurn(turns, { ...guesser, name }, 0), undefined);
-    assert.match(beginTurn(turns, guesser, 0) ?? '', /at the same time/);
-    assert.equal(beginTurn(turns, { ...guesser, address: '192.0.2.2' }, 0), undefined);
-    endTurn(turns, { ...guesser, name: 'a' }, true, 0);
-    assert.equal(beginTurn(turns, guesser, 0), undefined);
+    for (const name of names) assert.equal(beginAttempt(attempts, { ...guesser, name }, 0), undefined);
+    assert.match(beginAttempt(attempts, guesser, 0) ?? '', /at the same time/);
+    assert.equal(beginAttempt(attempts, { ...guesser, address: '192.0.2.2' }, 0), undefined);
+    endAttempt(attempts, { ...guesser, name: 'a' }, true, 0);
+    assert.equal(beginAttempt(attempts, guesser, 0), undefined);
   });
 });
 
-describe('a page that reads slowly', () => {
-  it('gets everything first, and then what changes', () => {
-    assert.ok(wantsAll(NEW_READER));
-    const reader = sentAll(5 * MAX_UNREAD_BYTES);
-    assert.ok(!offerChanges(reader, 1_000).isBehind);
+describe('a slow page', () => {
+  it('gets all data first, and then changes', () => {
+    assert.ok(needsSnapshot(NEW_READER));
+    const reader = afterSnapshot(5 * MAX_UNREAD_BYTES);
+    assert.ok(!afterUpdate(reader, 1_000).isBehind);
   });
 
-  it('is left out when it has too much to read, and gets everything when it has read that', () => {
-    const full = offerChanges(sentAll(100), MAX_UNREAD_BYTES);
+  it('gets no more changes above the limit, and all data again after it has read everything', () => {
+    const full = afterUpdate(afterSnapshot(100), MAX_UNREAD_BYTES);
     assert.equal(full.unreadBytes, MAX_UNREAD_BYTES + 100);
-    const behind = offerChanges(full, 1);
-    assert.ok(behind.isBehind && !wantsAll(behind));
-    assert.deepEqual(offerChanges(behind, 1_000), behind);
-    const later = tookBytes(behind, 100);
-    assert.ok(!wantsAll(later));
-    assert.ok(wantsAll(tookBytes(later, MAX_UNREAD_BYTES)));
+    const behind = afterUpdate(full, 1);
+    assert.ok(behind.isBehind && !needsSnapshot(behind));
+    assert.deepEqual(afterUpdate(behind, 1_000), behind);
+    const later = afterReading(behind, 100);
+    assert.ok(!needsSnapshot(later));
+    assert.ok(needsSnapshot(afterReading(later, MAX_UNREAD_BYTES)));
   });
 
-  it('may have no more to read after everything than before', () => {
-    const reader = tookBytes(sentAll(5 * MAX_UNREAD_BYTES), 5 * MAX_UNREAD_BYTES);
-    assert.ok(offerChanges(reader, MAX_UNREAD_BYTES + 1).isBehind);
+  it('has the same limit after a large first message', () => {
+    const reader = afterReading(afterSnapshot(5 * MAX_UNREAD_BYTES), 5 * MAX_UNREAD_BYTES);
+    assert.ok(afterUpdate(reader, MAX_UNREAD_BYTES + 1).isBehind);
   });
 });

@@ -1,4 +1,4 @@
-// Makes the visits of each line that it reads, a list in JSON, and writes a line with what came of them.
+// Reads lines with JSON lists of visits, and prints a line with their results.
 import { request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { createInterface } from 'node:readline';
@@ -8,7 +8,7 @@ import { WebSocket } from 'ws';
 import type { ServerMessage } from '../../../dashboard/protocol.ts';
 import type { PageCall, Seen, Visit } from './visits.ts';
 
-const NOTHING = { headers: {}, text: '', told: [], answers: [] };
+const NOTHING = { headers: {}, text: '', received: [], answers: [] };
 
 function ask({ url, method = 'GET', headers = {}, body = '', ca }: Visit): Promise<Seen> {
   return new Promise((resolve, reject) => {
@@ -23,8 +23,8 @@ function ask({ url, method = 'GET', headers = {}, body = '', ca }: Visit): Promi
   });
 }
 
-/** Resolves with what the call was answered: to its end, or for an endless stream with the first message. */
-function call(socket: WebSocket, number: number, { method, request, says = [] }: PageCall) {
+/** Returns the responses to a call, or only the first one of an endless stream. */
+function call(socket: WebSocket, number: number, { method, request, inputs = [] }: PageCall) {
   return new Promise<readonly ServerMessage[]>((resolve, reject) => {
     const answers: ServerMessage[] = [];
     const say = (message: object) => socket.send(JSON.stringify({ call: number, ...message }));
@@ -42,7 +42,7 @@ function call(socket: WebSocket, number: number, { method, request, says = [] }:
     const lose = (code: number) => reject(new Error(`${method}: the socket closed with ${code}`));
     socket.once('close', lose);
     say({ kind: 'call', method, request });
-    for (const value of says) say({ kind: 'say', value });
+    for (const value of inputs) say({ kind: 'say', value });
   });
 }
 
@@ -52,20 +52,20 @@ function openPage({ url, headers = {}, ca, calls = [] }: Visit): Promise<Seen> {
       headers,
       ...(ca === undefined ? {} : { ca }),
     });
-    const told: ServerMessage[] = [];
+    const received: ServerMessage[] = [];
     socket.on('unexpected-response', async (_, response) => {
       resolve({ ...NOTHING, status: response.statusCode ?? 0, text: await text(response) });
     });
     socket.on('error', reject);
     socket.on('message', async (data: Buffer) => {
-      if (told.some(({ kind }) => kind === 'all')) return;
+      if (received.some(({ kind }) => kind === 'all')) return;
       const message = JSON.parse(data.toString()) as ServerMessage;
-      told.push(message);
+      received.push(message);
       if (message.kind !== 'all') return;
       const answers: (readonly ServerMessage[])[] = [];
       for (const [number, one] of calls.entries()) answers.push(await call(socket, number, one));
       socket.terminate();
-      resolve({ ...NOTHING, status: 101, told, answers });
+      resolve({ ...NOTHING, status: 101, received, answers });
     });
   });
 }

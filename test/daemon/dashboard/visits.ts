@@ -6,46 +6,46 @@ import { createInterface } from 'node:readline';
 import { projectRoot } from '../../../cli/project.ts';
 import type { ServerMessage } from '../../../dashboard/protocol.ts';
 
-/** Something that a browser does, or a page in it. */
+/** A request of a browser, or calls of a page. */
 export interface Visit {
   readonly url: string;
   readonly method?: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
-  /** PEM of the root that the server is believed by. */
+  /** The root certificate (PEM) of the server. */
   readonly ca?: string;
-  /** What a page calls over its WebSocket, one after another; absent for a plain request. */
+  /** The calls over the WebSocket, in order. Absent for a plain request. */
   readonly calls?: readonly PageCall[];
 }
 
 export interface PageCall {
   readonly method: string;
   readonly request: unknown;
-  readonly says?: readonly unknown[];
+  readonly inputs?: readonly unknown[];
 }
 
-/** What came of it. */
+/** The result of a visit. */
 export interface Seen {
-  /** 101 for a WebSocket that was opened. */
+  /** 101 for an open WebSocket. */
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly text: string;
-  /** Everything that a page was told before its calls. */
-  readonly told: readonly ServerMessage[];
-  /** What each call was answered. */
+  /** The messages before the first call. */
+  readonly received: readonly ServerMessage[];
+  /** The responses to each call. */
   readonly answers: readonly (readonly ServerMessage[])[];
 }
 
 const PROGRAM = join(projectRoot(), 'dist/test/daemon/dashboard/visits-program.js');
 
-/** A browser on the machine of a node, whose loopback no other one reaches. */
+/** A browser on the machine of a node, with access to its loopback addresses. */
 export interface Browser {
-  /** Makes the visits one after another. Rejects when there is nobody to be visited. */
+  /** Makes the visits in order. Rejects if the server cannot be reached. */
   visit(...visits: readonly Visit[]): Promise<readonly Seen[]>;
   close(): Promise<void>;
 }
 
-/** `enter`: the arguments of nsenter that lead to the node's network. */
+/** `enter` contains the arguments of nsenter for the node's network. */
 export function startBrowser(enter: readonly string[]): Browser {
   const child: ChildProcess = spawn('nsenter', [...enter, process.execPath, PROGRAM], {
     stdio: ['pipe', 'pipe', 'inherit'],

@@ -17,7 +17,7 @@ const ONE = new Uint8Array(32).fill(1);
 const OTHER = new Uint8Array(32).fill(2);
 const RETRY_MS = 5_000;
 
-/** A store that the test writes to by itself. */
+/** Returns a store that only the test changes. */
 function createTestStore() {
   const state = createState();
   const listeners = new Set<Parameters<ClusterLockOptions['replica']['store']['watch']>[0]>();
@@ -40,10 +40,10 @@ function createTestStore() {
   return { store, apply, setUnlockKey, watchers: () => listeners.size };
 }
 
-/** Resolves once the last change of the unlock key is on the disk, and nothing else is due because of it. */
+/** Waits until the last change of the unlock key is on the disk. */
 function untilFollowed(secrets: NodeSecrets, { store }: ReturnType<typeof createTestStore>): Promise<void> {
-  return until('the lock is as the cluster says', async () => {
-    // Behind whatever is being written.
+  return until('the lock matches the cluster', async () => {
+    // Runs after all pending writes.
     await secrets.follow({ unlockKey: null, version: 0 });
     const present = secrets.keys()?.current();
     const isDone = present?.dataKeys.length === 1 && !secrets.mustRenew();
@@ -66,7 +66,7 @@ describe('a manager that follows the lock of its cluster', () => {
     renewed = await sampleIdentity();
   });
 
-  /** Runs `body` with a manager that is open, in a cluster that is. */
+  /** Runs `body` with an unlocked manager of an unlocked cluster. */
   function withFollower(
     change: Partial<ClusterLockOptions>,
     body: (given: {
@@ -100,7 +100,7 @@ describe('a manager that follows the lock of its cluster', () => {
         log: createLogRecord().log,
         ...change,
       });
-      /** Only while nothing is being written: two daemons never share a folder. */
+      /** Returns whether this key opens the secrets. Must not be called during a write. */
       const opens = async (unlockKey: Uint8Array | null) => {
         const found = await openNodeSecrets(place, true, unlockKey).catch((thrown: unknown) => {
           if (thrown instanceof SkepError && thrown.code === 'PERMISSION_DENIED') return undefined;
@@ -117,7 +117,7 @@ describe('a manager that follows the lock of its cluster', () => {
     });
   }
 
-  it('locks and opens with it, and gets a new TLS key and new data keys when it locks', () =>
+  it('locks and unlocks with its cluster, and renews its TLS key and data keys when it locks', () =>
     withFollower({}, async ({ secrets, test, opens, rotatedTo }) => {
       const [oldKey] = secrets.keys()?.current().dataKeys ?? [];
       test.setUnlockKey(ONE);
@@ -134,14 +134,14 @@ describe('a manager that follows the lock of its cluster', () => {
       assert.equal(rotatedTo.length, 1, 'another unlock key alone needs no new data key');
     }));
 
-  it('keeps no old data key where there are no data', () =>
+  it('drops the old data key immediately if it has no data', () =>
     withFollower({ member: null }, async ({ secrets, test }) => {
       test.setUnlockKey(ONE);
       await untilFollowed(secrets, test);
       assert.equal(secrets.keys()?.current().dataKeys.length, 1);
     }));
 
-  it('does nothing for other changes', () =>
+  it('ignores other changes', () =>
     withFollower({}, async ({ secrets, test }) => {
       await until('it has caught up', () => secrets.keys() !== null);
       const before = secrets.keys()?.current();
@@ -151,7 +151,7 @@ describe('a manager that follows the lock of its cluster', () => {
       assert.deepEqual(secrets.keys()?.current(), before);
     }));
 
-  it('waits until it has seen the present state', () => {
+  it('waits until it has read the current state', () => {
     let arrive: () => void = () => undefined;
     const test = createTestStore();
     const readBarrier = () =>
@@ -161,7 +161,7 @@ describe('a manager that follows the lock of its cluster', () => {
     return withFollower({ replica: { store: test.store, readBarrier } }, async ({ secrets, opens }) => {
       test.setUnlockKey(ONE);
       await new Promise((resolve) => setTimeout(resolve, 20));
-      assert.equal(secrets.keys()?.isLocked(), false, 'that key may be one of the past');
+      assert.equal(secrets.keys()?.isLocked(), false, 'the key may be outdated');
       test.setUnlockKey(OTHER);
       arrive();
       await untilFollowed(secrets, test);
@@ -169,7 +169,7 @@ describe('a manager that follows the lock of its cluster', () => {
     });
   });
 
-  it('tries again what failed, and follows the lock meanwhile', () => {
+  it('repeats failed steps, and follows the lock in the meantime', () => {
     let failures = 3;
     const member = {
       rotateDataKey: () => {

@@ -20,7 +20,7 @@ import {
   put,
 } from '../../manager/dispatcher/cluster-fixture.ts';
 
-/** One call for every node and one for managers, to see who may make which. */
+/** A method for all nodes and one for managers, to test permissions. */
 export const probeMethods = {
   forNodes: unary('/skep.test.Probe/ForNodes', emptyCodec, emptyCodec),
   forManagers: unary('/skep.test.Probe/ForManagers', emptyCodec, controlMethods.listNodes.response),
@@ -32,7 +32,7 @@ function bind(server: Server, credentials: ServerCredentials): Promise<number> {
   });
 }
 
-/** An identity of a cluster's manager, signed by its root and good for an hour, but for what is changed of it. */
+/** Returns an identity of the cluster's manager, valid for an hour, with the given options replaced. */
 export function identityOf(
   port: {
     readonly authority: RootAuthority;
@@ -52,7 +52,7 @@ export function identityOf(
   });
 }
 
-/** A cluster of one manager, that serves certificates and the probe on a loopback port over real TLS. */
+/** Starts a manager that serves certificates and the probe methods on a loopback port with TLS. */
 export async function startClusterPort(
   spec: Partial<ClusterSpec> = {},
   addServices: (server: Server, store: ReplicatedStore, authorizer: CallAuthorizer) => void = () => undefined,

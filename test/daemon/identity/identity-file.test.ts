@@ -16,14 +16,14 @@ async function loadIdentity(folder: string): Promise<NodeIdentity | undefined> {
   return (await loadStoredIdentity(folder, null))?.identity;
 }
 
-describe('the identity of a node on disk', () => {
+describe('the stored identity of a node', () => {
   let identity: NodeIdentity;
   before(async () => {
     identity = await sampleIdentity();
   });
   const fileIn = (folder: string) => path.join(folder, 'certificates', 'node.pem');
 
-  it('comes back as it was saved, sealed or not', () =>
+  it('is equal after it was saved, encrypted or not', () =>
     withFolder(async (folder) => {
       await saveIdentity(folder, identity);
       assert.deepEqual(await loadIdentity(folder), identity);
@@ -33,7 +33,7 @@ describe('the identity of a node on disk', () => {
       assert.equal((await stat(fileIn(folder))).mode & 0o777, 0o600);
     }));
 
-  it('comes back with all roots that the node believes', () =>
+  it('includes all trusted roots', () =>
     withFolder(async (folder) => {
       const other = await sampleIdentity();
       const rootCertificatePem = other.rootCertificatePem + identity.rootCertificatePem;
@@ -44,7 +44,7 @@ describe('the identity of a node on disk', () => {
       }
     }));
 
-  it('when sealed shows the certificate, but nothing of its key', () =>
+  it('contains the certificate but not the private key if it is encrypted', () =>
     withFolder(async (folder) => {
       await saveIdentity(folder, identity, KEY);
       const text = await readFile(fileIn(folder), 'utf8');
@@ -54,7 +54,7 @@ describe('the identity of a node on disk', () => {
       assert.equal(text.includes(line), false);
     }));
 
-  it('is refused with another sealing key, or without one', () =>
+  it('is refused with another encryption key, or without one', () =>
     withFolder(async (folder) => {
       await saveIdentity(folder, identity, KEY);
       await assert.rejects(
@@ -64,7 +64,7 @@ describe('the identity of a node on disk', () => {
       await assert.rejects(loadIdentity(folder), refusal('FAILED_PRECONDITION', /is encrypted/));
     }));
 
-  it('is refused with a sealed key that was changed, or put beside another certificate', () =>
+  it('is refused if the encrypted key was changed or belongs to another certificate', () =>
     withFolder(async (folder) => {
       await saveIdentity(folder, identity, KEY);
       const text = await readFile(fileIn(folder), 'utf8');
@@ -79,6 +79,6 @@ describe('the identity of a node on disk', () => {
       await assert.rejects(loadStoredIdentity(folder, KEY), refusal('DATA_LOSS'));
     }));
 
-  it('is not there before it is saved', () =>
+  it('is undefined before it is saved', () =>
     withFolder(async (folder) => assert.equal(await loadStoredIdentity(folder, null), undefined)));
 });

@@ -3,7 +3,7 @@ import type { NodeIdentity } from '../../../daemon/identity/node-identity.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 
-/** An identity signed by a root of its own. */
+/** Returns an identity signed by a new root. */
 export async function sampleIdentity(nodeId = 'node1'): Promise<NodeIdentity> {
   const nowMs = Date.now();
   const authority = await createRootAuthority({ nowMs, random: systemRandom });

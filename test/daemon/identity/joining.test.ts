@@ -20,7 +20,7 @@ import { sampleIdentity } from './identity-samples.ts';
 
 type ClusterPort = Awaited<ReturnType<typeof startClusterPort>>;
 
-/** Makes one probe call with an identity, or with none. */
+/** Calls a probe method, with an identity or without one. */
 async function probe(port: ClusterPort, method: keyof typeof probeMethods, identity?: NodeIdentity) {
   const credentials =
     identity === undefined ? unverifiedCredentials() : channelCredentials(createIdentityHolder(identity));
@@ -47,7 +47,7 @@ async function loadIdentity(folder: string): Promise<NodeIdentity | undefined> {
 describe('joining a cluster', () => {
   const port = duringSuite(startClusterPort);
 
-  it('a node with a worker token becomes a worker, known to the store', async () => {
+  it('with a worker token adds a worker to the store', async () => {
     const identity = await joinCluster({
       address: port.address,
       token: port.tokens.worker,
@@ -62,13 +62,13 @@ describe('joining a cluster', () => {
     assert.deepEqual(await probe(port, 'forNodes', identity), {});
   });
 
-  it('a node with a manager token becomes a manager', async () => {
+  it('with a manager token adds a manager', async () => {
     const identity = await joinCluster({ address: port.address, token: port.tokens.manager });
     assert.equal(identity.role, 'manager');
     assert.deepEqual(await probe(port, 'forManagers', identity), { nodes: [] });
   });
 
-  it('a wrong secret is refused with a reason and help, logged, and changes nothing', async () => {
+  it('with a wrong secret fails with a suggestion and a log entry, and changes nothing', async () => {
     const before = port.store.view().index;
     const token = `${port.tokens.worker.slice(0, -25)}${'0'.repeat(25)}`;
     await assert.rejects(
@@ -83,7 +83,7 @@ describe('joining a cluster', () => {
     assert.ok(!port.record.text().includes(port.tokens.worker.slice(-25)));
   });
 
-  it('a token of another root is refused before anything secret is sent', async () => {
+  it('with a token of another root fails before a secret is sent', async () => {
     const other = await startClusterPort();
     try {
       await assert.rejects(
@@ -96,17 +96,17 @@ describe('joining a cluster', () => {
     }
   });
 
-  it('an availability that does not exist is refused and leaves no node', async () => {
+  it('with an invalid availability fails, and adds no node', async () => {
     const nodes = port.store.view().nodes.size;
     const request = { address: port.address, token: port.tokens.worker, availability: 'lazy' };
     await assert.rejects(
       joinCluster(request as unknown as Parameters<typeof joinCluster>[0]),
-      failsWith('INVALID_ARGUMENT', /"lazy" is not a valid availability/),
+      failsWith('INVALID_ARGUMENT', /invalid availability "lazy"/),
     );
     assert.equal(port.store.view().nodes.size, nodes);
   });
 
-  it('nobody listening is an error that names the address', async () => {
+  it('without a manager at the address fails with that address', async () => {
     await assert.rejects(
       joinCluster({ address: '127.0.0.1:1', token: port.tokens.worker }),
       failsWith('UNAVAILABLE', /cannot reach 127\.0\.0\.1:1/),
@@ -117,14 +117,14 @@ describe('joining a cluster', () => {
 describe('the cluster port', () => {
   const port = duringSuite(startClusterPort);
 
-  it('tells a caller without a certificate that it showed none', async () => {
+  it('reports a missing certificate to the caller', async () => {
     await assert.rejects(
       probe(port, 'forNodes'),
       failsWith('UNAUTHENTICATED', /the caller sent no certificate/),
     );
   });
 
-  it('tells a node when its certificate expired', async () => {
+  it('reports an expired certificate to the node', async () => {
     const identity = await identityOf(port, { nowMs: Date.now() - 7_200_000 });
     const expiry = new Date(identity.expiresAtMs).toISOString().replace('.', '\\.');
     await assert.rejects(
@@ -134,7 +134,7 @@ describe('the cluster port', () => {
     assert.match(port.record.text(), /Refused a call.*expired at/);
   });
 
-  it('tells a node whose certificate is not valid yet', async () => {
+  it('reports a certificate that is not valid yet to the node', async () => {
     const identity = await identityOf(port, { nowMs: Date.now() + 7_200_000 });
     await assert.rejects(
       probe(port, 'forNodes', identity),
@@ -142,7 +142,7 @@ describe('the cluster port', () => {
     );
   });
 
-  it('refuses a certificate of a foreign root with the same names', async () => {
+  it('refuses a certificate of another root with the same names', async () => {
     const authority = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
     const foreign = await identityOf(port, { authority });
     const disguised = { ...foreign, rootCertificatePem: port.authority.certificatePem };
@@ -152,9 +152,9 @@ describe('the cluster port', () => {
     );
   });
 
-  it('drops a forged certificate that names our very root, and nobody else notices', async () => {
+  it('refuses a forged certificate that names the real root, without an effect on other callers', async () => {
     const forger = await createRootAuthority({ nowMs: Date.now(), random: systemRandom });
-    // The forger's key, beside our root's certificate: names and key identifier are copied from it.
+    // The forged certificate has the names and key identifier of the real root.
     const authority = { keyPem: forger.keyPem, certificatePem: port.authority.certificatePem };
     const manager = { clusterId: port.cluster.id, nodeId: port.managerId, role: 'manager' } as const;
     const { keyPem, certificatePem } = await certifyNode(authority, { ...manager, nowMs: Date.now() });
@@ -178,7 +178,7 @@ describe('the cluster port', () => {
     }
   });
 
-  it('refuses a certificate for another cluster below the same root', async () => {
+  it('refuses a certificate for another cluster with the same root', async () => {
     const identity = await identityOf(port, { clusterId: 'other' });
     const disguised = { ...identity, clusterId: port.cluster.id };
     await assert.rejects(
@@ -187,7 +187,7 @@ describe('the cluster port', () => {
     );
   });
 
-  it('refuses a worker that calls a method for managers, and says so', async () => {
+  it('refuses a worker that calls a method for managers', async () => {
     const worker = await joinCluster({ address: port.address, token: port.tokens.worker });
     await assert.rejects(
       probe(port, 'forManagers', worker),
@@ -199,7 +199,7 @@ describe('the cluster port', () => {
     assert.match(port.record.text(), /Refused a call.*is a worker/);
   });
 
-  it('refuses a node that was removed, also when it wants to renew', async () => {
+  it('refuses a removed node, even for a renewal', async () => {
     const worker = await joinCluster({ address: port.address, token: port.tokens.worker });
     await port.store.update(() => [{ kind: 'remove', objectKind: 'node', id: worker.nodeId }]);
     const refusal = failsWith('PERMISSION_DENIED', /was removed from the cluster/);
@@ -207,7 +207,7 @@ describe('the cluster port', () => {
     await assert.rejects(renewIdentity(createIdentityHolder(worker), [port.address]), refusal);
   });
 
-  it('speaks nothing older than TLS 1.3', async () => {
+  it('requires TLS 1.3', async () => {
     const attempt = (maxVersion: 'TLSv1.2' | 'TLSv1.3') =>
       new Promise<string>((resolve) => {
         const socket = tlsConnect(
@@ -227,12 +227,12 @@ describe('the cluster port', () => {
       });
     assert.equal(await attempt('TLSv1.3'), 'TLSv1.3');
     assert.match(await attempt('TLSv1.2'), /PROTOCOL_VERSION|ECONNRESET/);
-    // The listener keeps its lowest version through a renewal.
+    // A renewal must not change the minimum version.
     port.identities.replace(await identityOf(port));
     assert.match(await attempt('TLSv1.2'), /PROTOCOL_VERSION|ECONNRESET/);
   });
 
-  it('does not pass as a manager when a worker listens there', async () => {
+  it('is not accepted as a manager if a worker uses the address', async () => {
     const worker = await joinCluster({ address: port.address, token: port.tokens.worker });
     const previous = port.identities.current();
     port.identities.replace(worker);
@@ -247,10 +247,10 @@ describe('the cluster port', () => {
   });
 });
 
-describe('renewal by a manager', () => {
+describe('a certificate renewal by a manager', () => {
   const port = duringSuite(startClusterPort);
 
-  it('keeps the id, takes the role from the store, and swaps the credentials of open holders', async () => {
+  it('keeps the ID, uses the role from the store, and updates existing credentials', async () => {
     const worker = await joinCluster({ address: port.address, token: port.tokens.worker });
     const holder = createIdentityHolder(worker);
     const connection = connect(probeMethods, port.address, channelCredentials(holder));
@@ -259,7 +259,7 @@ describe('renewal by a manager', () => {
       const node = port.store.view().nodes.get(worker.nodeId);
       assert.ok(node !== undefined);
       await put(port.store, { ...node, spec: { ...node.spec, role: 'manager' } });
-      // Promoted in the store, but the certificate still says worker.
+      // The certificate still has the role worker.
       await assert.rejects(connection.call.forManagers({}), failsWith('PERMISSION_DENIED', /is a worker/));
       const renewed = await renewIdentity(holder, ['127.0.0.1:1', port.address]);
       assert.equal(renewed.nodeId, worker.nodeId);
@@ -277,7 +277,7 @@ describe('renewal by a manager', () => {
     }
   });
 
-  it('lets the listener show the new certificate without closing', async () => {
+  it('changes the certificate of the listener without closing connections', async () => {
     const shownCertificate = () =>
       new Promise<string>((resolve, reject) => {
         const socket = tlsConnect(
@@ -296,13 +296,13 @@ describe('renewal by a manager', () => {
       const old = await shownCertificate();
       port.identities.replace(await identityOf(port));
       assert.notEqual(await shownCertificate(), old);
-      assert.deepEqual(await open.call.forNodes({}), {}, 'the connection that was open goes on');
+      assert.deepEqual(await open.call.forNodes({}), {}, 'the open connection still works');
     } finally {
       open.close();
     }
   });
 
-  it('is refused once the present certificate has expired', async () => {
+  it('is refused after the current certificate has expired', async () => {
     const holder = createIdentityHolder(await identityOf(port, { nowMs: Date.now() - 7_200_000 }));
     await assert.rejects(renewIdentity(holder, [port.address]), failsWith('UNAUTHENTICATED', /expired at/));
   });
@@ -315,7 +315,7 @@ describe('an identity on disk', () => {
   });
   after(() => rm(folder, { recursive: true, force: true }));
 
-  it('is read back as it was written, and only its owner can read it', async () => {
+  it('is equal after it was saved, has mode 600, and is checked when it is read', async () => {
     const identity = await sampleIdentity();
     assert.equal(await loadIdentity(folder), undefined);
     await saveIdentity(folder, identity);

@@ -34,16 +34,16 @@ describe('the secrets of a manager', () => {
     renewed = await sampleIdentity();
   });
 
-  /** A manager that is open. */
-  async function opened(place: SecretsPlace): Promise<NodeSecrets> {
+  /** Returns the secrets of an unlocked manager. */
+  async function openSecrets(place: SecretsPlace): Promise<NodeSecrets> {
     const secrets = newNodeSecrets(place);
     await secrets.save(identity);
     await secrets.addKeys(null);
     return secrets;
   }
 
-  /** Fails unless a manager starts from there with that key, and all is as it should be afterwards. */
-  async function startsWith(place: SecretsPlace, unlockKey: Uint8Array | null, expected = identity) {
+  /** Checks that a manager can start with this key, and that its files match the lock. */
+  async function requireStart(place: SecretsPlace, unlockKey: Uint8Array | null, expected = identity) {
     const found = await openNodeSecrets(place, true, unlockKey);
     assert.ok(found?.kind === 'open');
     assert.deepEqual(found.identity, expected);
@@ -52,56 +52,56 @@ describe('the secrets of a manager', () => {
     return found.secrets;
   }
 
-  it('are open until the cluster is locked, and then take its key', () =>
+  it('need no key until the cluster is locked, and then its unlock key', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
       assert.equal(await openNodeSecrets(place, true, null), undefined);
-      const secrets = await opened(place);
-      await startsWith(place, null);
+      const secrets = await openSecrets(place);
+      await requireStart(place, null);
       assert.equal(secrets.mustRenew(), false);
       await secrets.follow({ unlockKey: ONE, version: 2 });
       assert.equal(secrets.mustRenew(), true, 'its TLS key was on the disk in the clear');
       assert.deepEqual(await openNodeSecrets(place, true, null), { kind: 'locked' });
       await assert.rejects(openNodeSecrets(place, true, OTHER), refusal('PERMISSION_DENIED', /invalid key/));
-      await startsWith(place, ONE);
+      await requireStart(place, ONE);
     }));
 
-  it('of a locked manager stay sealed when its certificate is renewed', () =>
+  it('remain encrypted when the certificate of a locked manager is renewed', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
-      const secrets = await opened(place);
+      const secrets = await openSecrets(place);
       await secrets.follow({ unlockKey: ONE, version: 2 });
       await secrets.save(renewed);
       assert.equal(secrets.mustRenew(), false);
-      await startsWith(place, ONE, renewed);
+      await requireStart(place, ONE, renewed);
     }));
 
-  it('follow another unlock key, and its end', () =>
+  it('follow a rotation of the unlock key, and the end of the lock', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
-      const secrets = await opened(place);
+      const secrets = await openSecrets(place);
       await secrets.follow({ unlockKey: ONE, version: 2 });
       await secrets.follow({ unlockKey: OTHER, version: 3 });
       await assert.rejects(openNodeSecrets(place, true, ONE), refusal('PERMISSION_DENIED'));
-      const again = await startsWith(place, OTHER);
+      const again = await requireStart(place, OTHER);
       assert.equal(again.mustRenew(), false);
       await again.follow({ unlockKey: null, version: 4 });
-      await startsWith(place, null);
+      await requireStart(place, null);
     }));
 
-  it('are locked from the start in a cluster that is', () =>
+  it('are encrypted from the start in a locked cluster', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
       const secrets = newNodeSecrets(place);
       await secrets.save(identity);
       await secrets.addKeys(ONE);
-      await startsWith(place, ONE);
+      await requireStart(place, ONE);
     }));
 
-  it('of a locked manager that becomes a worker are open, whatever its key file is', () =>
+  it('are decrypted when a locked manager becomes a worker', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
-      const secrets = await opened(place);
+      const secrets = await openSecrets(place);
       await secrets.follow({ unlockKey: ONE, version: 2 });
       await secrets.dropKeys();
       assert.equal(await isSealed(place), false);
@@ -109,10 +109,10 @@ describe('the secrets of a manager', () => {
       const found = await openNodeSecrets(place, false, null);
       assert.ok(found?.kind === 'open' && found.secrets.keys() === null);
       await secrets.addKeys(OTHER);
-      await startsWith(place, OTHER);
+      await requireStart(place, OTHER);
     }));
 
-  it('of a worker take no key', () =>
+  it('of a worker need no key', () =>
     withFolder(async (folder) => {
       const place = placeIn(folder);
       await newNodeSecrets(place).save(identity);
@@ -121,10 +121,10 @@ describe('the secrets of a manager', () => {
       assert.equal(await isSealed(place), false);
     }));
 
-  describe('after a crash between their two files', () => {
+  describe('after a crash between writes of their two files', () => {
     const identityFile = (dataRoot: string) => path.join(dataRoot, 'certificates', 'node.pem');
 
-    /** Changes the lock, puts the identity file back as it was before, and starts again. */
+    /** Changes the lock, and restores the old identity file. */
     async function crashAfterKeyFile(
       before: Uint8Array | null,
       after: Uint8Array | null,
@@ -132,7 +132,7 @@ describe('the secrets of a manager', () => {
     ): Promise<void> {
       await withFolder(async (folder) => {
         const place = placeIn(folder);
-        const secrets = await opened(place);
+        const secrets = await openSecrets(place);
         await secrets.follow({ unlockKey: before, version: 2 });
         await copyFile(identityFile(folder), path.join(folder, 'kept'));
         await secrets.follow({ unlockKey: after, version: 3 });
@@ -148,27 +148,27 @@ describe('the secrets of a manager', () => {
     ];
     for (const [from, before] of states) {
       for (const [to, after] of states) {
-        it(`start with the new key: from ${from} to ${to}`, () =>
-          crashAfterKeyFile(before, after, (place) => startsWith(place, after)));
+        it(`can be opened with the new key: from ${from} to ${to}`, () =>
+          crashAfterKeyFile(before, after, (place) => requireStart(place, after)));
       }
     }
 
-    it('start where the key file was not written yet', () =>
+    it('can be opened if the key file was not written yet', () =>
       withFolder(async (folder) => {
         const place = placeIn(folder);
-        const secrets = await opened(place);
+        const secrets = await openSecrets(place);
         await secrets.follow({ unlockKey: ONE, version: 2 });
         await copyFile(place.keyFile, path.join(folder, 'kept'));
         await secrets.dropKeys();
         assert.equal(await isSealed(place), false);
         await copyFile(path.join(folder, 'kept'), place.keyFile);
-        await startsWith(place, ONE);
+        await requireStart(place, ONE);
       }));
 
-    it('lock again under fresh keys without losing an identity that is still sealed under the old ones', () =>
+    it('can be locked again if the identity is still encrypted with the previous keys', () =>
       withFolder(async (folder) => {
         const place = placeIn(folder);
-        const secrets = await opened(place);
+        const secrets = await openSecrets(place);
         await secrets.follow({ unlockKey: ONE, version: 2 });
         const certificates = path.dirname(identityFile(folder));
         await rename(certificates, `${certificates}.away`);
@@ -178,13 +178,13 @@ describe('the secrets of a manager', () => {
         await rename(`${certificates}.away`, certificates);
         assert.equal(await isSealed(place), true);
         await secrets.follow({ unlockKey: OTHER, version: 4 });
-        await startsWith(place, OTHER);
+        await requireStart(place, OTHER);
       }));
 
-    it('are put right by asking again', () =>
+    it('are consistent after the change is repeated', () =>
       withFolder(async (folder) => {
         const place = placeIn(folder);
-        const secrets = await opened(place);
+        const secrets = await openSecrets(place);
         const certificates = path.dirname(identityFile(folder));
         await rename(certificates, `${certificates}.away`);
         await writeFile(certificates, 'no folder');
@@ -194,7 +194,7 @@ describe('the secrets of a manager', () => {
         assert.equal(await isSealed(place), false);
         await secrets.follow({ unlockKey: ONE, version: 3 });
         assert.equal(await isSealed(place), true);
-        await startsWith(place, ONE);
+        await requireStart(place, ONE);
       }));
   });
 });

@@ -8,7 +8,7 @@ import { createLogRecord, createManualClock } from '../../manager/dispatcher/clu
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 
-/** An identity issued at a moment for a time; nothing here looks into its certificate. */
+/** Returns an identity with these times and an invalid certificate. */
 function identityAt(issuedAtMs: number, lifetimeMs: number): NodeIdentity {
   return {
     nodeId: 'n1',
@@ -22,18 +22,18 @@ function identityAt(issuedAtMs: number, lifetimeMs: number): NodeIdentity {
   };
 }
 
-describe('the moment of renewal', () => {
-  it('lies between 50 and 80 percent of the lifetime', () => {
+describe('the time of a renewal', () => {
+  it('is between 50 and 80 percent of the lifetime', () => {
     const lifetimes = fc.integer({ min: 1_000, max: 400 * DAY_MS });
     fc.assert(
       fc.property(lifetimes, fc.double({ min: 0, max: 1, noNaN: true }), (lifetimeMs, fraction) => {
-        const part = (renewAtMs(5_000, 5_000 + lifetimeMs, fraction) - 5_000) / lifetimeMs;
-        assert.ok(part >= 0.499 && part <= 0.801, String(part));
+        const share = (renewAtMs(5_000, 5_000 + lifetimeMs, fraction) - 5_000) / lifetimeMs;
+        assert.ok(share >= 0.499 && share <= 0.801, String(share));
       }),
     );
   });
 
-  it('is never further away than timers reach, and failures wait longer each time', () => {
+  it('is limited to what timers support, and has longer delays after failures', () => {
     assert.equal(nextAttemptMs(0, 60 * DAY_MS, 0), DAY_MS);
     assert.equal(nextAttemptMs(100, 50, 0), 0);
     const waits = [1, 2, 3, 20].map((failures) => nextAttemptMs(100, 50, failures));
@@ -41,7 +41,7 @@ describe('the moment of renewal', () => {
   });
 });
 
-describe('renewal', () => {
+describe('a renewal', () => {
   function start(renew: (nowMs: number) => Promise<NodeIdentity>) {
     const time = createManualClock();
     const issuedAtMs = time.clock.nowMs();
@@ -59,7 +59,7 @@ describe('renewal', () => {
     return { time, identities, saved, record, renewal };
   }
 
-  it('happens by itself, is kept on disk before it is used, and happens again', async () => {
+  it('runs automatically and repeatedly, and is saved before it is used', async () => {
     const { time, identities, saved, renewal } = start(async (nowMs) => identityAt(nowMs, 90 * DAY_MS));
     const seen: string[] = [];
     identities.watch((identity) => {
@@ -77,7 +77,7 @@ describe('renewal', () => {
     assert.equal(seen.length, 2);
   });
 
-  it('is tried again until it works, and says what is wrong', async () => {
+  it('is repeated after a failure, which is logged', async () => {
     let isBroken = true;
     let attempts = 0;
     const { time, identities, record, renewal } = start(async (nowMs) => {
@@ -96,7 +96,7 @@ describe('renewal', () => {
     renewal.stop();
   });
 
-  it('can be asked for at once; two who ask share one attempt', async () => {
+  it('can be requested immediately, with one attempt for concurrent requests', async () => {
     let attempts = 0;
     const { identities, renewal } = start(async (nowMs) => {
       attempts += 1;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
+import { startRotationLoop } from '../../../daemon/control/leading.ts';
 import { channelCredentials, unverifiedCredentials } from '../../../daemon/identity/channel-credentials.ts';
 import { joinCluster, renewIdentity } from '../../../daemon/identity/join-cluster.ts';
 import {
@@ -12,7 +13,6 @@ import { startRenewal } from '../../../daemon/identity/renewal.ts';
 import { rootsForNodes } from '../../../manager/ca/core/root-rotation.ts';
 import { createJoinToken } from '../../../manager/ca/root-authority.ts';
 import { createRootControl, type RootControl } from '../../../manager/ca/rotate-root.ts';
-import { startRotationLoop } from '../../../manager/ca/rotation-loop.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
 import { connect } from '../../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../../proto/services.ts';
@@ -23,7 +23,7 @@ import { identityOf, probeMethods, startClusterPort } from './cluster-port.ts';
 
 type ClusterPort = Awaited<ReturnType<typeof startClusterPort>>;
 
-/** The node tells the managers which roots it believes. */
+/** Reports the trusted roots of a node to the managers. */
 async function describeNode({ store }: ClusterPort, identities: IdentityHolder): Promise<void> {
   const { nodeId } = identities.current();
   await store.update((view) => {
@@ -34,7 +34,7 @@ async function describeNode({ store }: ClusterPort, identities: IdentityHolder):
   });
 }
 
-/** What a node does about its identity, with the store in the place of its session. */
+/** Follows the roots of the cluster as a node does, with the store instead of a session. */
 function followAsNode(port: ClusterPort, identities: IdentityHolder): () => void {
   const { store, address } = port;
   const renewal = startRenewal({
@@ -45,23 +45,23 @@ function followAsNode(port: ClusterPort, identities: IdentityHolder): () => void
     renew: () => renewIdentity(identities, [address]),
     save: async () => undefined,
   });
-  const hear = (): void => {
+  const follow = (): void => {
     const { cluster } = store.view();
     if (cluster !== undefined) renewal.follow(rootsForNodes(cluster, 0));
   };
   const stops = [
-    store.watch(hear),
+    store.watch(follow),
     identities.watch(() => void describeNode(port, identities)),
     renewal.stop,
   ];
   void describeNode(port, identities);
-  hear();
+  follow();
   return () => {
     for (const stop of stops) stop();
   };
 }
 
-describe('while the root of a cluster is replaced', () => {
+describe('a rotation of the root certificate', () => {
   let port: ClusterPort;
   let root: RootControl;
   const cleanUp: (() => void)[] = [];
@@ -88,7 +88,7 @@ describe('while the root of a cluster is replaced', () => {
     const connection = connect(probeMethods, port.address, channelCredentials(identities));
     await connection.call.forNodes({}, { timeoutMs: 5_000 }).finally(connection.close);
   };
-  /** It knows nothing of further roots, and says nothing of those that it believes. */
+  /** Joins as an earlier version, which does not support several roots. */
   const joinAsEarlierVersion = async () => {
     const { signingRequestPem } = await createSigningRequest();
     const connection = connect(certificateAuthorityMethods, port.address, unverifiedCredentials());
@@ -97,27 +97,27 @@ describe('while the root of a cluster is replaced', () => {
   };
   const status = () => root.getRootRotation();
 
-  it('no connection is refused, nodes join by the old token, and the old root goes in the end', async () => {
-    const early = await join();
-    cleanUp.push(followAsNode(port, early));
-    // This one says nothing yet: everybody waits for it.
-    const late = await join();
+  it('refuses no connection, accepts old tokens meanwhile, and ends when all nodes have new certificates', async () => {
+    const first = await join();
+    cleanUp.push(followAsNode(port, first));
+    // This node does not report its roots yet, so the rotation has to wait for it.
+    const second = await join();
     await root.rotateRoot({});
-    await eventually('trust of those that are there', async () => (await status()).trusting === 2);
+    await eventually('both connected nodes trust the new root', async () => (await status()).trusting === 2);
 
-    // Joined before the new root signs: it believes both, but its certificate stays as it is for now.
+    // Joins before the new root signs certificates, and does not renew its certificate yet.
     const slow = await join();
     await describeNode(port, slow);
-    cleanUp.push(followAsNode(port, late));
-    await eventually('certificates of all others', async () => {
-      await Promise.all([early, late, slow].map(probe));
+    cleanUp.push(followAsNode(port, second));
+    await eventually('all other nodes have new certificates', async () => {
+      await Promise.all([first, second, slow].map(probe));
       return (await status()).certified === 3;
     });
 
-    // The manager shows a certificate by the new root, and the token names the old one.
+    // The manager has a certificate of the new root, while the token contains the old one.
     const last = await join();
     const rootOf = (node: IdentityHolder) => describeRoots(node.current()).certificateRoot;
-    assert.deepEqual([rootOf(last), rootOf(slow) === rootOf(last)], [rootOf(early), false]);
+    assert.deepEqual([rootOf(last), rootOf(slow) === rootOf(last)], [rootOf(first), false]);
 
     await assert.rejects(
       joinAsEarlierVersion(),
@@ -125,14 +125,17 @@ describe('while the root of a cluster is replaced', () => {
     );
 
     for (const node of [slow, last]) cleanUp.push(followAsNode(port, node));
-    await eventually('the end of the old root', async () => !(await status()).isRunning);
-    for (const node of [early, late, slow, last]) {
+    await eventually('the rotation ends', async () => !(await status()).isRunning);
+    for (const node of [first, second, slow, last]) {
       await probe(node);
-      await eventually('one root', () => describeRoots(node.current()).trustedRoots.length === 1);
+      await eventually(
+        'the node trusts only the new root',
+        () => describeRoots(node.current()).trustedRoots.length === 1,
+      );
     }
   });
 
-  it('a token of the old root is refused afterwards, and told why', async () => {
+  it('makes tokens of the old root invalid, with an explanation', async () => {
     await assert.rejects(
       joinCluster({ address: port.address, token: port.tokens.worker }),
       refusal('PERMISSION_DENIED', /the join token is outdated: its root certificate was replaced/),
@@ -141,7 +144,7 @@ describe('while the root of a cluster is replaced', () => {
     assert.equal((await joinCluster({ address: port.address, token })).role, 'worker');
   });
 
-  it('a node that was away for too long is told to join again', async () => {
+  it('requires nodes that were offline to join again', async () => {
     const away = await identityOf(port);
     await assert.rejects(
       probe(createIdentityHolder(away)),

@@ -9,7 +9,7 @@ import { reasonToSkip, startRegistry, type TestRegistry } from '../../registry/p
 import { forever, quickClient } from '../../registry/quick-client.ts';
 import { fill, makeImage } from '../../registry/sample-image.ts';
 
-describe('what a registry has under a name', { skip: reasonToSkip() }, () => {
+describe('the image information of a registry', { skip: reasonToSkip() }, () => {
   let server: TestRegistry;
   let registry: RegistryClient;
   const call: Call = { peerCertificate: null, peerAddress: '', signal: forever(), header: () => undefined };
@@ -23,23 +23,23 @@ describe('what a registry has under a name', { skip: reasonToSkip() }, () => {
     await server?.close();
   });
 
-  /** On a node that is in no swarm, and calls images of its own by these names. */
+  /** Looks up an image on a node outside a swarm that has local images with these names. */
   function find(name: string, ...localReferences: readonly string[]) {
     const engine = { registry, images: { list: () => [{ localReferences }] } };
     const listNodes = () => Promise.reject(new SkepError('FAILED_PRECONDITION', 'no manager'));
     return findDistributions({ engine, control: { listNodes } })(`${server.host}/${name}`, null, call);
   }
 
-  it('is the digest of an image', async () => {
+  it('contains the digest of an image', async () => {
     const image = makeImage([10]);
     await fill(`${server.host}/wax:1`, [image]);
     const { digest, manifest } = image;
     const platforms = [{ os: 'linux', architecture: 'amd64', variant: '' }];
-    const wanted = { mediaType: OCI_MANIFEST, digest, sizeBytes: manifest.length, platforms };
-    assert.deepEqual(await find('wax:1'), wanted);
+    const expected = { mediaType: OCI_MANIFEST, digest, sizeBytes: manifest.length, platforms };
+    assert.deepEqual(await find('wax:1'), expected);
   });
 
-  it('is the digest of an index, and its platforms', async () => {
+  it('contains the digest of an index and its platforms', async () => {
     const digest = await fill(`${server.host}/comb:1`, [makeImage([10]), makeImage([10], 'arm64')]);
     const found = await find('comb:1');
     assert.deepEqual([found.mediaType, found.digest], [OCI_INDEX, digest]);
@@ -49,7 +49,7 @@ describe('what a registry has under a name', { skip: reasonToSkip() }, () => {
     );
   });
 
-  it('is not asked for where a node has an image of its own by that name', async () => {
+  it('is not requested if a node has a local image with this name', async () => {
     const name = `${server.host}/wax:1`;
     await assert.rejects(find('wax:1', name), { code: 'NOT_FOUND', message: /a local image of the cluster/ });
   });

@@ -6,8 +6,8 @@ import { SkepError } from '../../../lib/errors.ts';
 
 const HOUR_MS = 3_600_000;
 
-describe('when unused images go', () => {
-  it('is told to skepd by marks and an age', () => {
+describe('the options for removing unused images', () => {
+  it('have defaults, and accept percentages and an age', () => {
     const parse = (...words: string[]) => parseDaemonOptions(['node', 'skepd', ...words]).imageCollection;
     assert.deepEqual(parse(), { highPercent: 85, lowPercent: 75, minAgeMs: 24 * HOUR_MS });
     assert.deepEqual(parse('--image-gc-high', '60', '--image-gc-low', '50', '--image-gc-min-age', '90m'), {
@@ -29,10 +29,10 @@ describe('an image is in use', () => {
     spec: { container: imageId === undefined ? { image } : { image, imageId } },
   });
 
-  it('by tasks, whichever way they name it, and by containers of the node', () => {
+  it('by tasks with any kind of reference, and by standalone containers', () => {
     const inUse = imageUsers(images, {
       tasks: () => [task('a', 'pinned-by-id'), task('web:1@sha256:abc'), task('still-to-come:1')],
-      containerUses: (id) => id === 'of-a-container',
+      isHeld: (id) => id === 'of-a-container',
     });
     const used = ['pinned-by-id', 'pinned-by-digest', 'of-a-container', 'other'].filter(inUse);
     assert.deepEqual(used, ['pinned-by-id', 'pinned-by-digest', 'of-a-container']);

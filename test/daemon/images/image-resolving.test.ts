@@ -19,7 +19,7 @@ import { steppedClock } from '../../harness/stepped-clock.ts';
 import { CLUSTER, openApi } from '../../manager/api/api-store.ts';
 import { NOW_MS, service, serviceSpec, taskSpec } from '../../manager/api/cluster-samples.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
-import { certificatesOf, volumesOf } from '../control/volumes-of.ts';
+import { certificatesOf, repositoriesOf, volumesOf } from '../control/volumes-of.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
 const LOGIN: RegistryLogin = {
@@ -48,8 +48,8 @@ function resolverOf(resolve: Resolve) {
 
 const never = () => new Promise<string>(() => undefined);
 
-describe('asking a registry what a tag stands for', () => {
-  it('gives its digest, and shows the login to the registry that it is for alone', async () => {
+describe('the image resolver', () => {
+  it('returns the digest, and sends the login only to its registry', async () => {
     const shown: unknown[] = [];
     const { resolver, timers } = resolverOf(async (reference, login) => {
       shown.push([formatReference(reference), login?.username ?? null]);
@@ -65,7 +65,7 @@ describe('asking a registry what a tag stands for', () => {
     assert.equal(timers.size, 0);
   });
 
-  it('gives the reason when there is no digest', async () => {
+  it('returns the reason if there is no digest', async () => {
     const { resolver } = resolverOf(async () => {
       throw new SkepError('PERMISSION_DENIED', 'access denied');
     });
@@ -76,20 +76,20 @@ describe('asking a registry what a tag stands for', () => {
     });
   });
 
-  it('ends after a while, whatever the registry does, and tells it so', async () => {
-    let told: AbortSignal | undefined;
+  it('stops after a timeout, and cancels the request', async () => {
+    let signalOfRequest: AbortSignal | undefined;
     const { resolver, advance } = resolverOf((_reference, _login, signal) => {
-      told = signal;
+      signalOfRequest = signal;
       return never();
     });
     const answer = resolver('web:1', null);
     await turn();
     advance(RESOLVE_TIMEOUT_MS);
     assert.match(JSON.stringify(await answer), /did not answer within 8 seconds/);
-    assert.equal(told?.aborted, true);
+    assert.equal(signalOfRequest?.aborted, true);
   });
 
-  it('ends when nobody waits any more', async () => {
+  it('stops if the request is canceled', async () => {
     const { resolver } = resolverOf(never);
     const stop = new AbortController();
     const answer = resolver('web:1', null, stop.signal);
@@ -99,12 +99,12 @@ describe('asking a registry what a tag stands for', () => {
   });
 });
 
-describe('a manager that is asked for a service', () => {
+describe('a manager that creates or updates a service', () => {
   async function open() {
     const { api, store } = await openApi(...CLUSTER);
-    const asked: unknown[] = [];
+    const resolved: unknown[] = [];
     const resolve: ImageResolver = async (reference, login) => {
-      asked.push([reference, login?.password ?? null]);
+      resolved.push([reference, login?.password ?? null]);
       return { kind: 'digest', reference, digest: DIGEST };
     };
     const logBroker = () => assert.fail('nobody asked for logs');
@@ -113,16 +113,17 @@ describe('a manager that is asked for a service', () => {
     const handlers = controlHandlers({
       volumes: volumesOf(store),
       certificates: certificatesOf(store),
+      repositories: repositoriesOf(store),
       ...{ api, root, store, logBroker, dispatcher, resolve },
       authorOf: () => 'm1',
     });
-    return { handlers, store, asked };
+    return { handlers, store, resolved };
   }
   const spec = (image: string) =>
     serviceSpec({ task: taskSpec({ container: { ...taskSpec().container, image } }) });
 
-  it('asks the registry first, with the login of the request, else that of the service', async () => {
-    const { handlers, store, asked } = await open();
+  it('resolves the image with the login of the request or of the service', async () => {
+    const { handlers, store, resolved } = await open();
     const request = { spec: spec('registry.example/web:1'), registryLogin: LOGIN };
     const { service: made } = await handlers.createService(request, LOCAL_CALL);
     assert.equal(made.spec.task.container.image, `registry.example/web:1@${DIGEST}`);
@@ -135,30 +136,30 @@ describe('a manager that is asked for a service', () => {
     assert.equal(next.service.spec.task.container.image, `registry.example/web:2@${DIGEST}`);
     await handlers.updateService({ ...update, spec: next.service.spec }, LOCAL_CALL);
     await handlers.updateService({ ...update, rollback: true }, LOCAL_CALL);
-    assert.deepEqual(asked, [
+    assert.deepEqual(resolved, [
       ['registry.example/web:1', 'secret'],
       ['registry.example/web:2', 'secret'],
     ]);
   });
 
-  it('asks none when the user wants none asked, or nodes have the image under a name of their own', async () => {
-    const { handlers, asked } = await open();
+  it('does not resolve the image with noResolveImage, or if it is a local image', async () => {
+    const { handlers, resolved } = await open();
     const plain = await handlers.createService({ spec: spec('app:1'), noResolveImage: true }, LOCAL_CALL);
     assert.equal(plain.service.spec.task.container.image, 'app:1');
     assert.deepEqual(plain.warnings, []);
     await handlers.createService({ spec: { ...spec('web:1'), name: 'own' } }, LOCAL_CALL);
-    assert.deepEqual(asked, []);
+    assert.deepEqual(resolved, []);
   });
 });
 
-describe('a leader that follows tags', () => {
-  it('asks while it leads, a bounded number at once, and stores what it hears', async () => {
+describe('a leader that tracks image tags', () => {
+  it('sends a limited number of requests at a time, and stores the results', async () => {
     const container = { ...taskSpec().container, imagePolicy: 'track' as const };
     const tracked = (at: number) =>
       service(`s${at}`, { task: taskSpec({ container: { ...container, image: `app${at}:1` } }) });
     const { store } = await openApi(...CLUSTER, ...Array.from({ length: 6 }, (_, at) => tracked(at)));
     const { clock, advance, timers } = steppedClock(NOW_MS);
-    const waiting: { reference: string; answer: (said: RegistryAnswer) => void }[] = [];
+    const waiting: { reference: string; answer: (result: RegistryAnswer) => void }[] = [];
     const resolve: ImageResolver = (reference) =>
       new Promise((answer) => void waiting.push({ reference, answer }));
     const stop = startImageTracking({ store, resolve, clock, log: () => undefined });
@@ -183,7 +184,7 @@ describe('a leader that follows tags', () => {
     );
     assert.equal(errors.length, 2);
     advance(15_000);
-    assert.equal(waiting.length, 0, 'what was asked a moment ago is not asked again');
+    assert.equal(waiting.length, 0, 'a recent result is not requested again');
     stop();
     assert.equal(timers.size, 0);
   });

@@ -31,7 +31,7 @@ describe('the images of a node', () => {
     return images[0]?.id ?? '';
   }
 
-  it('get further names, tell how they were made, and are saved and loaded', async () => {
+  it('can be tagged, saved and loaded, and have a history', async () => {
     const id = await importOne('first:1');
     await connection.call.tag({ source: 'first:1', target: 'second:2' });
     const { entries } = await connection.call.history({ reference: 'second:2' });
@@ -56,14 +56,14 @@ describe('the images of a node', () => {
     );
   });
 
-  it('are refused in a form that nobody knows, before a byte is sent', async () => {
+  it('cannot be saved in an unknown format', async () => {
     const save = async () => {
       for await (const _ of connection.call.save({ references: ['first:1'], format: 'zip' })) assert.fail();
     };
     await assert.rejects(save(), { code: 'INVALID_ARGUMENT', message: /"zip"/ });
   });
 
-  it('are verified, and counted', async () => {
+  it('are verified and counted', async () => {
     const problems: string[] = [];
     let last = { done: 0, total: -1 };
     for await (const { layer, done, total } of connection.call.verify({ references: [] })) {
@@ -77,7 +77,7 @@ describe('the images of a node', () => {
     assert.ok(usage.reclaimableBytes >= 7);
   });
 
-  it('are pruned unless a container is made of them', async () => {
+  it('are pruned unless a container uses them', async () => {
     const { id } = await node.containers().create({ spec: boxOf('true') });
     const request = { untilMs: 0, labels: [], buildCache: true, images: true };
     assert.deepEqual((await connection.call.prune({ ...request, all: false })).deleted, []);

@@ -22,7 +22,7 @@ describe('the progress of a transfer', () => {
   const clock = createQuickClock();
   const { signal } = new AbortController();
 
-  it('tells the newest of each layer, all sentences, and then the results', async () => {
+  it('contains the last state of each layer and all messages, followed by the results', async () => {
     const messages = await collect(
       reportProgress<string>(
         async ({ onProgress }) => {
@@ -41,7 +41,7 @@ describe('the progress of a transfer', () => {
     ]);
   });
 
-  it('ends with the error of the transfer, after what was told before', async () => {
+  it('ends with the error of the transfer after the previous progress', async () => {
     const messages: unknown[] = [];
     const reading = async () => {
       const work = async ({ onProgress }: { onProgress: (progress: ImageProgress) => void }) => {
@@ -54,7 +54,7 @@ describe('the progress of a transfer', () => {
     assert.deepEqual(messages, [{ progress: [of('a', 1)] }]);
   });
 
-  it('ends the transfer when its reader leaves', async () => {
+  it('cancels the transfer when its reader stops', async () => {
     let wasAborted = false;
     const messages = reportProgress<string>(
       async (options) => {

@@ -9,9 +9,9 @@ import { clusterFamilies } from '../../../metrics/cluster.ts';
 import { sampleManager, sampleService, sampleTask } from '../../manager/store/store-samples.ts';
 import { metricsText } from '../../metrics/metrics-text.ts';
 
-const LEADING: ReplicaLeadership = { isLeader: true, leaderId: 'm1', term: 2 };
+const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'm1', term: 2 };
 
-/** A store whose log is committed at once, with what a manager counts of it. */
+/** Returns a store whose changes are committed immediately, with the counters of a manager. */
 function openManager() {
   let nowMs = 1_000;
   let index = 0;
@@ -27,7 +27,7 @@ function openManager() {
     nowMs: () => nowMs,
     log: () => undefined,
   });
-  let leadership = LEADING;
+  let leadership = LEADER;
   const listeners = new Set<(now: ReplicaLeadership) => void>();
   const counts = countAtManager({
     store,
@@ -48,8 +48,8 @@ function openManager() {
       leadership = next;
       for (const listener of listeners) listener(next);
     },
-    /** What the leader tells, by the sample's name and labels. */
-    tell: async () => {
+    /** Returns the metrics of the leader by name and labels. */
+    readMetrics: async () => {
       const text = metricsText(clusterFamilies(await readClusterFacts(store, null, counts)), 'prometheus');
       const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
       return new Map(
@@ -63,9 +63,9 @@ function taskIn(task: Task, state: Task['status']['state'], changes: Partial<Tas
   return { ...task, status: { ...task.status, state }, ...changes };
 }
 
-describe('what the leader tells of the cluster', () => {
-  it('is what of each service is wanted and ready, and what stands in its way', async () => {
-    const { put, tell } = openManager();
+describe('the cluster metrics of the leader', () => {
+  it('include wanted and ready tasks of each service, and its problems', async () => {
+    const { put, readMetrics } = openManager();
     const down = { ...sampleManager('m2'), status: { state: 'down', message: '', address: '' } } as const;
     const [one, two, old] = ['t1', 't2', 't0'].map((id) => sampleTask(id, 's1', 'm1')) as [Task, Task, Task];
     const killed = { containerId: 't0', exitCode: 137, oomKilled: true };
@@ -85,7 +85,7 @@ describe('what the leader tells of the cluster', () => {
         status: { ...old.status, state: 'FAILED', container: killed },
       },
     );
-    const told = await tell();
+    const metrics = await readMetrics();
     const expected = {
       'skep_service_tasks_wanted{service="web"}': 2,
       'skep_service_tasks_ready{service="web"}': 1,
@@ -100,12 +100,12 @@ describe('what the leader tells of the cluster', () => {
       'skep_nodes{role="manager",state="down",availability="active"}': 1,
       'skep_store_objects{kind="services"}': 2,
     };
-    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((key) => [key, told.get(key)])), expected);
-    assert.equal(told.has('skep_service_update_state{service="idle",state=""}'), false);
+    assert.deepEqual(Object.fromEntries(Object.keys(expected).map((id) => [id, metrics.get(id)])), expected);
+    assert.equal(metrics.has('skep_service_update_state{service="idle",state=""}'), false);
   });
 
-  it('has how long tasks waited for their node and until they ran, each task once', async () => {
-    const { put, wait, tell } = openManager();
+  it('include the time until tasks were assigned and running, once for each task', async () => {
+    const { put, wait, readMetrics } = openManager();
     const task = sampleTask('t1', 's1', '');
     await put(sampleService('s1', 'web'), taskIn(task, 'PENDING'));
     wait(2_000);
@@ -114,16 +114,16 @@ describe('what the leader tells of the cluster', () => {
     wait(1_000);
     await put(taskIn(task, 'RUNNING', { nodeId: 'm1' }));
     await put(taskIn(task, 'RUNNING', { nodeId: 'm1', desiredState: 'SHUTDOWN' }));
-    const told = await tell();
-    assert.equal(told.get('skep_task_scheduling_seconds_sum'), 2);
-    assert.equal(told.get('skep_task_scheduling_seconds_count'), 1);
-    assert.equal(told.get('skep_task_scheduling_seconds_bucket{le="1.0"}'), 0);
-    assert.equal(told.get('skep_task_scheduling_seconds_bucket{le="2.5"}'), 1);
-    assert.equal(told.get('skep_task_start_seconds_sum'), 3);
-    assert.equal(told.get('skep_task_start_seconds_count'), 1);
+    const metrics = await readMetrics();
+    assert.equal(metrics.get('skep_task_scheduling_seconds_sum'), 2);
+    assert.equal(metrics.get('skep_task_scheduling_seconds_count'), 1);
+    assert.equal(metrics.get('skep_task_scheduling_seconds_bucket{le="1.0"}'), 0);
+    assert.equal(metrics.get('skep_task_scheduling_seconds_bucket{le="2.5"}'), 1);
+    assert.equal(metrics.get('skep_task_start_seconds_sum'), 3);
+    assert.equal(metrics.get('skep_task_start_seconds_count'), 1);
   });
 
-  it('counts who took the lead, and not that nobody has it', () => {
+  it('count new leaders, but not periods without a leader', () => {
     const { counts, lead } = openManager();
     lead({ isLeader: false, leaderId: null, term: 3 });
     lead({ isLeader: false, leaderId: 'm2', term: 3 });

@@ -13,27 +13,27 @@ function read(...words: readonly string[]) {
 
 const FILES = ['--metrics-cert', 'c', '--metrics-key', 'k', '--metrics-token-file', 't'];
 
-describe('where skepd tells its metrics', () => {
-  it('is a port of the machine itself, which it does without when it is taken', () => {
-    const { address, isAskedFor } = read();
-    assert.deepEqual({ address, isAskedFor }, { address: '127.0.0.1:9323', isAskedFor: false });
-    assert.equal(read('--metrics', '127.0.0.1:9323').isAskedFor, true);
+describe('the address for metrics', () => {
+  it('is by default a loopback port, which is optional', () => {
+    const { address, isExplicit } = read();
+    assert.deepEqual({ address, isExplicit }, { address: '127.0.0.1:9323', isExplicit: false });
+    assert.equal(read('--metrics', '127.0.0.1:9323').isExplicit, true);
   });
 
-  it('is nowhere when it is off', () => assert.equal(read('--metrics', 'off').address, ''));
+  it('is empty if metrics are off', () => assert.equal(read('--metrics', 'off').address, ''));
 
-  it('is open to others with a certificate and a token', () => {
+  it('can be external with a certificate and a token', () => {
     assert.equal(read('--metrics', '0.0.0.0', ...FILES).address, '0.0.0.0');
   });
 
   for (const [words, message] of [
-    [['--metrics', '0.0.0.0'], /can be reached from elsewhere: it needs --metrics-cert/],
+    [['--metrics', '0.0.0.0'], /is open to other machines, and needs --metrics-cert/],
     [['--metrics', '192.0.2.1:9000', ...FILES.slice(0, 4)], /needs .*--metrics-token-file/],
-    [['--metrics', '127.0.0.1.example', ...FILES.slice(4)], /can be reached from elsewhere/],
-    [['--metrics-key', 'k'], /go together/],
+    [['--metrics', '127.0.0.1.example', ...FILES.slice(4)], /is open to other machines/],
+    [['--metrics-key', 'k'], /must be used together/],
     [['--metrics', 'a:b:c'], /"a:b:c" is not a valid address/],
   ] as const) {
-    it(`is not ${words.join(' ')}`, () => {
+    it(`cannot be ${words.join(' ')}`, () => {
       assert.throws(
         () => read(...words),
         (thrown: CommanderError) => message.test(thrown.message),

@@ -12,13 +12,19 @@ import { systemRandom } from '../../../platform/system-clock.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
 
-const ANSWERS = { name: 'a_answers', type: 'counter', help: 'Answers.', labels: [], toldBy: 'node' } as const;
+const ANSWERS = {
+  name: 'a_answers',
+  type: 'counter',
+  help: 'Answers.',
+  labels: [],
+  reportedBy: 'node',
+} as const;
 const OPEN: ScrapeAccess = { tls: null, admits: () => true };
 const HOST = '127.0.0.1';
 const TOKEN = 'a-token-that-nobody-guesses';
-const NO_FILES = { address: HOST, isAskedFor: true, certificate: '', key: '', tokenFile: '' };
+const NO_FILES = { address: HOST, isExplicit: true, certificate: '', key: '', tokenFile: '' };
 
-/** Serves how often something was gathered. */
+/** Serves a counter of requests. */
 async function serve(test: TestContext, access: ScrapeAccess) {
   let answers = 0;
   const gather = async () => [single(ANSWERS, ++answers)];
@@ -38,8 +44,8 @@ async function tokenFile(test: TestContext, token: string): Promise<string> {
   return file;
 }
 
-describe('the port for metrics', () => {
-  it('answers in the format that is asked for', async (test) => {
+describe('the metrics server', () => {
+  it('responds in the requested format', async (test) => {
     const { port } = await serve(test, OPEN);
     const url = `http://${HOST}:${port}/metrics`;
     const plain = await fetch(url);
@@ -53,13 +59,13 @@ describe('the port for metrics', () => {
     assert.match(await open.text(), /^a_answers_total 2\n# EOF\n$/m);
   });
 
-  it('has nothing else, and changes nothing', async (test) => {
+  it('refuses other paths and methods', async (test) => {
     const { port } = await serve(test, OPEN);
     assert.equal((await fetch(`http://${HOST}:${port}/`)).status, 404);
     assert.equal((await fetch(`http://${HOST}:${port}/metrics`, { method: 'POST' })).status, 405);
   });
 
-  it('refuses whoever does not send the token', async (test) => {
+  it('refuses requests without the token', async (test) => {
     const access = await readScrapeAccess({ ...NO_FILES, tokenFile: await tokenFile(test, TOKEN) });
     const { port } = await serve(test, access);
     const statusWith = async (authorization?: string) => {
@@ -72,7 +78,7 @@ describe('the port for metrics', () => {
     assert.equal(await statusWith(`Bearer ${TOKEN}`), 200);
   });
 
-  it('shows the certificate that it is given', async (test) => {
+  it('uses the given certificate', async (test) => {
     const seams = { nowMs: Date.now(), random: systemRandom };
     const authority = await createRootAuthority(seams);
     const made = await certifyDockerServer({ authority }, { ...seams, hosts: ['metrics.example'] });
@@ -93,7 +99,7 @@ describe('the port for metrics', () => {
     await assert.rejects(ask('another.example'), /does not match/);
   });
 
-  it('is refused with what would help when it is taken', async (test) => {
+  it('fails with an explanation if the port is in use', async (test) => {
     const { port } = await serve(test, OPEN);
     const again = {
       listen: { host: HOST, port },
@@ -109,7 +115,7 @@ describe('the port for metrics', () => {
 });
 
 describe('the token for metrics', () => {
-  it('is not one that can be guessed', async (test) => {
+  it('is refused if it is too short', async (test) => {
     const file = await tokenFile(test, 'secret');
     await assert.rejects(
       readScrapeAccess({ ...NO_FILES, tokenFile: file }),
@@ -117,7 +123,7 @@ describe('the token for metrics', () => {
     );
   });
 
-  it('is missed by name', async (test) => {
+  it('is named in the error if it cannot be read', async (test) => {
     await assert.rejects(
       readScrapeAccess({ ...NO_FILES, tokenFile: join(makeFolder(test), 'none') }),
       refusal('FAILED_PRECONDITION', /cannot read the file of --metrics-token-file/),

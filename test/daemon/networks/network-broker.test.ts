@@ -26,7 +26,7 @@ const loop = startControlLoop({
 });
 after(() => loop.close());
 
-/** The calls of one node, as if they came from its session; who may call is tested where that is decided. */
+/** Returns the calls of one node with this session. Permissions are tested elsewhere. */
 function nodeOf(nodeId: string, sessions: ReadonlySet<string>) {
   const requireSession = (caller: string, sessionId: string): void => {
     if (!sessions.has(`${caller}/${sessionId}`)) throw new SkepError('NOT_FOUND', 'no such session');
@@ -54,20 +54,20 @@ const first = nodeOf('w1', sessions);
 const second = nodeOf('w2', sessions);
 first.open('s1');
 second.open('s2');
-const wish = (containerId: string, change: object = {}) => ({
+const request = (containerId: string, change: object = {}) => ({
   containerId,
   containerName: `name-${containerId}`,
   network: 'open',
   aliases: [],
   ...change,
 });
-const held = () => [...store.view().attachments.values()].map(({ containerId }) => containerId).sort();
+const attached = () => [...store.view().attachments.values()].map(({ containerId }) => containerId).sort();
 
-describe('the broker of networks', () => {
-  it('gives containers of nodes addresses, tells every node of them, and takes them back', async () => {
-    const box = await first.client.attach(wish('box', { aliases: ['db'] }));
-    const far = await second.client.attach(wish('far', { address: '10.7.0.6' }));
-    assert.equal(far.address, '10.7.0.6');
+describe('the broker for networks', () => {
+  it('assigns addresses to containers, announces them to all nodes, and releases them', async () => {
+    const box = await first.client.attach(request('box', { aliases: ['db'] }));
+    const remote = await second.client.attach(request('remote', { address: '10.7.0.6' }));
+    assert.equal(remote.address, '10.7.0.6');
     assert.match(box.address, /^10\.7\.0\.[2-5]$/);
     assert.deepEqual(networkItems(store.view()).get(itemKey({ kind: 'backend', id: 'box' })), {
       kind: 'backend',
@@ -78,18 +78,18 @@ describe('the broker of networks', () => {
       attachments: [{ networkId: 'open', address: box.address, aliases: ['db'] }],
       ready: true,
     });
-    // Asked again, as after a restart of the daemon, it answers the same.
-    assert.equal((await first.client.attach(wish('box'))).address, box.address);
+    // A repeated request, as after a restart of the daemon, gets the same address.
+    assert.equal((await first.client.attach(request('box'))).address, box.address);
     await second.client.detach('box', '');
-    assert.deepEqual(held(), ['box', 'far']);
+    assert.deepEqual(attached(), ['box', 'remote']);
     await first.client.detach('box', 'open');
-    await second.client.detach('far', '');
-    assert.deepEqual(held(), []);
+    await second.client.detach('remote', '');
+    assert.deepEqual(attached(), []);
   });
 
-  it('makes one item of a container in several networks', async () => {
-    await first.client.attach(wish('box'));
-    await first.client.attach(wish('box', { network: 'wide' }));
+  it('combines the networks of a container in one item', async () => {
+    await first.client.attach(request('box'));
+    await first.client.attach(request('box', { network: 'wide' }));
     const item = networkItems(store.view()).get(itemKey({ kind: 'backend', id: 'box' }));
     assert.ok(item?.kind === 'backend');
     assert.deepEqual(
@@ -97,39 +97,39 @@ describe('the broker of networks', () => {
       ['open', 'wide'],
     );
     await first.client.detach('box', '');
-    assert.deepEqual(held(), []);
+    assert.deepEqual(attached(), []);
   });
 
-  it('refuses with the reason, and keeps nothing of what it refused', async () => {
-    await first.client.attach(wish('box', { address: '10.7.0.4' }));
+  it('refuses invalid requests with a reason, and keeps no address for them', async () => {
+    await first.client.attach(request('box', { address: '10.7.0.4' }));
     await assert.rejects(
-      second.client.attach(wish('two', { address: '10.7.0.4' })),
+      second.client.attach(request('two', { address: '10.7.0.4' })),
       /container "name-two": network open: the address 10\.7\.0\.4 is in use by container name-box/,
     );
-    await Promise.all(['a', 'b', 'c', 'd'].map((id) => first.client.attach(wish(id))));
-    await assert.rejects(first.client.attach(wish('e')), /all 5 addresses of 10\.7\.0\.0\/29 are in use/);
-    assert.deepEqual(held(), ['a', 'b', 'box', 'c', 'd']);
+    await Promise.all(['a', 'b', 'c', 'd'].map((id) => first.client.attach(request(id))));
+    await assert.rejects(first.client.attach(request('e')), /all 5 addresses of 10\.7\.0\.0\/29 are in use/);
+    assert.deepEqual(attached(), ['a', 'b', 'box', 'c', 'd']);
     await first.client.keep(() => []);
   });
 
-  it('gives back what a node does not name, but for what is being attached and for other nodes’', async () => {
-    await Promise.all([first.client.attach(wish('old')), first.client.attach(wish('kept'))]);
-    await second.client.attach(wish('far'));
-    const attaching = first.client.attach(wish('new'));
+  it('releases addresses that a node no longer uses, except for new ones', async () => {
+    await Promise.all([first.client.attach(request('old')), first.client.attach(request('kept'))]);
+    await second.client.attach(request('remote'));
+    const attaching = first.client.attach(request('new'));
     await Promise.all([attaching, first.client.keep(() => ['kept'])]);
-    assert.deepEqual(held(), ['far', 'kept', 'new']);
+    assert.deepEqual(attached(), ['kept', 'new', 'remote']);
     await Promise.all([first.client.keep(() => []), second.client.keep(() => [])]);
-    assert.deepEqual(held(), []);
+    assert.deepEqual(attached(), []);
   });
 
-  it('is there only while a session is, which is told when it opens', async () => {
+  it('works only during a session, and reports when one starts', async () => {
     const third = nodeOf('w2', sessions);
-    await assert.rejects(third.client.attach(wish('x')), /not connected to a manager/);
+    await assert.rejects(third.client.attach(request('x')), /not connected to a manager/);
     let opened = 0;
     const stop = third.client.onOpen(() => (opened += 1));
     const end = third.open('a session that is over');
     assert.equal(opened, 1);
-    await assert.rejects(third.client.attach(wish('x')), /no such session/);
+    await assert.rejects(third.client.attach(request('x')), /no such session/);
     end();
     await assert.rejects(
       third.client.keep(() => []),
@@ -138,6 +138,6 @@ describe('the broker of networks', () => {
     stop();
     third.open('s2');
     assert.equal(opened, 1);
-    assert.deepEqual(held(), []);
+    assert.deepEqual(attached(), []);
   });
 });

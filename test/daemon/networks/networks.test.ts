@@ -24,7 +24,7 @@ function on(network: string, changes: Partial<LocalNetworkSpec> = {}) {
   return { network, networks: [{ network, aliases: [], ...changes }] };
 }
 
-describe('networks of one node', { skip: skipReason }, () => {
+describe('networks of a node', { skip: skipReason }, () => {
   const node = duringSuite(startLocalNode);
 
   const create = async (spec: NetworkSpec) => (await node.networks().create({ spec })).network;
@@ -49,7 +49,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     return attachments.find((one) => one.network === network)?.address ?? '';
   };
 
-  it('are routed within, out of the node, and not to each other', async () => {
+  it('connect their containers and the outside, but not different networks', async () => {
     const red = await create(netOf('red'));
     const blue = await create(netOf('blue', { subnet: '172.30.0.0/24', internal: true }));
     assert.equal(red.subnet, '172.18.0.0/16');
@@ -61,18 +61,18 @@ describe('networks of one node', { skip: skipReason }, () => {
     const [one, two] = [await addressOf('r1', 'red'), await addressOf('r2', 'red')];
     assert.deepEqual([one, two], ['172.18.0.2', '172.18.0.3']);
     assert.equal(await ping('r1', two), 0);
-    assert.equal(await ping('r1', '10.99.0.2'), 0, 'the way out');
+    assert.equal(await ping('r1', '10.99.0.2'), 0, 'external access');
     assert.notEqual(await ping('r1', '172.30.0.77'), 0);
     assert.notEqual(await ping('b1', two), 0);
   });
 
-  it('have names and aliases that only their containers know', async () => {
+  it('have names and aliases that only their containers can resolve', async () => {
     const exits = await Promise.all(['r2', 'db', 'r2.red'].map((name) => ping('r1', name)));
     assert.deepEqual(exits, [0, 0, 0]);
     assert.notEqual(await ping('b1', 'db'), 0);
   });
 
-  it('are joined and left while a container runs, without a new start', async () => {
+  it('can be connected to and disconnected from a running container', async () => {
     const { pid } = await node.containers().inspect({ reference: 'b1', size: false });
     await node.networks().connect({ network: 'red', container: 'b1', aliases: ['guest'] });
     assert.equal(await ping('b1', 'r2'), 0);
@@ -90,7 +90,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     );
   });
 
-  it('are joined by a container of the default bridge, which keeps its way out', async () => {
+  it('can be connected to a container on the default bridge, which keeps external access', async () => {
     await run('plain', { network: '' });
     assert.notEqual(await ping('plain', await addressOf('r2', 'red')), 0);
     await node.networks().connect({ network: 'red', container: 'plain', aliases: [] });
@@ -98,18 +98,18 @@ describe('networks of one node', { skip: skipReason }, () => {
     assert.equal(await ping('r1', 'plain'), 0);
     assert.equal(await ping('plain', '10.99.0.2'), 0);
     await node.containers().restart({ reference: 'plain', signal: '', graceMs: 0 });
-    assert.equal(await ping('plain', 'r2'), 0, 'and finds it again after a restart');
+    assert.equal(await ping('plain', 'r2'), 0, 'it also works after a restart');
     assert.equal(await ping('plain', '10.99.0.2'), 0);
   });
 
-  it('give a container the same address at every start', async () => {
+  it('give a container the same address after a restart', async () => {
     const first = await addressOf('r2', 'red');
     await node.containers().restart({ reference: 'r2', signal: '', graceMs: 0 });
     assert.equal(await addressOf('r2', 'red'), first);
     assert.equal(await ping('r1', 'db'), 0);
   });
 
-  it('carry published ports', async () => {
+  it('support published ports', async () => {
     const ports = [{ protocol: 'tcp' as const, hostAddress: '', hostPort: 8081, containerPort: 80 }];
     const spec = boxOf('while :; do echo web | nc -l -p 80; done', { name: 'web', ports, ...on('red') });
     const { id } = await node.containers().create({ spec });
@@ -119,17 +119,17 @@ describe('networks of one node', { skip: skipReason }, () => {
     await node.containers().remove({ reference: 'web', force: true, volumes: false });
   });
 
-  it('have IPv6 addresses beside the others', async () => {
+  it('can have IPv6 addresses', async () => {
     const six = await create(netOf('six', { ipv6: true }));
     assert.match(six.subnet6 ?? '', /^fd.*\/64$/);
     await run('s1', on('six'));
     await run('s2', on('six'));
     const { attachments = [] } = await node.containers().inspect({ reference: 's2', size: false });
-    // The first network with IPv6 brings the node to forward it, which a new container may be ahead of.
+    // The node enables IPv6 forwarding with its first IPv6 network, which can take a moment.
     await until('an answer', async () => (await ping('s1', attachments[0]?.address6 ?? '')) === 0);
   });
 
-  it('outlive the daemon with their containers', async () => {
+  it('survive a restart of the daemon with their containers', async () => {
     await node.crash();
     await node.restart();
     const { networks } = await node.networks().list({});
@@ -145,7 +145,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await until('names', async () => (await ping('r1', 'db')) === 0);
   });
 
-  it('refuse a name or subnet that is taken, and to go while a container is in them', async () => {
+  it('refuse used names and subnets, and cannot be removed while containers use them', async () => {
     await assert.rejects(create(netOf('red')), /a network named red already exists/);
     await assert.rejects(create(netOf('host')), /is built in/);
     await assert.rejects(create(netOf('n', { subnet: '172.30.0.0/16' })), /overlaps network blue/);
@@ -160,7 +160,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await node.containers().remove({ reference: 'late', force: true, volumes: false });
   });
 
-  it('go when only containers at rest are in them, which start again once they are taken out', async () => {
+  it('can be removed if only stopped containers use them, which must then be disconnected', async () => {
     await create(netOf('gone'));
     await run('resting', { ...on('red'), networks: [...on('red').networks, ...on('gone').networks] });
     await assert.rejects(node.networks().remove({ reference: 'gone' }), /in use by container resting/);
@@ -174,7 +174,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await node.containers().remove({ reference: 'resting', force: true, volumes: false });
   });
 
-  it('take a container at rest in once, and again when they were made anew', async () => {
+  it('are connected to a stopped container only once, unless they were created again', async () => {
     const aliasesOf = async () => {
       const { attachments = [] } = await node.containers().inspect({ reference: 'again', size: false });
       return attachments.flatMap(({ aliases }) => aliases);
@@ -194,7 +194,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await node.networks().remove({ reference: 'anew' });
   });
 
-  it('go when nothing is in them any more, with their files', async () => {
+  it('are pruned with their files if no container uses them', async () => {
     for (const reference of ['b1', 's1', 's2'])
       await node.containers().remove({ reference, force: true, volumes: false });
     const { names } = await node.networks().prune({ labels: [] });
@@ -203,7 +203,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await until('the end of its routes', () => !node.inNetwork('ip route').includes('172.30.0.0/24'));
   });
 
-  it('of driver macvlan put a container under its own MAC beside the node', async () => {
+  it('with the driver macvlan give containers separate MAC addresses', async () => {
     node.inNetwork('ip link add parent0 type veth peer name peer0 && ip link set parent0 up');
     node.inNetwork('ip link set peer0 up && ip addr add 10.55.0.1/24 dev peer0');
     await create(netOf('lan', { driver: 'macvlan', subnet: '10.55.0.0/24', options: { parent: 'parent0' } }));
@@ -221,11 +221,11 @@ describe('networks of one node', { skip: skipReason }, () => {
     assert.match(node.inNetwork('ip neigh show 10.55.0.10'), new RegExp(macAddress));
     await assert.rejects(
       node.networks().connect({ network: 'red', container: 'm1', aliases: [] }),
-      /cannot add a macvlan device/,
+      /a macvlan device is only added at the start/,
     );
   });
 
-  it('containers have the MAC address that they are given, whatever they join', async () => {
+  it('keep the configured MAC address of a container', async () => {
     const macAddress = '02:42:ac:11:00:09';
     await create(netOf('yellow'));
     await run('y1', on('yellow'));
@@ -246,7 +246,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     assert.equal(await ping('y1', 'mac2'), 0);
   });
 
-  it('a container finds others by links, which nobody else knows', async () => {
+  it('resolve links only for the container that has them', async () => {
     await create(netOf('green'));
     const links = ['db1:db'];
     await run('db1', { ...on('green') });
@@ -257,7 +257,7 @@ describe('networks of one node', { skip: skipReason }, () => {
     await run('db2', { network: 'bridge' });
     await run('web3', { network: 'bridge', links: ['db2:db'] });
     assert.equal(await ping('web3', 'db'), 0);
-    // Its address may be another one then.
+    // The address can change with the restart.
     await node.containers().restart({ reference: 'db2', signal: '', graceMs: 0 });
     assert.equal(await ping('web3', 'db'), 0);
     await assert.rejects(run('web4', { network: 'bridge', links: ['nosuch:db'] }), /nosuch/);

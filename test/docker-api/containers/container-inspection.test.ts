@@ -2,31 +2,31 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
 import { containerInspection } from '../../../docker-api/containers/container-inspection.ts';
-import { givenContainer } from '../../../docker-api/containers/given-container.ts';
+import { parseContainer } from '../../../docker-api/containers/container-request.ts';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
 import { sampleContainer } from '../../cli/commands/container/sample-containers.ts';
 
 type HostConfig = ReturnType<typeof containerInspection>['HostConfig'];
 
-/** What `inspect` shows of a container that was created with this `HostConfig`. */
-function shown(hostConfig: object): HostConfig {
+/** Returns the `HostConfig` in the inspection of a container that was created with this one. */
+function inspected(hostConfig: object): HostConfig {
   const body = fieldsOf({ Image: 'box', HostConfig: hostConfig });
-  const spec = givenContainer('web', body, () => undefined);
+  const spec = parseContainer('web', body, () => undefined);
   return containerInspection(sampleContainer({ spec })).HostConfig;
 }
 
-/** What is asked for, and what is shown of it. */
+/** The requested limits, and those in the inspection. */
 const CASES: readonly (readonly [what: string, given: object, limits: readonly number[]])[] = [
   ['no limit', {}, [0, 0]],
-  ['memory alone, with as much swap again', { Memory: 2 ** 26 }, [2 ** 26, 2 ** 27]],
+  ['memory, which allows the same amount of swap', { Memory: 2 ** 26 }, [2 ** 26, 2 ** 27]],
   ['memory without swap', { Memory: 2 ** 26, MemorySwap: 2 ** 26 }, [2 ** 26, 2 ** 26]],
-  ['any swap', { Memory: 2 ** 26, MemorySwap: -1 }, [2 ** 26, -1]],
+  ['unlimited swap', { Memory: 2 ** 26, MemorySwap: -1 }, [2 ** 26, -1]],
 ];
 
-describe('the limits of a container that inspect shows', () => {
+describe('the limits in a container inspection', () => {
   for (const [what, given, limits] of CASES) {
-    it(`are ${what}`, () => {
-      const { Memory, MemorySwap } = shown(given);
+    it(`are correct for ${what}`, () => {
+      const { Memory, MemorySwap } = inspected(given);
       assert.deepEqual([Memory, MemorySwap], limits);
     });
   }

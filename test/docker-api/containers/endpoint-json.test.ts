@@ -15,30 +15,30 @@ const NETWORKS = [bridge, host, COMB].filter((network) => network !== undefined)
 
 type Container = Parameters<typeof endpointsJson>[0];
 
-function shown(container: Partial<Container>) {
+function settings(container: Partial<Container>) {
   const all = endpointsJson({ spec: { network: '' }, address: '', ...container } as Container, NETWORKS);
   return Object.entries(all).map(([name, { NetworkID, IPAddress, IPPrefixLen, Gateway, MacAddress }]) =>
     [name, NetworkID.slice(0, 2), `${IPAddress}/${IPPrefixLen}`, Gateway, MacAddress].join(' '),
   );
 }
 
-describe('how a container is in its networks', () => {
+describe('the network settings of a container', () => {
   const comb = { networkId: 'c0', network: 'comb', address: '172.18.0.2', aliases: [] };
 
-  it('says network, subnet and next hop of each while it runs', () => {
-    assert.deepEqual(shown({ address: '169.254.16.5', macAddress: '02:01', attachments: [comb] }), [
+  it('include ID, subnet and gateway of each network while it is running', () => {
+    assert.deepEqual(settings({ address: '169.254.16.5', macAddress: '02:01', attachments: [comb] }), [
       'bridge 0b 169.254.16.5/20 169.254.1.2 02:01',
       'comb c0 172.18.0.2/16 169.254.1.2 02:01',
     ]);
   });
 
-  it('says the network alone of one that does not run, or is in that of its host', () => {
-    assert.deepEqual(shown({}), ['bridge 0b /0  ']);
-    assert.deepEqual(shown({ spec: { network: 'host' } as Container['spec'] }), ['host 0c /0  ']);
-    assert.deepEqual(shown({ spec: { network: 'container:abc' } as Container['spec'] }), []);
+  it('include only the network if it is stopped or uses the network of the host', () => {
+    assert.deepEqual(settings({}), ['bridge 0b /0  ']);
+    assert.deepEqual(settings({ spec: { network: 'host' } as Container['spec'] }), ['host 0c /0  ']);
+    assert.deepEqual(settings({ spec: { network: 'container:abc' } as Container['spec'] }), []);
   });
 
-  it('does not list a network that the container was disconnected from', () => {
-    assert.deepEqual(shown({ spec: { network: 'comb' } as Container['spec'] }), []);
+  it('exclude a network from which it was disconnected', () => {
+    assert.deepEqual(settings({ spec: { network: 'comb' } as Container['spec'] }), []);
   });
 });

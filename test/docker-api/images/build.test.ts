@@ -1,26 +1,26 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { givenBuild } from '../../../docker-api/images/given-build.ts';
+import { parseBuildRequest } from '../../../docker-api/images/build-request.ts';
 import { createBuildLines } from '../../../docker-api/images/progress-json.ts';
 import { queryOf } from '../../../docker-api/query.ts';
 import type { BuildMessage } from '../../../proto/messages.ts';
 import { refusal } from '../../harness/refusal.ts';
 
-/** What the command line of Docker 28 asks for where the user said nothing but a name. */
-const USUAL =
+/** The query of Docker 28 for a build without options except for a name. */
+const DEFAULT_QUERY =
   'buildargs=%7B%7D&cachefrom=%5B%5D&cgroupparent=&cpuperiod=0&cpuquota=0&cpusetcpus=&cpusetmems=&cpushares=0&' +
   'dockerfile=Dockerfile&labels=%7B%7D&memory=0&memswap=0&networkmode=default&rm=1&shmsize=0&t=made&target=&' +
   'ulimits=null&version=1';
 
-function given(search: string, logins: unknown = {}) {
+function parseQuery(search: string, logins: unknown = {}) {
   const header = Buffer.from(JSON.stringify(logins)).toString('base64url');
-  return givenBuild(queryOf(search), header, undefined);
+  return parseBuildRequest(queryOf(search), header, undefined);
 }
 
-describe('a build that a client of Docker asks for', () => {
-  it('is one of the context, with the names and words that were given', () => {
-    const header = given(
-      `${USUAL}&t=hive/wax:2&buildargs=&extrahosts=a:1.2.3.4&nocache=1&pull=true`.replace(
+describe('a build request of a Docker client', () => {
+  it('contains the context, names and arguments', () => {
+    const header = parseQuery(
+      `${DEFAULT_QUERY}&t=hive/wax:2&buildargs=&extrahosts=a:1.2.3.4&nocache=1&pull=true`.replace(
         'buildargs=%7B%7D',
         `buildargs=${encodeURIComponent('{"A":"b","UNSET":null}')}`,
       ),
@@ -39,29 +39,29 @@ describe('a build that a client of Docker asks for', () => {
     );
   });
 
-  it('has the limits that containers have', () => {
+  it('can have the same limits as a container', () => {
     const ulimits = encodeURIComponent('[{"Name":"nofile","Soft":64,"Hard":128}]');
     const search = `memory=64000000&memswap=-1&shmsize=128000000&cpuquota=50000&ulimits=${ulimits}`;
-    const { limits } = given(search);
+    const { limits } = parseQuery(search);
     assert.deepEqual(limits?.ulimits, [{ name: 'nofile', soft: 64, hard: 128 }]);
     assert.deepEqual([limits?.memoryBytes, limits?.shmSizeBytes], [64_000_000, 128_000_000]);
     assert.deepEqual([limits?.controlGroup?.memorySwapBytes, limits?.controlGroup?.cpuQuotaUs], [-1, 50_000]);
-    assert.equal(given(USUAL).limits, undefined);
+    assert.equal(parseQuery(DEFAULT_QUERY).limits, undefined);
   });
 
-  it('is refused by the name of what Skep has not', () => {
+  it('is refused with the name of an unsupported option', () => {
     for (const [search, sentence] of [
       ['squash=1', /^squash: /],
       ['shmsize=wax', /^ShmSize: "wax"/],
       ['remote=https://example.org/a.git', /^remote: /],
       ['labels=%5B%5D', /^labels must be an object/],
-      ['buildargs=%7B%22A%22%3A1%7D', /^buildargs\.A must be a text/],
+      ['buildargs=%7B%22A%22%3A1%7D', /^buildargs\.A must be a string/],
       [`t=a@sha256:${'0'.repeat(64)}`, /digest/],
     ] as const) {
-      assert.throws(() => given(search), refusal('INVALID_ARGUMENT', sentence), search);
+      assert.throws(() => parseQuery(search), refusal('INVALID_ARGUMENT', sentence), search);
     }
     for (const search of ['version=2', 'session=abc'])
-      assert.throws(() => given(search), refusal('UNIMPLEMENTED', /Skep does not support BuildKit/));
+      assert.throws(() => parseQuery(search), refusal('UNIMPLEMENTED', /Skep does not support BuildKit/));
   });
 });
 
@@ -81,11 +81,11 @@ function output(number: number, data: Uint8Array): BuildMessage {
   return { ...NOTHING, output: { step: number, stream: 'stdout', data } };
 }
 
-describe('the stream of a build', () => {
-  it('is what the classic builder says', () => {
+describe('the output stream of a build', () => {
+  it('has the format of the classic builder', () => {
     const lines = createBuildLines(['made:latest']);
     const bee = Buffer.from('bée\n');
-    const said = [
+    const actual = [
       { ...NOTHING, warnings: ['odd'] },
       step(1, '[1/2] FROM box', 'started'),
       step(1, '[1/2] FROM box', 'done', `sha256:${'cd'.repeat(32)}`),
@@ -98,7 +98,7 @@ describe('the stream of a build', () => {
         result: { imageId: `sha256:${'ab'.repeat(32)}`, references: ['older:1', 'made:latest'] },
       },
     ].flatMap((message) => lines(message));
-    assert.deepEqual(said, [
+    assert.deepEqual(actual, [
       { stream: '[Warning] odd\n' },
       { stream: 'Step 1/2 : FROM box\n' },
       { stream: ' ---> cdcdcdcdcdcd\n' },
@@ -112,15 +112,15 @@ describe('the stream of a build', () => {
     ]);
   });
 
-  it('says whose output follows when steps go on side by side', () => {
+  it('names the step if the output alternates between parallel steps', () => {
     const lines = createBuildLines([]);
-    const said = [
+    const actual = [
       step(1, '[one 1/1] RUN a', 'started'),
       step(2, '[two 1/1] RUN b', 'started'),
       output(1, Buffer.from('a\n')),
       step(2, '[two 1/1] RUN b', 'cached'),
     ].flatMap((message) => lines(message));
-    assert.deepEqual(said, [
+    assert.deepEqual(actual, [
       { stream: 'Step 1/1 : RUN a\n' },
       { stream: 'Step 2/2 : RUN b\n' },
       { stream: ' ---> Step 1\n' },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { type ImageWithHistory, sharedBytes } from '../../../docker-api/images/image-json.ts';
 
-/** An image of these layers; their sizes stand in its history, newest first, between lines that made none. */
+/** Returns an image with these layers. Its history starts with the newest one, and contains empty entries. */
 function image(id: string, layers: Readonly<Record<string, number>>): ImageWithHistory {
   const lines = Object.values(layers).flatMap((sizeBytes) => [
     { isEmpty: false, sizeBytes },
@@ -12,7 +12,7 @@ function image(id: string, layers: Readonly<Record<string, number>>): ImageWithH
 }
 
 describe('the bytes that images share', () => {
-  it('are those of layers that another one has too', () => {
+  it('are those of layers that another image also has', () => {
     const shared = sharedBytes([
       image('base', { one: 10 }),
       image('web', { one: 10, two: 200 }),
@@ -28,7 +28,7 @@ describe('the bytes that images share', () => {
     );
   });
 
-  it('are none where an image has no history, which it may not have', () => {
+  it('are zero for an image without a history', () => {
     assert.deepEqual([...sharedBytes([{ image: { id: 'a', layers: ['one'] }, history: [] }])], [['a', 0]]);
   });
 });

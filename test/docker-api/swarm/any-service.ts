@@ -12,16 +12,16 @@ import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 const word = fc.stringMatching(/^[a-z][a-z0-9]{0,7}$/);
 const text = fc.string({ minLength: 1, maxLength: 8 });
 const count = fc.nat(100_000);
-/** Whole nanoseconds, which a duration in Docker's JSON cannot be finer than. */
+/** Durations in Docker's JSON are whole nanoseconds. */
 const durationMs = fc.oneof(
   fc.nat(86_400_000),
   fc.nat(1_000_000_000).map((nanoseconds) => nanoseconds / 1e6),
 );
 const labels = fc.dictionary(word, text, { noNullPrototype: true, maxKeys: 3 });
-const few = <Item>(item: fc.Arbitrary<Item>) => fc.array(item, { maxLength: 3 });
+const list = <Item>(item: fc.Arbitrary<Item>) => fc.array(item, { maxLength: 3 });
 
-/** Each field there or not. */
-function some<Fields>(
+/** Generates objects in which each field is optional. */
+function optional<Fields>(
   fields: { [Key in keyof Fields]: fc.Arbitrary<Fields[Key]> },
 ): fc.Arbitrary<Partial<Fields>> {
   return fc.record(fields, { requiredKeys: [], noNullPrototype: true }) as fc.Arbitrary<Partial<Fields>>;
@@ -33,18 +33,22 @@ const mount: fc.Arbitrary<Mount> = fc
     fc.oneof(
       fc.tuple(
         fc.record({ kind: fc.constant('bind'), source: text }),
-        some({
+        optional({
           propagation: fc.constantFrom('private', 'rprivate', 'rshared'),
           recursive: fc.constantFrom('disabled', 'writable', 'readonly'),
         }),
       ),
       fc.tuple(
         fc.record({ kind: fc.constant('volume'), source: word }),
-        some({ noCopy: fc.constant(true), subpath: word }),
+        optional({ noCopy: fc.constant(true), subpath: word }),
       ),
       fc.tuple(
         fc.record({ kind: fc.constant('tmpfs') }),
-        some({ sizeBytes: count, mode: fc.nat(0o7777), options: fc.constantFrom('exec', 'exec,uid=1000') }),
+        optional({
+          sizeBytes: count,
+          mode: fc.nat(0o7777),
+          options: fc.constantFrom('exec', 'exec,uid=1000'),
+        }),
       ),
     ),
   )
@@ -69,20 +73,20 @@ const files: fc.Arbitrary<FileReferences> = fc
 const healthTest = fc.constantFrom(['NONE'], ['CMD', 'true'], ['CMD-SHELL', 'curl -f localhost']);
 const positive = count.map((number) => number + 1);
 
-const container: fc.Arbitrary<Partial<ContainerSpec>> = some<ContainerSpec>({
+const container: fc.Arbitrary<Partial<ContainerSpec>> = optional<ContainerSpec>({
   image: text,
-  command: few(text),
-  args: few(text),
-  env: few(fc.tuple(word, text).map(([name, value]) => `${name}=${value}`)),
+  command: list(text),
+  args: list(text),
+  env: list(fc.tuple(word, text).map(([name, value]) => `${name}=${value}`)),
   labels,
   workdir: text,
   user: word,
   hostname: word,
-  mounts: few(mount),
-  hosts: few(text),
-  dns: few(text),
-  dnsSearch: few(text),
-  dnsOptions: few(text),
+  mounts: list(mount),
+  hosts: list(text),
+  dns: list(text),
+  dnsSearch: list(text),
+  dnsOptions: list(text),
   stopSignal: word,
   stopGracePeriodMs: durationMs,
   health: fc.record(
@@ -100,10 +104,10 @@ const container: fc.Arbitrary<Partial<ContainerSpec>> = some<ContainerSpec>({
   init: fc.boolean(),
   tty: fc.boolean(),
   openStdin: fc.constant(true),
-  capabilityAdd: few(fc.constantFrom('CAP_NET_ADMIN', 'ALL')),
-  capabilityDrop: few(fc.constantFrom('CAP_NET_RAW', 'CAP_CHOWN')),
-  groups: few(word),
-  ulimits: few(
+  capabilityAdd: list(fc.constantFrom('CAP_NET_ADMIN', 'ALL')),
+  capabilityDrop: list(fc.constantFrom('CAP_NET_RAW', 'CAP_CHOWN')),
+  groups: list(word),
+  ulimits: list(
     fc.record(
       { name: word, soft: fc.integer({ min: -1 }), hard: fc.integer({ min: -1 }) },
       { noNullPrototype: true },
@@ -135,14 +139,14 @@ const policy: fc.Arbitrary<UpdatePolicy> = fc.record(
   { noNullPrototype: true },
 );
 
-const amounts = some({ nanoCpus: positive, memoryBytes: fc.integer({ min: 1, max: 2 ** 53 - 1 }) });
+const amounts = optional({ nanoCpus: positive, memoryBytes: fc.integer({ min: 1, max: 2 ** 53 - 1 }) });
 
 type OwnParts = Omit<TaskSpec, 'container' | 'drainMs'>;
 
-const task: fc.Arbitrary<Partial<OwnParts>> = some<OwnParts>({
-  limits: fc.tuple(amounts, some({ pids: positive })).map(([common, own]) => ({ ...common, ...own })),
+const task: fc.Arbitrary<Partial<OwnParts>> = optional<OwnParts>({
+  limits: fc.tuple(amounts, optional({ pids: positive })).map(([common, own]) => ({ ...common, ...own })),
   reservations: fc
-    .tuple(amounts, some({ generic: fc.constant({ items: [{ kind: 'GPU', count: 2 }] }) }))
+    .tuple(amounts, optional({ generic: fc.constant({ items: [{ kind: 'GPU', count: 2 }] }) }))
     .map(([common, own]) => ({ ...common, ...own })),
   restart: fc.record(
     {
@@ -155,11 +159,11 @@ const task: fc.Arbitrary<Partial<OwnParts>> = some<OwnParts>({
   ),
   placement: fc
     .tuple(
-      fc.record({ constraints: few(text), maxReplicasPerNode: count }, { noNullPrototype: true }),
-      some({ preferences: fc.constant({ spread: ['node.labels.zone'] }) }),
+      fc.record({ constraints: list(text), maxReplicasPerNode: count }, { noNullPrototype: true }),
+      optional({ preferences: fc.constant({ spread: ['node.labels.zone'] }) }),
     )
     .map(([common, own]) => ({ ...common, ...own })),
-  networks: few(fc.record({ target: word, aliases: few(word) }, { noNullPrototype: true })),
+  networks: list(fc.record({ target: word, aliases: list(word) }, { noNullPrototype: true })),
   forceUpdate: count,
 } as { [Key in keyof OwnParts]: fc.Arbitrary<OwnParts[Key]> });
 
@@ -181,7 +185,7 @@ const port = fc.record(
   { noNullPrototype: true },
 );
 
-/** Any specification that Docker's API has words for. */
+/** Generates specifications that Docker's API can represent. */
 export const anyDockerService: fc.Arbitrary<ServiceSpec> = fc
   .tuple(
     word,
@@ -194,7 +198,7 @@ export const anyDockerService: fc.Arbitrary<ServiceSpec> = fc
         update: policy,
         rollback: policy,
         endpoint: fc.record(
-          { mode: fc.constantFrom('vip', 'dnsrr'), ports: few(port) },
+          { mode: fc.constantFrom('vip', 'dnsrr'), ports: list(port) },
           { noNullPrototype: true },
         ),
       },
@@ -219,12 +223,12 @@ function withVersions(container: ContainerSpec): ContainerSpec {
   return { ...container, secrets: { items } };
 }
 
-/** The same with what only Skep has. */
+/** Generates specifications that also have the features of Skep. */
 export const anyService: fc.Arbitrary<ServiceSpec> = fc
   .tuple(
     anyDockerService,
-    some({ priority: count, minAvailable: fc.constant('50%'), dependsOn: fc.constant({ items: [] }) }),
-    some({ privileged: fc.boolean(), imageId: word, shmSizeBytes: count, openStdin: fc.constant(false) }),
+    optional({ priority: count, minAvailable: fc.constant('50%'), dependsOn: fc.constant({ items: [] }) }),
+    optional({ privileged: fc.boolean(), imageId: word, shmSizeBytes: count, openStdin: fc.constant(false) }),
     fc.nat(60_000),
   )
   .map(([spec, own, ownContainer, drainMs]) => ({

@@ -58,7 +58,20 @@ function filters(value: unknown, known: readonly string[]) {
 }
 
 describe("objects of the cluster in Docker's JSON", () => {
-  it('have addresses with the prefix length of their own subnet', () => {
+  it('show a scheduled job as completed, so that clients stop waiting for it', () => {
+    const { spec } = SERVICE;
+    const mode = { kind: 'replicated-job', replicas: 1 } as const;
+    const job: Service = { ...SERVICE, spec: { ...spec, mode, schedule: { cron: '@daily' } } };
+    const run = { plannedAtMs: 1_000, startedAtMs: 1_000, state: 'succeeded', specVersion: 2 } as const;
+    const { UpdateStatus, JobStatus } = serviceJson(
+      { ...job, runs: { plannedBy: '', items: [run] } },
+      NETWORKS,
+    ) as { UpdateStatus: { State: string }; JobStatus: unknown };
+    assert.equal(UpdateStatus.State, 'completed');
+    assert.deepEqual(JobStatus, { JobIteration: { Index: 2 }, LastExecution: '1970-01-01T00:00:01.000Z' });
+  });
+
+  it('have addresses with the prefix length of their subnet', () => {
     const { Endpoint } = serviceJson(SERVICE, NETWORKS) as { Endpoint: { VirtualIPs: unknown } };
     assert.deepEqual(Endpoint.VirtualIPs, [{ NetworkID: 'net1', Addr: '10.0.1.2/25' }]);
     const { NetworksAttachments } = taskJson(TASK, NETWORKS, false) as {
@@ -81,7 +94,7 @@ describe("objects of the cluster in Docker's JSON", () => {
     assert.deepEqual([countWith([PORT]), countWith([])], [2, 1]);
   });
 
-  it('tell the version that an update has to name', () => {
+  it('include the version that an update has to specify', () => {
     const { Version, Spec } = serviceJson(SERVICE, NETWORKS);
     assert.deepEqual(Version, { Index: 7 });
     assert.equal((Spec as { TaskTemplate: { Runtime: string } }).TaskTemplate.Runtime, 'container');
@@ -95,10 +108,10 @@ describe("objects of the cluster in Docker's JSON", () => {
     assert.throws(() => versionOf('0', 'service'), { code: 'CONFLICT', message: /update out of sequence/ });
   });
 
-  it('count the tasks of a job from 0, and want them complete, as clients wait for it', () => {
-    const shown = [1, 2].map((slot) => taskJson({ ...TASK, slot }, NETWORKS, true));
+  it('number the tasks of a job from 0, with the desired state complete', () => {
+    const tasks = [1, 2].map((slot) => taskJson({ ...TASK, slot }, NETWORKS, true));
     assert.deepEqual(
-      shown.map(({ Slot, DesiredState }) => [Slot, DesiredState]),
+      tasks.map(({ Slot, DesiredState }) => [Slot, DesiredState]),
       [
         [undefined, 'complete'],
         [1, 'complete'],
@@ -109,7 +122,7 @@ describe("objects of the cluster in Docker's JSON", () => {
     assert.deepEqual([isToComplete(TASK, job), isToComplete(TASK, SERVICE)], [true, false]);
   });
 
-  it('say of a task what its node observed, and the ports of the node that it holds', () => {
+  it('include the observed state of a task and its ports on the node', () => {
     const { Status, DesiredState, Slot, JobIteration } = taskJson(TASK, NETWORKS, false);
     const port = { Protocol: 'tcp', TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' };
     assert.deepEqual(Status, {
@@ -125,7 +138,7 @@ describe("objects of the cluster in Docker's JSON", () => {
 });
 
 describe('filters of the cluster', () => {
-  it('find ids and names by how they begin, in both forms of JSON', () => {
+  it('match the start of IDs and names, in both JSON forms', () => {
     const finds = (value: unknown) => serviceFilter(filters(value, SERVICE_FILTERS))(SERVICE);
     assert.deepEqual(
       [{ name: ['we'] }, { name: { web: true } }, { id: ['svc'] }, { name: ['eb'] }, { id: ['vc1'] }].map(
@@ -135,7 +148,7 @@ describe('filters of the cluster', () => {
     );
   });
 
-  it('want all labels, and one of the values of everything else', () => {
+  it('require all labels, but only one of the other values', () => {
     const finds = (value: unknown) => serviceFilter(filters(value, SERVICE_FILTERS))(SERVICE);
     assert.deepEqual(
       [
@@ -148,7 +161,7 @@ describe('filters of the cluster', () => {
     );
   });
 
-  it('know names of secrets as a whole', () => {
+  it('match complete names of secrets with `names`', () => {
     const file = { id: 'sec1', ...META, spec: { name: 'password', labels: {} } };
     const finds = (value: unknown) => fileFilter(filters(value, SECRET_FILTERS))(file);
     assert.deepEqual([{ name: ['pass'] }, { names: ['pass'] }, { names: ['password'] }].map(finds), [
@@ -158,7 +171,7 @@ describe('filters of the cluster', () => {
     ]);
   });
 
-  it('tell labels of nodes from those of their daemons', () => {
+  it('distinguish labels of nodes and of their daemons', () => {
     const finds = (value: unknown) => nodeFilter(filters(value, NODE_FILTERS))(NODE);
     assert.deepEqual(
       [{ 'node.label': ['zone=a'] }, { label: ['zone=a'] }, { role: ['manager'] }].map(finds),
@@ -166,23 +179,23 @@ describe('filters of the cluster', () => {
     );
   });
 
-  it('find the tasks of a stack after its services are gone', () => {
+  it('find the tasks of a stack after its services were removed', () => {
     const container = { ...TASK.spec.container, labels: { 'com.docker.stack.namespace': 'shop' } };
     const task = { ...TASK, spec: { ...TASK.spec, container } };
-    const isWanted = taskFilter(filters({ label: ['com.docker.stack.namespace=shop'] }, TASK_FILTERS));
-    assert.equal(isWanted(task, undefined), true);
-    assert.equal(isWanted(task, SERVICE), false);
+    const matches = taskFilter(filters({ label: ['com.docker.stack.namespace=shop'] }, TASK_FILTERS));
+    assert.equal(matches(task, undefined), true);
+    assert.equal(matches(task, SERVICE), false);
   });
 
-  it('leave out tasks that an update has to replace', () => {
-    const isWanted = taskFilter(filters({ '_up-to-date': { true: true } }, TASK_FILTERS));
+  it('exclude outdated tasks', () => {
+    const matches = taskFilter(filters({ '_up-to-date': { true: true } }, TASK_FILTERS));
     const changed = { ...SERVICE.spec, task: { ...SERVICE.spec.task, forceUpdate: 1 } };
-    assert.equal(isWanted(TASK, SERVICE), true);
-    assert.equal(isWanted(TASK, { ...SERVICE, specVersion: 4, spec: changed }), false);
+    assert.equal(matches(TASK, SERVICE), true);
+    assert.equal(matches(TASK, { ...SERVICE, specVersion: 4, spec: changed }), false);
     assert.equal(isUpToDate(TASK, undefined), false);
   });
 
-  it('refuse what they do not know', () => {
+  it('refuse unknown keys and values', () => {
     for (const ask of [
       () => serviceFilter(filters({ nothing: ['x'] }, SERVICE_FILTERS)),
       () => serviceFilter(filters({ mode: ['none'] }, SERVICE_FILTERS)),
@@ -193,8 +206,8 @@ describe('filters of the cluster', () => {
   });
 });
 
-describe('a node that is no manager', () => {
-  it("says so in Docker's words", () => {
+describe('a node that is not a manager', () => {
+  it('returns the error messages of Docker', () => {
     const cases = [
       ['active', 'worker', /^This node is not a swarm manager\. Worker nodes can't be used/],
       ['inactive', '', /^This node is not a swarm manager\. Use "docker swarm init"/],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
-import { givenService } from '../../../docker-api/swarm/given-service.ts';
+import { parseService } from '../../../docker-api/swarm/service-request.ts';
 import type { FileReference, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { dataDifferences } from '../../../lib/same-data.ts';
 import { completeServiceSpec } from '../../../manager/api/core/service-completion.ts';
@@ -9,7 +9,7 @@ import type { DesiredService } from '../../../stack/desired/objects.ts';
 import { readStack } from '../../../stack/read-stack.ts';
 import { answerWith, type DockerCase, dockerCases } from '../../stack/docker-cases.ts';
 
-/** Where a stack file means something else to Skep than what Docker's command line asks for, and why. */
+/** Differences between a stack file in Skep and the requests of Docker's command line, with the reason. */
 const DIFFERENCES: readonly (readonly [name: string, path: string, reason: string])[] = [
   ['*', 'dependsOn', 'Docker drops it'],
   ['chrisbecke__swarm-stacks__mattermost-mattermost-stack', 'task.container.mounts', 'Docker drops tmpfs'],
@@ -26,7 +26,7 @@ function plainReferences(references: readonly FileReference[] = []): readonly un
   return sorted(plain, ({ name }) => name);
 }
 
-/** The specification with its lists in one order, where the order says nothing. */
+/** Sorts lists whose order has no meaning. */
 function comparable(spec: ServiceSpec): unknown {
   const { task, endpoint, ...rest } = completeServiceSpec(spec);
   const { container } = task;
@@ -61,7 +61,7 @@ function differencesOf({ request, requests = [], read, prefixes }: DockerCase): 
   return requests
     .filter(({ path }) => path === '/services/create')
     .flatMap(({ body }) => {
-      const { spec } = givenService(fieldsOf(body));
+      const { spec } = parseService(fieldsOf(body));
       const own = ours.get(spec.name);
       if (own === undefined) return [];
       const whole = JSON.stringify(comparable(own));
@@ -73,17 +73,17 @@ function differencesOf({ request, requests = [], read, prefixes }: DockerCase): 
     });
 }
 
-describe('the services that "docker stack deploy" asks for', () => {
+describe('the services of "docker stack deploy"', () => {
   const cases = dockerCases('files');
   if (cases === undefined) {
-    it('are those of "skep stack deploy"', {
-      skip: 'the folder shared/stacks is not beside this repository',
+    it('equal those of "skep stack deploy"', {
+      skip: 'the folder shared/stacks does not exist next to this repository',
     });
     return;
   }
   const unused = new Set(DIFFERENCES);
   for (const known of cases) {
-    it(`are those of "skep stack deploy" for ${known.name}`, () => {
+    it(`equal those of "skep stack deploy" for ${known.name}`, () => {
       const others = differencesOf(known).filter((difference) => {
         const row = DIFFERENCES.find(
           ([name, path]) => (name === '*' || name === known.name) && difference.startsWith(path),
@@ -94,5 +94,5 @@ describe('the services that "docker stack deploy" asks for', () => {
       assert.deepEqual(others, []);
     });
   }
-  it('differ in nothing else that the table has', () => assert.deepEqual([...unused], []));
+  it('have all differences in the table', () => assert.deepEqual([...unused], []));
 });

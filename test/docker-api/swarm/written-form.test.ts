@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
 import { serviceSpecJson } from '../../../docker-api/service-spec.ts';
-import { changedService, givenService } from '../../../docker-api/swarm/given-service.ts';
+import { parseService, parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts';
 import { asWritten, previousForm, withPreviousForm } from '../../../docker-api/swarm/written-form.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { anyDockerService } from './any-service.ts';
@@ -13,40 +13,40 @@ type Json = Readonly<Record<string, unknown>>;
 const CONTAINER = { Image: 'nginx', Command: ['sleep', '9'] };
 const PLATFORMS = [{ Architecture: 'amd64', OS: 'linux' }];
 
-/** What `body` is shown as after it was stored, and changed by another program since. */
+/** Returns the JSON of a service that was created with `body` and then changed by another program. */
 function shownOf(body: Json, change = (spec: ServiceSpec) => spec, hasDefaults = false): unknown {
-  const { spec, writtenForm } = givenService(fieldsOf(body));
+  const { spec, writtenForm } = parseService(fieldsOf(body));
   return JSON.parse(JSON.stringify(asWritten(serviceSpecJson(change(spec)), writtenForm, hasDefaults)));
 }
 
-describe('a service that a client of Docker changed', () => {
-  it('is shown with both specifications as they were written, also after a rollback', () => {
+describe('a service after updates by a Docker client', () => {
+  it('has both specifications in their original form, even after a rollback', () => {
     const body = { Name: 'web', TaskTemplate: { ContainerSpec: CONTAINER } };
-    const first = givenService(fieldsOf(body));
+    const first = parseService(fieldsOf(body));
     const next = { ...body, UpdateConfig: { Parallelism: 2 } };
-    const second = changedService(fieldsOf(next), first);
-    const again = changedService(fieldsOf(next), second);
+    const second = parseServiceUpdate(fieldsOf(next), first);
+    const again = parseServiceUpdate(fieldsOf(next), second);
     assert.equal(again.writtenForm, second.writtenForm);
     assert.equal(previousForm(second.writtenForm), first.writtenForm);
     const back = withPreviousForm(first.writtenForm, second.writtenForm);
     assert.deepEqual(
       JSON.parse(previousForm(back) ?? ''),
-      JSON.parse(givenService(fieldsOf(next)).writtenForm),
+      JSON.parse(parseService(fieldsOf(next)).writtenForm),
     );
   });
 });
 
-describe('a service that a client of Docker wrote', () => {
-  const always = {
+describe('a service created by a Docker client', () => {
+  const required = {
     ...{ Name: 'web', Labels: {}, Mode: { Replicated: { Replicas: 1 } } },
     EndpointSpec: { Mode: 'vip' },
   };
-  const asked: readonly (readonly [string, Json])[] = [
-    ['without defaults', { ...always, TaskTemplate: { ContainerSpec: CONTAINER, ForceUpdate: 0 } }],
+  const requests: readonly (readonly [string, Json])[] = [
+    ['without defaults', { ...required, TaskTemplate: { ContainerSpec: CONTAINER, ForceUpdate: 0 } }],
     [
-      'with half a health check and half a policy',
+      'with an incomplete health check and update policy',
       {
-        ...always,
+        ...required,
         TaskTemplate: {
           ContainerSpec: { ...CONTAINER, Healthcheck: { Test: ['CMD', 'true'], Interval: 1e9 } },
           ForceUpdate: 0,
@@ -60,17 +60,17 @@ describe('a service that a client of Docker wrote', () => {
       },
     ],
     [
-      'with networks beside the task, and their options',
+      'with networks outside the task template, and their options',
       {
-        ...always,
+        ...required,
         TaskTemplate: { ContainerSpec: CONTAINER, ForceUpdate: 0 },
         Networks: [{ Target: 'a' }, { Target: 'b', DriverOpts: { foo: 'bar' } }],
       },
     ],
     [
-      'with the platforms of its image, and preferences and options that do nothing',
+      'with platforms, and with preferences and options without an effect',
       {
-        ...always,
+        ...required,
         TaskTemplate: {
           ContainerSpec: {
             ...CONTAINER,
@@ -94,11 +94,11 @@ describe('a service that a client of Docker wrote', () => {
       },
     ],
   ];
-  for (const [name, body] of asked) {
-    it(`is shown as it was written: ${name}`, () => assert.deepEqual(shownOf(body), body));
+  for (const [name, body] of requests) {
+    it(`is returned in its original form: ${name}`, () => assert.deepEqual(shownOf(body), body));
   }
 
-  it('keeps the drivers, options and labels of its volumes when docker changes something else', () => {
+  it('keeps drivers, options and labels of its volumes when docker changes another setting', () => {
     const volume = (name: string, DriverConfig: Json) => ({
       ...{ Type: 'volume', Source: name, Target: `/${name}` },
       VolumeOptions: { Labels: { tier: 'gold' }, DriverConfig },
@@ -111,13 +111,13 @@ describe('a service that a client of Docker wrote', () => {
       volume('quota', { Options: { size: '5G' } }),
     ];
     const TaskTemplate = { ContainerSpec: { ...CONTAINER, Mounts }, ForceUpdate: 0 };
-    const first = givenService(fieldsOf({ ...always, TaskTemplate }));
+    const first = parseService(fieldsOf({ ...required, TaskTemplate }));
     const show = ({ spec, writtenForm }: typeof first) =>
       JSON.parse(JSON.stringify(asWritten(serviceSpecJson(spec), writtenForm, false))) as Json;
-    // As `docker service update --replicas 2` does.
+    // This is the change of `docker service update --replicas 2`.
     const changed: Json = { ...show(first), Mode: { Replicated: { Replicas: 2 } } };
     assert.deepEqual(changed.TaskTemplate, TaskTemplate);
-    const second = changedService(fieldsOf(changed), first);
+    const second = parseServiceUpdate(fieldsOf(changed), first);
     assert.deepEqual(show(second), changed);
     assert.deepEqual(
       second.spec.task.container.mounts.map((mount) => mount.kind === 'volume' && mount.driver),
@@ -125,9 +125,9 @@ describe('a service that a client of Docker wrote', () => {
     );
   });
 
-  it('is shown with its defaults to who asks for them', () => {
+  it('has default values on request', () => {
     const body = {
-      ...always,
+      ...required,
       TaskTemplate: { ContainerSpec: CONTAINER, Placement: { Platforms: PLATFORMS } },
     };
     const { UpdateConfig, TaskTemplate } = shownOf(body, undefined, true) as { [name: string]: Json };
@@ -135,8 +135,8 @@ describe('a service that a client of Docker wrote', () => {
     assert.deepEqual(TaskTemplate?.Placement, { Platforms: PLATFORMS });
   });
 
-  it('is shown with what was changed since', () => {
-    const body = { ...always, TaskTemplate: { ContainerSpec: CONTAINER, ForceUpdate: 0 } };
+  it('includes later changes', () => {
+    const body = { ...required, TaskTemplate: { ContainerSpec: CONTAINER, ForceUpdate: 0 } };
     const change = (spec: ServiceSpec): ServiceSpec => ({
       ...spec,
       update: { ...spec.update, order: 'start-first' },
@@ -148,24 +148,24 @@ describe('a service that a client of Docker wrote', () => {
     );
   });
 
-  it('stays the same when it is sent back as it is shown, whatever was changed since', () => {
+  it('is unchanged if a client sends it back, even after other changes', () => {
     fc.assert(
       fc.property(anyDockerService, anyDockerService, fc.boolean(), (first, later, hasDefaults) => {
-        const { writtenForm } = givenService(fieldsOf(JSON.parse(JSON.stringify(serviceSpecJson(first)))));
+        const { writtenForm } = parseService(fieldsOf(JSON.parse(JSON.stringify(serviceSpecJson(first)))));
         const body = JSON.parse(JSON.stringify(asWritten(serviceSpecJson(later), writtenForm, hasDefaults)));
-        assert.deepEqual(changedService(fieldsOf(body), { spec: later, writtenForm }).spec, later);
+        assert.deepEqual(parseServiceUpdate(fieldsOf(body), { spec: later, writtenForm }).spec, later);
       }),
       { seed: 17, numRuns: 200 },
     );
   });
 
-  it('is not warned of again when it is sent back', () => {
+  it('causes no repeated warnings when it is sent back', () => {
     const body = {
-      ...always,
+      ...required,
       TaskTemplate: { ContainerSpec: CONTAINER, Networks: [{ Target: 'a', DriverOpts: { foo: 'bar' } }] },
     };
-    const given = givenService(fieldsOf(body));
+    const given = parseService(fieldsOf(body));
     assert.match(given.warnings.join(), /no effect: services have no driver options for networks/);
-    assert.deepEqual(changedService(fieldsOf(body), given).warnings, []);
+    assert.deepEqual(parseServiceUpdate(fieldsOf(body), given).warnings, []);
   });
 });

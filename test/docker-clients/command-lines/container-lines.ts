@@ -27,7 +27,7 @@ export const CONTAINER_LINES: readonly Line[] = [
   ['h1', EXPORT, /^wax$/],
   ['h1', 'docker container top web', /sleep 1000/],
   ['h1', "docker container stats --no-stream --format '{{.Name}} {{.PIDs}}' web", /^web \d+$/],
-  // Not that it cannot find the image, which it would pull.
+  // The error must not be about the image, which docker would then pull.
   [
     'h1',
     `docker run --network nosuch ${IMAGE}`,
@@ -62,13 +62,13 @@ export const VOLUME_LINES: readonly Line[] = [
     'h1',
     'docker volume update --availability drain comb',
     /can only update cluster volumes/,
-    { code: 1, instead: true, lackedBy: 'docker 20.10' },
+    { code: 1, instead: true, unsupportedBy: 'docker 20.10' },
   ],
   [
     'h1',
     'docker volume create --type mount --sharing all wide',
     /volumes are directories of their node/,
-    { code: 1, lackedBy: 'docker 20.10' },
+    { code: 1, unsupportedBy: 'docker 20.10' },
   ],
   ['h1', 'docker volume rm comb', /^comb$/],
   ['h1', 'docker volume create && docker volume prune -f', /^(\w{64})\nDeleted Volumes:\n\1\n/],

@@ -3,7 +3,7 @@ import type { Line } from './line.ts';
 const BUILD = "printf 'FROM hello-web:1' | DOCKER_BUILDKIT=0 docker image build -";
 const PRUNE = 'docker system prune -f';
 
-/** `$REGISTRY` stands for one that runs beside the cluster. */
+/** `$REGISTRY` is a registry next to the cluster. */
 export const IMAGE_LINES: readonly Line[] = [
   ['h1', "docker image ls --format '{{.Repository}}:{{.Tag}}' hello-web", /^hello-web:1$/],
   ['h1', "docker image inspect -f '{{.Os}} {{.Config.Cmd}}' hello-web:1", /^linux \[\/bin\/hello-web\]$/],
@@ -27,7 +27,7 @@ export const SYSTEM_LINES: readonly Line[] = [
   ['h1', 'docker run --rm --name wasp hello-web:1 true', /^$/],
   [
     'h1',
-    // Docker's client says whole seconds.
+    // Docker's client only sends whole seconds.
     "sleep 1; docker system events --since 1h --until 0s --filter container=wasp --format '{{.Action}}'",
     /create\n(.*\n)*start\n(.*\n)*die\n(.*\n)*destroy$/,
   ],

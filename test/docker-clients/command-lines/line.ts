@@ -1,20 +1,20 @@
-/** Debian's client of 20.10 beside the one that is in the PATH. */
+/** Debian's client, in addition to the one in the PATH. */
 export type OlderClient = 'docker 20.10';
 
-/** What else there is to say of a line. */
+/** Additional properties of a line. */
 export interface LineNotes {
-  /** The code that it ends with, when that is not 0. */
+  /** The exit code, if it is not 0. */
   readonly code?: number;
-  /** Skep has nothing for the sub-command: the output says what to do instead. */
+  /** Skep does not support the subcommand, and the output suggests an alternative. */
   readonly instead?: true;
-  /** A client whose version has not got the sub-command, or the flag. */
-  readonly lackedBy?: OlderClient;
+  /** The client whose version has no such subcommand or flag. */
+  readonly unsupportedBy?: OlderClient;
 }
 
-/** A line for a shell of a host, and what it prints. It finds what those above it made. */
+/** A shell command on a host, and its output. It can use the results of earlier lines. */
 export type Line = readonly [host: 'h1' | 'h2', line: string, output: RegExp, notes?: LineNotes];
 
-/** Ends the daemon of a host, which is started again. */
+/** Restarts the daemon of a host. */
 export interface Restart {
   readonly restart: 'h2';
 }

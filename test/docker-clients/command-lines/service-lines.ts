@@ -1,7 +1,7 @@
 import type { Line } from './line.ts';
 
-/** Says its config over and over, so that whoever follows its logs gets to an end. */
-const SAYING = "hello-web:1 sh -c 'while :; do cat /motto /run/secrets/key; sleep 1; done'";
+/** Prints its config and secret repeatedly, so that `logs -f` always has more output. */
+const PRINT_FILES = "hello-web:1 sh -c 'while :; do cat /motto /run/secrets/key; sleep 1; done'";
 
 export const FILE_LINES: readonly Line[] = [
   ['h1', 'docker secret create -l a=b key motto', /^\w{25}$/],
@@ -16,7 +16,7 @@ export const SERVICE_LINES: readonly Line[] = [
   [
     'h1',
     'docker service create --detach=false --no-resolve-image --update-monitor 100ms --stop-grace-period 1s --name web --replicas 2 -p 8090:80 ' +
-      `--network comb --secret key --config source=motto,target=/motto ${SAYING}`,
+      `--network comb --secret key --config source=motto,target=/motto ${PRINT_FILES}`,
     /2 out of 2 tasks[\s\S]*converged/,
   ],
   ['h1', "docker service ls --format '{{.Name}} {{.Replicas}} {{.Ports}}'", /^web 2\/2 \*:8090->80\/tcp$/],
@@ -37,7 +37,7 @@ export const SERVICE_LINES: readonly Line[] = [
   ['h1', 'docker service rm web', /^web$/],
   [
     'h1',
-    // Docker's client says whole seconds.
+    // Docker's client only sends whole seconds.
     "sleep 1; docker events --since 1h --until 0s --filter type=service --filter service=web --format '{{.Action}}'",
     /create\n(update\n)+remove$/,
   ],
@@ -46,7 +46,7 @@ export const SERVICE_LINES: readonly Line[] = [
 ];
 
 export const STACK_LINES: readonly Line[] = [
-  ['h1', 'docker stack config -c stack.yml', /image: hello-web:1/, { lackedBy: 'docker 20.10' }],
+  ['h1', 'docker stack config -c stack.yml', /image: hello-web:1/, { unsupportedBy: 'docker 20.10' }],
   ['h1', 'docker stack deploy --resolve-image never -c stack.yml hive', /Creating service hive_web$/m],
   ['h1', "docker stack ls --format '{{.Name}} {{.Services}}'", /^hive 1$/],
   [
@@ -59,7 +59,7 @@ export const STACK_LINES: readonly Line[] = [
     'h1',
     'docker stack deploy --detach=false --resolve-image never -c stack.yml hive',
     /Updating service hive_web[\s\S]*converged/,
-    { lackedBy: 'docker 20.10' },
+    { unsupportedBy: 'docker 20.10' },
   ],
   ['h1', 'docker stack rm hive', /Removing network hive_meadow/],
   [

@@ -1,6 +1,6 @@
 import type { Line, Restart } from './line.ts';
 
-/** What docker's command line can do with each kind of thing, as its own reference lists it. */
+/** The subcommands by kind of object, from the reference of docker's command line. */
 export const SUB_COMMANDS: Readonly<Record<string, string>> = {
   swarm: 'ca init join join-token leave unlock unlock-key update',
   node: 'demote inspect ls promote ps rm update',
@@ -16,16 +16,16 @@ export const SUB_COMMANDS: Readonly<Record<string, string>> = {
   system: 'df events info prune',
 };
 
-/** The sub-commands of a kind that lines try with a client: those that end well, or say what to do instead. */
-export function triedBy(
+/** Returns the subcommands of a kind that a client runs, with success or with a suggested alternative. */
+export function testedBy(
   steps: readonly (Line | Restart)[],
   kind: string,
   client?: string,
 ): readonly string[] {
   const tried = steps.flatMap((step) => {
     if ('restart' in step) return [];
-    const [, line, , { code = 0, instead = false, lackedBy } = {}] = step;
-    if ((code !== 0 && !instead) || (client !== undefined && client === lackedBy)) return [];
+    const [, line, , { code = 0, instead = false, unsupportedBy } = {}] = step;
+    if ((code !== 0 && !instead) || (client !== undefined && client === unsupportedBy)) return [];
     return [...line.matchAll(/\bdocker ([a-z]+) ([a-z][a-z-]*)/g)].flatMap(([, of, name = '']) =>
       of === kind ? [name] : [],
     );

@@ -4,7 +4,7 @@ import { IMAGE_LINES, SYSTEM_LINES } from './image-lines.ts';
 import type { Line, Restart } from './line.ts';
 import { FILE_LINES, SERVICE_LINES, STACK_LINES } from './service-lines.ts';
 
-/** What is tried with each client, in this order. The last lines of each subject remove what the first ones made. */
+/** The lines for each client, in this order. The last lines of each subject remove what the first ones created. */
 export const SUBJECTS: Readonly<Record<string, readonly (Line | Restart)[]>> = {
   images: IMAGE_LINES,
   containers: CONTAINER_LINES,
@@ -15,5 +15,5 @@ export const SUBJECTS: Readonly<Record<string, readonly (Line | Restart)[]>> = {
   services: SERVICE_LINES,
   stacks: STACK_LINES,
   swarms: SWARM_LINES,
-  'the whole': SYSTEM_LINES,
+  system: SYSTEM_LINES,
 };

@@ -1,5 +1,5 @@
-// Speaks to the engine that DOCKER_HOST names by Docker's own client for Go: makes a service and a container, follows
-// their events, and removes both. Prints a line for each thing that it saw; what fails ends it with status 1.
+// Uses the engine in DOCKER_HOST through Docker's Go client: creates a service and a container, follows their events,
+// and removes both. Prints a line for each result, and exits with 1 on errors.
 package main
 
 import (
@@ -33,7 +33,7 @@ func check(err error) {
 	}
 }
 
-// follow prints the type and action of the next events that pass the filter, up to the last one that is named.
+// follow prints the type and action of the events that match the filter, until the action is `last`.
 func follow(ctx context.Context, docker *client.Client, filter filters.Args, last string) <-chan struct{} {
 	messages, failures := docker.Events(ctx, types.EventsOptions{Filters: filter})
 	ended := make(chan struct{})

@@ -7,7 +7,7 @@ import { startRealEngine } from '../real-engine.ts';
 import { type EngineSide, sideOf } from './engine-side.ts';
 import { beginSwarm } from './swarm-side.ts';
 
-/** The images of both, of the same files. */
+/** The images of both engines, with the same files. */
 const IMAGES: Readonly<Record<string, readonly string[]>> = {
   box: ['ENV PATH=/bin', 'CMD ["sh"]', 'EXPOSE 7070'],
   shop: [
@@ -54,7 +54,7 @@ export interface BothEngines {
   close(): Promise<void>;
 }
 
-/** Docker's engine and a node of Skep, each alone on its own network, or in its own swarm, and with the same images. */
+/** Starts Docker Engine and a node of Skep with separate networks, or in separate swarms, with the same images. */
 export async function startBothEngines({ inSwarm = false } = {}): Promise<BothEngines> {
   const [engine, node] = await Promise.all([startRealEngine(), startLocalNode()]);
   const close = async () => {

@@ -1,8 +1,8 @@
 import type { Reply } from './engine-side.ts';
 
-/** One place in which two answers differ. */
+/** A difference between two responses. */
 export interface Difference {
-  /** `container inspect State.Status`; that of a list has `[]` for the place of its items. */
+  /** Such as `container inspect State.Status`. List items are written as `[]`. */
   readonly where: string;
   readonly real: unknown;
   readonly own: unknown;
@@ -10,13 +10,13 @@ export interface Difference {
 
 const NEVER = '0001-01-01T00:00:00Z';
 
-/** A text with what differs from engine to engine by nature named by what it is. */
+/** Replaces IDs, times and other values that always differ. */
 function comparableText(text: string, names: ReadonlyMap<string, string>): string {
   if (text === NEVER) return text;
   if (/^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(text)) return '(time)';
-  // Volumes without a name have one that the engine made up.
+  // Volumes without a name have a generated one.
   const plain = text.replace(/\b[0-9a-f]{64}(?:-image)?-\d+\b/g, '(id)');
-  // Objects of a swarm.
+  // IDs of swarm objects.
   if (/^[0-9a-z]{25}$/.test(text)) return '(id)';
   const named = plain.replace(/\b[0-9a-f]{64}\b|\b[0-9a-f]{12}\b/g, (id) => {
     for (const [known, name] of names) if (known === id || known.startsWith(id)) return `(${name})`;
@@ -30,7 +30,7 @@ function comparableText(text: string, names: ReadonlyMap<string, string>): strin
     );
 }
 
-/** The leaves of a value by their places; lists of objects are sorted, for their order is nobody's promise. */
+/** Returns all values by their path. Sorts lists of objects, whose order is undefined. */
 function leavesOf(
   value: unknown,
   names: ReadonlyMap<string, string>,
@@ -44,10 +44,10 @@ function leavesOf(
     const texts = value.map((item) => JSON.stringify([...leavesOf(item, names)]));
     if (value.every((item) => typeof item !== 'object' || item === null)) {
       const items = value.map((item) => (typeof item === 'string' ? comparableText(item, names) : item));
-      // What a prune removed is told in any order.
+      // The order of removed objects is undefined.
       leaves.set(place, (place.endsWith('Deleted') ? items.sort() : items).join(' | '));
     } else {
-      // Of two with one name, the rest decides.
+      // Sorts items with equal names by their other fields.
       const order = value.map((item, at) => ({
         item,
         key: `${comparableText(keyOf(item), names)} ${texts[at]}`,
@@ -59,7 +59,7 @@ function leavesOf(
     if (value.length === 0) leaves.set(place, null);
   } else if (typeof value === 'object' && value !== null) {
     const entries = Object.entries(value);
-    // Clients of Go read `{}`, `[]`, null and nothing as the same.
+    // Go clients treat `{}`, `[]`, null and a missing field the same.
     if (entries.length === 0) leaves.set(place, null);
     for (const [name, item] of entries) {
       put(leavesOf(item, names, `${place}.${comparableText(name, names)}`));
@@ -79,7 +79,7 @@ function keyOf(item: unknown): string {
 const isNothing = (value: unknown) =>
   value === undefined || value === null || value === '' || value === 0 || value === false;
 
-/** Where two answers to a request of a kind differ. Of refusals, the status alone is compared. */
+/** Returns the differences between two responses. Compares only the status of errors. */
 export function differencesOf(
   kind: string,
   replies: readonly [Reply, Reply],
@@ -87,8 +87,8 @@ export function differencesOf(
 ): readonly Difference[] {
   const [real, own] = replies;
   if (real.status !== own.status) {
-    const told = ({ status, value }: Reply) => `${status} ${JSON.stringify(value)?.slice(0, 300) ?? ''}`;
-    return [{ where: `${kind} status`, real: told(real), own: told(own) }];
+    const describe = ({ status, value }: Reply) => `${status} ${JSON.stringify(value)?.slice(0, 300) ?? ''}`;
+    return [{ where: `${kind} status`, real: describe(real), own: describe(own) }];
   }
   if (real.status >= 400) return [];
   const [ofReal, ofOwn] = [leavesOf(real.value, names[0]), leavesOf(own.value, names[1])];

@@ -8,13 +8,13 @@ import {
   labels,
   maybe,
   PROGRAMS,
-  plain,
+  pathRequest,
   query,
   type RequestKind,
-  some,
+  randomFields,
 } from './draws.ts';
 
-const hostConfig = some<Readonly<Record<string, unknown>>>({
+const hostConfig = randomFields<Readonly<Record<string, unknown>>>({
   RestartPolicy: fc.constantFrom(
     { Name: 'no' },
     { Name: 'on-failure', MaximumRetryCount: 1 },
@@ -44,7 +44,7 @@ const hostConfig = some<Readonly<Record<string, unknown>>>({
   SecurityOpt: fc.constantFrom(null, ['no-new-privileges']),
 });
 
-const containerConfig = some<Readonly<Record<string, unknown>>>({
+const containerConfig = randomFields<Readonly<Record<string, unknown>>>({
   Env: fc.constantFrom([], ['A=1', 'B='], ['BARE']),
   Labels: labels,
   Tty: fc.boolean(),
@@ -87,8 +87,8 @@ const command = fc.oneof(
 );
 
 /**
- * What ends at once and is started again for ever is somewhere else at each look, so only programs that last are. The
- * image `shop` has a shell before its command, which ends.
+ * A program that ends immediately would restart forever and never reach a stable state, so only lasting programs get
+ * this policy. The image `shop` runs the command in a shell, which ends.
  */
 function withSteadyPolicy(
   Image: string,
@@ -120,7 +120,7 @@ const containerFilters = fc.constantFrom(
   { status: ['odd'] },
 );
 
-/** What containers are asked. */
+/** Requests about containers. */
 export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   'container create': {
     weight: 12,
@@ -134,7 +134,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container start': {
     weight: 12,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/start`),
       { settles: true },
@@ -142,14 +142,14 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container inspect': {
     weight: 10,
-    request: plain(
+    request: pathRequest(
       'GET',
       container.map((name) => `/containers/${name}/json`),
     ),
   },
   'container list': {
     weight: 5,
-    request: plain(
+    request: pathRequest(
       'GET',
       fc
         .tuple(maybe(flag), maybe(containerFilters))
@@ -158,14 +158,14 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container stop': {
     weight: 4,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/stop?t=3`),
     ),
   },
   'container restart': {
     weight: 3,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/restart?t=3`),
       { settles: true },
@@ -173,14 +173,14 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container kill': {
     weight: 4,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/kill`),
     ),
   },
   'container signal': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'POST',
       fc
         .tuple(container, fc.constantFrom('TERM', 'SIGUSR1', '9', 'ODD'))
@@ -190,14 +190,14 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container pause': {
     weight: 3,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/pause`),
     ),
   },
   'container unpause': {
     weight: 3,
-    request: plain(
+    request: pathRequest(
       'POST',
       container.map((name) => `/containers/${name}/unpause`),
       { settles: true },
@@ -205,7 +205,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container rename': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'POST',
       fc
         .tuple(container, fc.constantFrom('k3', 'k4', 'k1', '', '/'))
@@ -228,7 +228,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container wait': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'POST',
       fc
         .tuple(container, fc.constantFrom('', 'not-running', 'odd'))
@@ -237,7 +237,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container remove': {
     weight: 5,
-    request: plain(
+    request: pathRequest(
       'DELETE',
       fc
         .tuple(container, maybe(flag), maybe(flag), maybe(fc.constant('1')))
@@ -249,7 +249,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container prune': {
     weight: 1,
-    request: plain(
+    request: pathRequest(
       'POST',
       maybe(fc.constantFrom({ label: ['a'] }, { 'label!': ['a'] })).map(
         (by) => `/containers/prune${query({ filters: by && filters(by) })}`,
@@ -258,7 +258,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container logs': {
     weight: 3,
-    request: plain(
+    request: pathRequest(
       'GET',
       fc
         .tuple(container, flag, flag, maybe(fc.constantFrom('1', 'all')))
@@ -268,7 +268,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container top': {
     weight: 1,
-    request: plain(
+    request: pathRequest(
       'GET',
       container.map((name) => `/containers/${name}/top`),
       { answer: 'processes' },
@@ -276,7 +276,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'container changes': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'GET',
       container.map((name) => `/containers/${name}/changes`),
       { answer: 'changes' },
@@ -301,7 +301,7 @@ export const CONTAINERS: Readonly<Record<string, RequestKind>> = {
   },
   'image inspect': {
     weight: 1,
-    request: plain(
+    request: pathRequest(
       'GET',
       image.map((name) => `/images/${name}/json`),
     ),

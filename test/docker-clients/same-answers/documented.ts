@@ -4,77 +4,77 @@ import type { Difference } from './compare.ts';
 
 interface Documented {
   readonly why: string;
-  /** The kind of request and the place in its answer. */
+  /** The kind of request and the path in its response. */
   readonly where: RegExp;
-  /** What Docker and Skep say there; absent = anything. */
+  /** The values of Docker and Skep. Absent: any value. */
   readonly real?: RegExp;
   readonly own?: RegExp;
 }
 
-/** What an engine of the test knows of itself. */
-const EACH_ITS_OWN: readonly Documented[] = [
+/** Properties of each engine in the test. */
+const ENGINES: readonly Documented[] = [
   {
-    why: 'Each engine keeps the files of containers and volumes in folders of its own.',
+    why: 'Each engine stores containers and volumes in separate folders.',
     where: /\.(?:(?:ResolvConf|Hostname|Hosts|Log)Path|Mounts\[\]\.Source|Mountpoint)$/,
     real: /^(?:"\/tmp\/(?:skep-tests-\d+\/)?skep-engine-|""$)/,
   },
   {
-    why: 'Each engine starts processes of its own.',
+    why: 'Each engine starts separate processes.',
     where: /^(?:container inspect \.State\.Pid|task list \[\]\.Status\.ContainerStatus\.PID)$/,
     real: /^[1-9]/,
     own: /^[1-9]/,
   },
   {
-    why: 'Namespaces and places in networks have no ids in Skep.',
+    why: 'Namespaces and endpoints have no IDs in Skep.',
     where: /\.(?:SandboxID|SandboxKey|EndpointID)$/,
     own: /^(?:""|undefined|"\/proc\/\d+\/ns\/net")$/,
   },
   {
-    why: 'The host of a node has a name that its test chose.',
+    why: 'The test sets the host name of the node.',
     where: /^container inspect \.Config\.Hostname$/,
     real: new RegExp(`^"${hostname()}"$`),
     own: /^"node"$/,
   },
   {
-    why: 'Each store counts its own changes.',
+    why: 'Each engine counts changes separately.',
     where: /^(?:service|task) .*\.Version\.Index$/,
     real: /^\d+$/,
     own: /^\d+$/,
   },
   {
-    why: 'The two engines make containers one after the other, and a second may end between them.',
+    why: 'The engines can create containers in different seconds.',
     where: /^container list \[\]\.Created$/,
   },
   {
-    why: 'Chance decides when a check is made, and how often until now.',
+    why: 'The time and number of health checks vary.',
     where: /^container inspect \.State\.Health\.(?:Status|FailingStreak|Log)/,
   },
 ];
 
 const NETWORKS: readonly Documented[] = [
   {
-    why: 'Each engine chooses the subnet of the default bridge and of networks that name none.',
+    why: 'Each engine chooses subnets for the default bridge and for networks without one.',
     where: /\.(?:IPAddress|IPPrefixLen|IPv4Address|IPAM\.Config\[\]\.(?:Subnet|Gateway))$/,
     real: /^(?:"172\.|16$)/,
   },
   {
-    why: 'Containers in networks of their own get free addresses in any order.',
+    why: 'Containers in user-defined networks get free addresses in any order.',
     where: /\.(?:IPAddress|IPv4Address)$/,
     real: /^"10\.77\.1\./,
     own: /^"10\.77\.1\./,
   },
   {
-    why: 'A container has its addresses from the time when it is made, also while it does not run.',
+    why: 'A container already has its addresses before it is started.',
     where: /\.Networks\.[^.]+\.(?:IPAddress|IPPrefixLen)$/,
     real: /^(?:""|0|undefined)$/,
   },
   {
-    why: 'The address of a container is shown beside its networks also when it is not in the default bridge.',
+    why: 'The top-level address is also set for containers outside the default bridge.',
     where: /^container inspect \.NetworkSettings\.IPAddress$/,
     real: /^""$/,
   },
   {
-    why: 'The gateway of a network is shown also where nobody chose it.',
+    why: 'The gateway of a network is also shown if it is the default.',
     where: /^network (?:inspect|list) .*\.IPAM\.Config\[\]\.Gateway$/,
     real: /^undefined$/,
   },
@@ -84,71 +84,71 @@ const NETWORKS: readonly Documented[] = [
     own: /^"169\.254\.1\.2"$/,
   },
   {
-    why: 'Networks have their ids before a container in them starts.',
+    why: 'The ID of a network is also shown before the container is started.',
     where: /\.Networks\.[^.]+\.NetworkID$/,
     real: /^(?:""|undefined)$/,
   },
   {
-    why: 'Newer engines too show the aliases that were asked for, without the id of the container.',
+    why: 'Only requested aliases are shown, without the container ID, as in newer engines.',
     where: /^container inspect .*\.Aliases$/,
   },
   {
-    why: 'Networks have no bridge device whose options could be shown.',
+    why: 'Networks have no bridge device with options.',
     where: /^network (?:inspect|list) .*\.Options\.com\.docker\.network\./,
     own: /^undefined$/,
   },
   {
-    why: 'Newer engines too say that a network has IPv4.',
+    why: 'EnableIPv4 is shown, as in newer engines.',
     where: /^network (?:inspect|list) .*\.EnableIPv4$/,
     real: /^undefined$/,
   },
   {
-    why: 'The networks that every node has were never created.',
+    why: 'Built-in networks have no creation time.',
     where: /^network (?:list|inspect) (?:\[\])?\.Created$/,
     own: /^"0001-/,
   },
   {
-    why: 'The default mode is shown as the name of the network that it stands for.',
+    why: 'The default mode is shown as the name of its network.',
     where: /\.HostConfig\.NetworkMode$/,
     real: /^"default"$/,
     own: /^"(?:bridge|n1)"$/,
   },
   {
-    why: 'Ports that are published need not be exposed as well.',
+    why: 'Published ports need not be exposed.',
     where: /^container (?:list \[\]\.Ports|inspect \.NetworkSettings\.Ports\.80\/tcp)/,
     real: /^(?:undefined|1|7070)$/,
     own: /^(?:1|2|80|7070|18080|"18080"|"0\.0\.0\.0"|"tcp")$/,
   },
   {
-    why: 'A missing network is refused when it is named, and not at the next start.',
+    why: 'A missing network is refused immediately, and not at the next start.',
     where: /^(?:container create|network connect) status$/,
     real: /^"20/,
     own: /no such network/,
   },
   {
-    why: 'Containers join the default bridge when they are made, and do not leave it.',
+    why: 'Containers can join the default bridge only when they are created, and cannot leave it.',
     where: /^network (?:dis)?connect status$/,
-    own: /network bridge cannot be joined|was created on the default bridge/,
+    own: /bridge\W* is not a user-defined network|was created on the default bridge/,
   },
   {
-    why: 'A link leads to its container as soon as that runs, and may be made before.',
+    why: 'A link can refer to a container that is not running yet.',
     where: /^container (?:create|start|restart) status$/,
     real: /Cannot link to a non running container|could not get container for/,
     own: /^"20/,
   },
   {
-    why: 'Lists name a container once, also when others link to it.',
+    why: 'Lists contain only one name of a container, without links.',
     where: /^container list \[\]\.Names$/,
     real: / \| /,
   },
   {
-    why: 'A container whose network is shared has to exist when it is named.',
+    why: 'A container whose network is shared must already exist.',
     where: /^container create status$/,
     real: /^"201/,
     own: /No such container/,
   },
   {
-    why: 'A container that shares a network is refused when it is made, and not at its start, if it asks for others.',
+    why: 'A container with a shared network and others is refused when it is created, and not at its start.',
     where: /^container create status$/,
     real: /^"201/,
     own: /network container:\w+ cannot be combined with other networks/,
@@ -157,7 +157,7 @@ const NETWORKS: readonly Documented[] = [
 
 const CONTAINERS: readonly Documented[] = [
   {
-    why: 'Layers are unpacked once for all who use them, so images and containers have no folders of their own.',
+    why: 'Images and containers share unpacked layers, and have no separate folders.',
     where: /^(?:image|container) inspect \.(?:GraphDriver\.|Driver$)/,
   },
   {
@@ -167,44 +167,44 @@ const CONTAINERS: readonly Documented[] = [
     own: /^"skep"$/,
   },
   {
-    why: 'Tools make containers anew out of what they read, and Skep takes no list of paths to hide.',
+    why: 'Tools recreate containers from the inspection, and Skep accepts no list of masked paths.',
     where: /\.HostConfig\.(?:Masked|Readonly)Paths$/,
     own: /^null$/,
   },
   {
-    why: 'Newer engines too write the restart policy of a container without one as "no".',
+    why: 'A missing restart policy is shown as "no", as in newer engines.',
     where: /\.HostConfig\.RestartPolicy\.Name$/,
     real: /^""$/,
     own: /^"no"$/,
   },
   {
-    why: 'Containers have control groups of their own, as on engines with cgroup v2.',
+    why: 'Containers have private cgroup namespaces, as on engines with cgroup v2.',
     where: /\.HostConfig\.CgroupnsMode$/,
     real: /^"host"$/,
     own: /^"private"$/,
   },
   {
-    why: 'Clients attach to a container call by call, and it does not remember what the first one wanted.',
+    why: 'The attached streams are part of each request, and not of the container.',
     where: /^container inspect \.Config\.Attach(?:Stdin|Stdout|Stderr)$/,
   },
   {
-    why: 'The time that a container gets to stop is shown also where it is the default.',
+    why: 'The stop timeout is also shown if it is the default.',
     where: /^container inspect \.Config\.StopTimeout$/,
     real: /^undefined$/,
     own: /^10$/,
   },
   {
-    why: 'The times of a health check are shown also where they are the defaults.',
+    why: 'The times of a health check are also shown if they are the defaults.',
     where: /\.Healthcheck\.(?:Interval|Timeout|Retries|StartPeriod|StartInterval)$/,
     real: /^undefined$/,
   },
   {
-    why: 'A health check without a command is none, and has no times.',
+    why: 'A health check without a command is ignored with its times.',
     where: /\.Healthcheck\.Interval$/,
     own: /^undefined$/,
   },
   {
-    why: 'Mounts of both forms are in one list.',
+    why: 'Binds and mounts are combined in one list.',
     where: /^container inspect \.HostConfig\.(?:Binds|Mounts)/,
   },
   {
@@ -214,57 +214,57 @@ const CONTAINERS: readonly Documented[] = [
     own: /^"size=3145728"$/,
   },
   {
-    why: 'A command that takes the place of the entrypoint is shown as the entrypoint.',
+    why: 'A command that replaces the entrypoint is shown as the entrypoint.',
     where: /^container inspect \.Config\.(?:Cmd|Entrypoint)$/,
     real: /^(?:null|undefined|"true")$/,
   },
   {
-    why: 'Newer engines too write capabilities with their prefix.',
+    why: 'Capabilities have a prefix, as in newer engines.',
     where: /^container inspect \.HostConfig\.Cap(?:Add|Drop)$/,
     real: /^"NET_ADMIN"$/,
     own: /^"CAP_NET_ADMIN"$/,
   },
   {
-    why: 'A privileged container has no SELinux option that nobody gave it.',
+    why: 'A privileged container has only the requested SELinux options.',
     where: /^container inspect \.HostConfig\.SecurityOpt$/,
     real: /label=disable/,
   },
   {
-    why: 'Newer engines too refuse a condition that they do not know.',
+    why: 'Unknown conditions are refused, as in newer engines.',
     where: /^container wait status$/,
     real: /^"(?:200|0 )/,
     own: /unknown wait condition/,
   },
   {
-    why: 'The kernel of a test may hold back capabilities, without which runc does not start a container.',
+    why: 'The test machine may lack capabilities that runc requires.',
     where: /^container (?:re)?start status$/,
     real: /unable to apply caps/,
   },
   {
-    why: 'The reason why a program could not start has other words.',
+    why: 'The error of a program that cannot start has a different text.',
     where: /^(?:exec start \.|container inspect \.State\.Error$)/,
     real: /OCI runtime (?:exec|create) failed|network .+ not found|unable to find user/,
     own: /executable file not found|no longer exists on this node|unable to find user/,
   },
   {
-    why: 'Newer engines too give a program that is not there the exit code 127 (moby 48552).',
+    why: 'A missing program has the exit code 127, as in newer engines (moby 48552).',
     where: /^exec inspect \.ExitCode$/,
     real: /^126$/,
     own: /^127$/,
   },
   {
-    why: 'The result of a program can be asked for also when its container has ended.',
+    why: 'An exec can also be inspected after its container has ended.',
     where: /^exec inspect status$/,
     real: /No such exec/,
     own: /^"200/,
   },
   {
-    why: 'Newer engines too refuse to start a program twice.',
+    why: 'An exec can be started only once, as in newer engines.',
     where: /^exec start status$/,
     own: /has already run/,
   },
   {
-    why: 'Both engines refuse to start a program whose container has ended.',
+    why: 'Both engines refuse to start an exec in a stopped container.',
     where: /^exec start status$/,
     real: /No such exec/,
     own: /not running/,
@@ -273,21 +273,21 @@ const CONTAINERS: readonly Documented[] = [
 
 const IMAGES_AND_VOLUMES: readonly Documented[] = [
   {
-    why: 'Images do not tell how and when they came to the node.',
+    why: 'Images have no information about their origin.',
     where:
       /^image inspect \.(?:Comment|Container|ContainerConfig\..*|DockerVersion|Parent|Metadata\.LastTagTime)$/,
   },
   {
-    why: 'Sizes of images are those of their files as the store keeps them.',
+    why: 'Image sizes are those of the stored files.',
     where: /^image inspect \.(?:Virtual)?Size$/,
   },
   {
-    why: 'The space that folders take counts as reclaimed too.',
+    why: 'The reclaimed space includes the size of folders.',
     where: /^(?:container|volume) prune \.SpaceReclaimed$/,
     own: /^[1-9]/,
   },
   {
-    why: 'A container that is refused leaves no volume behind.',
+    why: 'A refused container leaves no volumes behind.',
     where: /^volume (?:create \.Labels\.\w+|(?:inspect|remove) status)$/,
     real: /^(?:undefined$|"20)/,
     own: /^(?:"[bc]?"$|"404 .*no such volume)/,
@@ -296,7 +296,7 @@ const IMAGES_AND_VOLUMES: readonly Documented[] = [
 
 const SERVICES: readonly Documented[] = [
   {
-    why: 'An image without a tag is shown with the tag that is meant.',
+    why: 'An image without a tag is shown with the default tag.',
     where: /^(?:service|task) .*\.ContainerSpec\.Image$/,
     real: /^"box"$/,
     own: /^"box:latest"$/,
@@ -308,27 +308,27 @@ const SERVICES: readonly Documented[] = [
     own: /^"(?:vip|dnsrr)"$/,
   },
   {
-    why: 'A change of the mode is a fault of the request.',
+    why: 'A change of the mode gets a 4xx status.',
     where: /^service (?:update|scale) status$/,
     real: /service mode change is not allowed/,
     own: /the mode cannot be changed/,
   },
   {
-    why: 'Linux has no isolation to choose.',
+    why: 'Isolation does not exist on Linux.',
     where: /^(?:service|task) .*\.ContainerSpec\.Isolation$/,
     real: /^"default"$/,
   },
   {
-    why: 'Tasks have the defaults for what their service left open.',
+    why: 'Tasks contain the defaults for missing settings of their service.',
     where: /^task list \[\]\.Spec\.(?:ContainerSpec\.StopGracePeriod|RestartPolicy\.\w+)$/,
     real: /^undefined$/,
   },
   {
-    why: 'The specification to go back to is the last one that ran, and an update that changes nothing keeps it.',
+    why: 'The previous specification is the last one that ran, and is kept by updates without changes.',
     where: /^service (?:inspect|list) (?:\[\])?\.PreviousSpec\./,
   },
   {
-    why: 'Tasks are replaced only for changes that they need, and without that there is no update to tell of.',
+    why: 'Tasks are replaced only if necessary, and otherwise there is no update status.',
     where: /^service (?:inspect|list) (?:\[\])?\.UpdateStatus\./,
     own: /^undefined$/,
   },
@@ -336,23 +336,23 @@ const SERVICES: readonly Documented[] = [
 
 const REFUSALS: readonly Documented[] = [
   {
-    why: 'A request with two faults may be refused for either.',
+    why: 'A request with two errors can be refused for either one.',
     where:
       /^(?:(?:container|network|volume|exec|service) create|container (?:signal|rename)|service (?:update|scale)) status$/,
     real: /^"4/,
     own: /^"4/,
   },
   {
-    why: 'Newer engines too call it a fault of the request, and not of the engine.',
+    why: 'The status is 4xx instead of 500, as in newer engines.',
     where: / status$/,
     real: /^"500/,
     own: /^"4/,
   },
 ];
 
-/** Where Skep answers otherwise on purpose, or could not do else, and why. */
+/** Known differences with their reason. */
 const DOCUMENTED: readonly Documented[] = [
-  ...EACH_ITS_OWN,
+  ...ENGINES,
   ...NETWORKS,
   ...CONTAINERS,
   ...IMAGES_AND_VOLUMES,
@@ -360,7 +360,7 @@ const DOCUMENTED: readonly Documented[] = [
   ...REFUSALS,
 ];
 
-/** Why a difference is none that is to be mended; undefined when it is one. */
+/** Returns the reason for a known difference, or undefined. */
 export function whyDocumented({ where, real, own }: Difference): string | undefined {
   const fits = (pattern: RegExp | undefined, value: unknown) =>
     pattern?.test(JSON.stringify(value) ?? 'undefined') ?? true;

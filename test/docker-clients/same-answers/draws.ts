@@ -1,33 +1,30 @@
 import fc from 'fast-check';
 
 /**
- * One request that both engines get. `{exec}` stands for the program that was created last in a container, by its id on
- * each side; `{since}` and `{now}` for the times at which the sequence began and of the request.
+ * A request for both engines. `{exec}` is replaced with the ID of the last exec on each side, `{since}` with the start
+ * time of the sequence, and `{now}` with the current time.
  */
 export interface DrawnRequest {
   readonly method: 'GET' | 'HEAD' | 'POST' | 'PUT' | 'DELETE';
-  /** Without the version. */
+  /** The path without the API version. */
   readonly path: string;
-  /** An object is sent as JSON, a text as it is. */
+  /** Objects are sent as JSON, and strings unchanged. */
   readonly body?: unknown;
-  /** What the answer is made of; absent = JSON, or nothing. */
+  /** The format of the response. Absent: JSON or empty. */
   readonly answer?: 'frames' | 'archive' | 'processes' | 'events' | 'changes';
-  /**
-   * The name of a service that is read first: its version stands for `{version}`, and the fields of `body` take the place of
-   * its own.
-   */
+  /** The name of a service to read first. Its version replaces `{version}`, and `body` replaces some of its fields. */
   readonly changes?: string;
-  /** Programs end and start by themselves after it: both sides are left to come to rest. */
+  /** Containers may start or end after this request, so wait for a stable state. */
   readonly settles?: boolean;
 }
 
-/** A kind of request, and how often it is drawn beside the others. */
+/** A kind of request with its relative frequency. */
 export interface RequestKind {
   readonly weight: number;
   readonly request: fc.Arbitrary<DrawnRequest>;
 }
 
-/** Few names, so that requests meet. One is never given. */
+/** Few different names, so that requests affect the same objects. One of them never exists. */
 export const container = fc.constantFrom('k1', 'k1', 'k1', 'k1', 'k2', 'k2', 'k2', 'k3', 'nosuch');
 export const network = fc.constantFrom('n1', 'n1', 'n2', 'bridge', 'nosuch');
 export const volume = fc.constantFrom('v1', 'v2', 'nosuch');
@@ -35,15 +32,15 @@ export const image = fc.constantFrom('box', 'box', 'box', 'shop', 'kept', 'nosuc
 export const labels = fc.constantFrom<Readonly<Record<string, string>>>({}, { a: 'b' }, { a: 'c', d: '' });
 export const flag = fc.constantFrom('0', '1');
 
-/** Prints, and then ends by itself, or at the signal that stops it. */
+/** Programs that print something and end, either immediately or after the stop signal. */
 export const PROGRAMS = {
   lasts: 'echo out; trap "exit 7" TERM; sleep 1000 & wait',
   ends: 'echo out; echo err >&2; echo x > /made',
   fails: 'exit 3',
 } as const;
 
-/** Some of the fields, each now and then. */
-export function some<Value extends object>(
+/** Generates objects with a few of these fields. */
+export function randomFields<Value extends object>(
   fields: {
     readonly [Name in keyof Value]: fc.Arbitrary<Value[Name]>;
   },
@@ -54,8 +51,8 @@ export function some<Value extends object>(
     .map(([all, kept]) => Object.fromEntries(kept.map((name) => [name, all[name]])) as Partial<Value>);
 }
 
-/** Requests of one method whose path is drawn. */
-export function plain(
+/** Generates requests with a fixed method and a random path. */
+export function pathRequest(
   method: DrawnRequest['method'],
   path: fc.Arbitrary<string>,
   more: Partial<DrawnRequest> = {},
@@ -64,8 +61,8 @@ export function plain(
 }
 
 export function query(values: Readonly<Record<string, string | undefined>>): string {
-  const said = Object.entries(values).filter((pair): pair is [string, string] => pair[1] !== undefined);
-  return said.length === 0 ? '' : `?${new URLSearchParams(said)}`;
+  const defined = Object.entries(values).filter((pair): pair is [string, string] => pair[1] !== undefined);
+  return defined.length === 0 ? '' : `?${new URLSearchParams(defined)}`;
 }
 
 export const maybe = <Value>(value: fc.Arbitrary<Value>) => fc.option(value, { nil: undefined });

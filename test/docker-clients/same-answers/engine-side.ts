@@ -4,26 +4,26 @@ import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 import { ask, textByStream } from '../../docker-api/docker-client.ts';
 import type { DrawnRequest } from './draws.ts';
 
-/** The version that the real engine speaks too. */
+/** An API version that Docker Engine also supports. */
 export const VERSION = '/v1.41';
 
-/** What one engine answered, ready to be compared. */
+/** A response in comparable form. */
 export interface Reply {
-  /** 0 = no answer came in time. */
+  /** 0 means a timeout. */
   readonly status: number;
   readonly value: unknown;
 }
 
-/** One of the two engines that are compared, with what requests left behind there. */
+/** One of the engines, with the objects that requests created. */
 export interface EngineSide {
   readonly socketPath: string;
-  /** The engine is the only node of a swarm, and is asked about services alone. */
+  /** Whether the engine is a swarm with one node, and gets only requests about services. */
   readonly inSwarm: boolean;
-  /** Ids that the engine gave, by what they stand for on both sides. */
+  /** The IDs of the engine, with names that both sides share. */
   readonly names: Map<string, string>;
-  /** Of the program that was created last. */
+  /** The ID of the last exec. */
   exec: string;
-  /** Seconds since 1970 by the engine's clock. */
+  /** The start of the sequence in seconds since 1970, by the engine's clock. */
   since: number;
 }
 
@@ -37,7 +37,7 @@ interface RawAnswer {
   readonly bytes: Buffer;
 }
 
-/** As `ask`, given up when `signal` says so: undefined then. */
+/** Sends a request, and returns undefined if `signal` cancels it. */
 function send(
   socketPath: string,
   drawn: DrawnRequest,
@@ -73,7 +73,7 @@ function send(
   });
 }
 
-/** Names, kinds, modes, owners and sizes of what is in a tar archive. */
+/** Returns names, types, modes, owners and sizes of the entries in a tar archive. */
 function entriesOf(bytes: Buffer): readonly string[] {
   const entries: string[] = [];
   for (let at = 0; at + 512 <= bytes.length && bytes[at] !== 0; ) {
@@ -93,7 +93,7 @@ function entriesOf(bytes: Buffer): readonly string[] {
 }
 
 function framesOf(bytes: Buffer): unknown {
-  // A terminal has no frames.
+  // The output of a terminal has no frames.
   if (bytes.length === 0 || (bytes[0] ?? 0) > 2) return { plain: bytes.toString() };
   return textByStream(bytes.toString('latin1'));
 }
@@ -102,17 +102,17 @@ function statOf(headers: RawAnswer['headers']): unknown {
   const stat = headers['x-docker-container-path-stat'];
   if (typeof stat !== 'string') return undefined;
   const { mtime: _time, size, ...others } = JSON.parse(Buffer.from(stat, 'base64').toString());
-  // That of a folder is its file system's.
+  // The size of a folder depends on the file system.
   return others.mode > 0x7fff_ffff ? others : { ...others, size };
 }
 
-/** The titles, and what runs: the other columns are numbers and times of one engine. */
+/** Returns titles and commands, because other columns differ between engines. */
 function commandsOf(text: string): unknown {
   const { Titles, Processes } = JSON.parse(text) as Readonly<Record<string, readonly (readonly string[])[]>>;
   return { Titles, Commands: Processes?.map((fields) => fields.at(-1)) };
 }
 
-/** What is there to be mounted on: the start of a container makes it, which only Docker calls a change. */
+/** Mount points, which are created at the start. Only Docker lists them as changes. */
 const MOUNTED_ON = /^\/(?:anonymous|data|deep|deep\/er|dev|etc|host|mounted|proc|srv|sys|t)(?:\/|$)/;
 
 function changesOf(text: string): unknown {
@@ -129,17 +129,17 @@ interface EngineEvent {
   readonly Actor: { readonly ID: string; readonly Attributes: Readonly<Record<string, string>> };
 }
 
-/** What no list of actions can be compared by, and why. */
-const UNTOLD: readonly RegExp[] = [
-  // When a check has been made is chance.
+/** Events that cannot be compared. */
+const IGNORED_EVENTS: readonly RegExp[] = [
+  // The time of health checks varies.
   /^health_status/,
-  // Skep tells of a program when it is started.
+  // Skep reports an exec when it starts.
   /^exec_create/,
-  // Each thing that a prune removes is told of.
+  // There are separate events for each removed object.
   /^prune$/,
 ];
 
-/** What happened to each object, in its order: that of different objects is chance. */
+/** Returns the events of each object in order. The order between objects varies. */
 function eventsOf(text: string, { names }: EngineSide): unknown {
   const lines = text.split('\n').filter((line) => line !== '');
   const events: Record<string, string> = {};
@@ -148,27 +148,27 @@ function eventsOf(text: string, { names }: EngineSide): unknown {
   const connected = new Set<string>();
   for (const { Type, Action, Actor } of all) {
     const { exitCode = '', signal = '' } = Actor.Attributes;
-    // Docker mounts volumes for each copy and says so, and tells nothing of those that a prune removes. What has no name
-    // here is the end of what an earlier sequence left.
+    // Docker also reports volumes mounted for copying, but not pruned ones. Objects without a name belong to an earlier
+    // sequence.
     if (!['container', 'network'].includes(Type) || !names.has(Actor.ID)) continue;
-    if (UNTOLD.some((pattern) => pattern.test(Action))) continue;
-    // Docker connects a container also to start a program that is not there.
+    if (IGNORED_EVENTS.some((pattern) => pattern.test(Action))) continue;
+    // Docker also connects a container whose program does not exist.
     const link = `${Actor.ID} ${Actor.Attributes.container}`;
     if (Action.endsWith('connect') && !started.has(Actor.Attributes.container ?? '')) continue;
-    // Docker tells also when a container leaves that was never connected, as it did not run.
+    // Docker also reports a disconnect of containers that were not running and thus not connected.
     if (Action === 'disconnect' && !connected.delete(link)) continue;
     if (Action === 'connect') connected.add(link);
-    const told = [Action.trim(), exitCode, signal].filter((word) => word !== '').join(' ');
+    const actions = [Action.trim(), exitCode, signal].filter((word) => word !== '').join(' ');
     const key = `${Type} ${Actor.ID}`;
-    events[key] = [...(events[key]?.split(', ') ?? []), told].join(', ');
+    events[key] = [...(events[key]?.split(', ') ?? []), actions].join(', ');
   }
-  for (const [key, told] of Object.entries(events)) {
-    // A commit holds the container, which only Docker calls a pause.
-    events[key] = told
+  for (const [key, actions] of Object.entries(events)) {
+    // Only Docker reports the pause during a commit.
+    events[key] = actions
       .replaceAll('pause, commit, unpause', 'commit')
-      // A restart finds a program that ends by itself between two runs, or in one.
+      // A program that ends by itself can end before or during a restart.
       .replace(/(?<=die \d+, )start, kill 15, die [03], stop, (?=start, restart)/g, '')
-      // How often a program was started again until now is chance.
+      // The number of automatic restarts varies.
       .replace(/(start, die \d+)(?:, \1)+/g, '$1');
   }
   return events;
@@ -190,9 +190,9 @@ function contentOf(
   return text.trim() === '' ? stat : JSON.parse(text);
 }
 
-/** Containers that wait for nothing are answered within this time. */
-const PATIENCE_MS = 1_500;
-/** Whoever is late when the other has answered gets so long. */
+/** A wait request that returns at all does so within this time. */
+const WAIT_MS = 1_500;
+/** The maximum delay of the second engine. */
 const LATE_MS = 20_000;
 
 function pathOn({ exec, since }: EngineSide, path: string): string {
@@ -200,10 +200,10 @@ function pathOn({ exec, since }: EngineSide, path: string): string {
   return path.replace('{exec}', exec).replace('{since}', String(since)).replace('{now}', now);
 }
 
-/** The request of a client that has read the service which it changes. */
+/** Prepares an update of a service with its current version and specification. */
 async function afterReading(side: EngineSide, drawn: DrawnRequest): Promise<DrawnRequest> {
   if (drawn.changes === undefined) return drawn;
-  // One that is missing is asked for as a whole.
+  // A missing service gets a complete specification.
   const missing = { Name: drawn.changes, TaskTemplate: { ContainerSpec: { Image: 'box' } } };
   const { Version, Spec } = await json<{
     readonly Version?: { readonly Index: number };
@@ -213,7 +213,7 @@ async function afterReading(side: EngineSide, drawn: DrawnRequest): Promise<Draw
   return { ...drawn, path, body: { ...(Spec ?? missing), ...(drawn.body as object) } };
 }
 
-/** Sends a request to both engines at once. */
+/** Sends a request to both engines at the same time. */
 export async function askBoth(
   sides: readonly [EngineSide, EngineSide],
   drawn: DrawnRequest,
@@ -227,7 +227,7 @@ export async function askBoth(
   );
   const isWait = drawn.path.includes('/wait');
   const first = Promise.race(answers);
-  if (isWait) await Promise.race([first, pause(PATIENCE_MS)]);
+  if (isWait) await Promise.race([first, pause(WAIT_MS)]);
   const hasAnswer = await Promise.race([first.then(() => true), Promise.resolve().then(() => false)]);
   if (isWait && !hasAnswer) giveUp.abort();
   const late = setTimeout(() => giveUp.abort(), LATE_MS);
@@ -261,7 +261,7 @@ export async function json<Value>({ socketPath }: EngineSide, path: string): Pro
   return JSON.parse((await ask(socketPath, 'GET', VERSION + path)).text) as Value;
 }
 
-/** What every container does now. */
+/** Returns the states of all containers. */
 async function statesOf(side: EngineSide): Promise<string> {
   const all = await json<readonly Listed[]>(side, '/containers/json?all=1');
   return all
@@ -270,23 +270,23 @@ async function statesOf(side: EngineSide): Promise<string> {
     .join('\n');
 }
 
-const REST_MS = 200;
-const MAX_RESTS = 60;
+const POLL_MS = 200;
+const MAX_POLLS = 60;
 
-/** Waits until nothing starts or ends by itself any more, and the containers of both do the same. */
+/** Waits until the states of all containers are stable and equal on both sides. */
 export async function settle(sides: readonly [EngineSide, EngineSide]): Promise<void> {
   let before = '';
-  for (let rest = 0; rest < MAX_RESTS; rest++) {
+  for (let poll = 0; poll < MAX_POLLS; poll++) {
     const [real, own] = await Promise.all([statesOf(sides[0]), statesOf(sides[1])]);
     const now = `${real}\n\n${own}`;
-    // Whoever differs for good is found by the next requests.
-    if (now === before && (real === own || rest > 40)) return;
+    // Permanent differences are found by the next requests.
+    if (now === before && (real === own || poll > 40)) return;
     before = now;
-    await pause(REST_MS);
+    await pause(POLL_MS);
   }
 }
 
-/** Removes all that requests left behind. */
+/** Removes all objects that requests created. */
 export async function clear(side: EngineSide): Promise<void> {
   const { socketPath, names } = side;
   const remove = async (path: string) => {

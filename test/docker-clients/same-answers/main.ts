@@ -1,8 +1,8 @@
-// `node dist/test/docker-clients/same-answers/main.js [--requests 2000] [--seed N]`: that many random requests of Docker's API
-// go to Docker's own engine and to a node at the same time. A sequence that has begun is sent to its end. Ends with 0 when
-// no answer differs that is not documented. With `--documented` it tells of the others too, with `--shrink` of the shortest
-// requests that show a difference. With `--services` each is a swarm of one node, and the requests are about services.
-// `--at-once N` starts N pairs of engines, as most of the time is spent waiting.
+// `node dist/test/docker-clients/same-answers/main.js [--requests 2000] [--seed N]` sends random requests to Docker
+//   Engine and to a node of Skep, and compares the responses. Exits with 0 if there are only documented differences.
+// `--documented` also prints the documented differences, and `--shrink` the shortest sequence with a difference.
+// `--services` sends requests about services to two swarms. `--at-once N` starts N pairs of engines, because most of
+//   the time is spent waiting.
 import { parseArgs } from 'node:util';
 import fc from 'fast-check';
 
@@ -11,7 +11,7 @@ import type { Difference } from './compare.ts';
 import { sequences, serviceSequences } from './request-kinds.ts';
 import { type Finding, runSteps, textOfStep } from './run-steps.ts';
 
-/** Longer ones reach more, and are harder to read. */
+/** Longer sequences reach more states, but are harder to read. */
 const LENGTH = 40;
 
 const { values } = parseArgs({
@@ -27,11 +27,11 @@ const { values } = parseArgs({
 const sequencesOf = values.services ? serviceSequences : sequences;
 const [requests, seed] = [Number(values.requests), Number(values.seed)];
 console.log(`--requests ${requests} --seed ${seed}`);
-/** One for each sequence; each sends a request at least. */
+/** A seed for each sequence. Each sequence has at least one request. */
 const seeds = fc.sample(fc.noBias(fc.integer()), { seed, numRuns: requests });
 const seen = new Map<string, { readonly example: string; count: number }>();
 
-function note({ where, real, own, step }: Finding, run: number, lines: readonly string[]): void {
+function report({ where, real, own, step }: Finding, run: number, lines: readonly string[]): void {
   const found = seen.get(where);
   if (found !== undefined) {
     found.count++;
@@ -43,7 +43,7 @@ function note({ where, real, own, step }: Finding, run: number, lines: readonly 
   console.log(`${where}\n    ${example}`);
 }
 
-/** The shortest requests that still show a difference, of the first sequence that shows one. */
+/** Prints the shortest requests with a difference, for the first sequence that has one. */
 async function shrink({ sides }: BothEngines): Promise<void> {
   const property = fc.asyncProperty(sequencesOf(1, LENGTH), async (steps) => {
     const [finding] = await runSteps(sides, steps);
@@ -59,24 +59,24 @@ async function shrink({ sides }: BothEngines): Promise<void> {
 }
 
 let sent = 0;
-/** An example of each place, by the reason for which it may differ. */
+/** An example for each path, by the reason of the difference. */
 const documented = new Map<string, Map<string, string>>();
 
-function noteDocumented(why: string, { where, real, own }: Difference): void {
+function reportDocumented(why: string, { where, real, own }: Difference): void {
   const places = documented.get(why) ?? new Map<string, string>();
   const example = [real, own].map((value) => `\n            ${JSON.stringify(value)}`).join('');
   documented.set(why, places.has(where) ? places : places.set(where, example));
 }
 
-/** The pairs of engines take their sequences from the same row. */
+/** Shared by all pairs of engines. */
 const row = seeds.entries();
 
 async function compare({ sides }: BothEngines): Promise<void> {
   for (const [run, own] of row) {
     if (sent >= requests) return;
     const [steps = []] = fc.sample(sequencesOf(LENGTH), { seed: own, numRuns: 1 });
-    const findings = await runSteps(sides, steps, { sent: () => sent++, documented: noteDocumented });
-    for (const finding of findings) note(finding, run, steps.map(textOfStep));
+    const findings = await runSteps(sides, steps, { sent: () => sent++, documented: reportDocumented });
+    for (const finding of findings) report(finding, run, steps.map(textOfStep));
     console.error(`${sent} of ${requests} requests`);
   }
 }
@@ -92,7 +92,7 @@ async function withEngines(work: (both: BothEngines) => Promise<void>): Promise<
 
 const pairs = Array.from({ length: values.shrink ? 1 : Number(values['at-once']) });
 const ends = await Promise.allSettled(pairs.map(() => withEngines(values.shrink ? shrink : compare)));
-// Only now is each pair closed, also when another one broke.
+// All pairs of engines must be closed before an error ends the process.
 for (const end of ends) if (end.status === 'rejected') throw end.reason;
 const counts = [...seen].map(([where, { count }]) => `${String(count).padStart(6)}  ${where}`);
 console.log(`\n${sent} requests, ${seen.size} kinds of differences\n${counts.sort().reverse().join('\n')}`);

@@ -8,10 +8,10 @@ import {
   labels,
   maybe,
   network,
-  plain,
+  pathRequest,
   query,
   type RequestKind,
-  some,
+  randomFields,
   volume,
 } from './draws.ts';
 
@@ -28,7 +28,7 @@ const path = fc.constantFrom(
   '/tmp/copied',
 );
 
-/** What goes into containers and comes out of them: files and programs. */
+/** Requests for files and programs in containers. */
 export const INSIDE: Readonly<Record<string, RequestKind>> = {
   'copy in': {
     weight: 4,
@@ -40,7 +40,7 @@ export const INSIDE: Readonly<Record<string, RequestKind>> = {
   },
   'copy out': {
     weight: 4,
-    request: plain(
+    request: pathRequest(
       'GET',
       fc
         .tuple(
@@ -53,7 +53,7 @@ export const INSIDE: Readonly<Record<string, RequestKind>> = {
   },
   'path stat': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'HEAD',
       fc.tuple(container, path).map(([name, from]) => `/containers/${name}/archive?path=${from}`),
     ),
@@ -70,7 +70,7 @@ export const INSIDE: Readonly<Record<string, RequestKind>> = {
           ['nosuch'],
           [],
         ),
-        some<Readonly<Record<string, unknown>>>({
+        randomFields<Readonly<Record<string, unknown>>>({
           Tty: fc.boolean(),
           Env: fc.constant(['A=2']),
           User: fc.constantFrom('bee', 'nosuch'),
@@ -153,28 +153,28 @@ export const NETWORKS: Readonly<Record<string, RequestKind>> = {
   },
   'network inspect': {
     weight: 4,
-    request: plain(
+    request: pathRequest(
       'GET',
       network.map((name) => `/networks/${name}`),
     ),
   },
   'network list': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'GET',
       maybe(networkFilters).map((by) => `/networks${query({ filters: by && filters(by) })}`),
     ),
   },
   'network remove': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'DELETE',
       network.map((name) => `/networks/${name}`),
     ),
   },
   'network prune': {
     weight: 1,
-    request: plain(
+    request: pathRequest(
       'POST',
       maybe(fc.constantFrom({ label: ['a'] }, { 'label!': ['a=b'] })).map(
         (by) => `/networks/prune${query({ filters: by && filters(by) })}`,
@@ -196,14 +196,14 @@ export const VOLUMES: Readonly<Record<string, RequestKind>> = {
   },
   'volume inspect': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'GET',
       volume.map((name) => `/volumes/${name}`),
     ),
   },
   'volume list': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'GET',
       maybe(
         fc.constantFrom(
@@ -218,14 +218,14 @@ export const VOLUMES: Readonly<Record<string, RequestKind>> = {
   },
   'volume remove': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'DELETE',
       fc.tuple(volume, maybe(flag)).map(([name, force]) => `/volumes/${name}${query({ force })}`),
     ),
   },
   'volume prune': {
     weight: 1,
-    request: plain(
+    request: pathRequest(
       'POST',
       maybe(fc.constantFrom({ label: ['a'] }, { 'label!': ['a=b'] })).map(
         (by) => `/volumes/prune${query({ filters: by && filters(by) })}`,

@@ -5,7 +5,7 @@ import { type DrawnRequest, PROGRAMS, type RequestKind } from './draws.ts';
 import { INSIDE, NETWORKS, VOLUMES } from './object-kinds.ts';
 import { SERVICES } from './service-kinds.ts';
 
-/** All kinds but those about services. A subject is added by a table of its own. */
+/** All kinds of requests except for services. */
 const REQUEST_KINDS: Readonly<Record<string, RequestKind>> = {
   ...CONTAINERS,
   ...INSIDE,
@@ -18,14 +18,14 @@ export interface Step extends DrawnRequest {
   readonly kind: string;
 }
 
-/** Without a container and a network there would be little to ask about for long. */
+/** Sequences start with a network and containers, because most other requests need them. */
 const NETWORK: Step = {
   kind: 'network create',
   method: 'POST',
   path: '/networks/create',
   body: { Name: 'n1', IPAM: { Config: [{ Subnet: '10.77.1.0/24' }] } },
 };
-const BEGINNING: readonly Step[] = [
+const INITIAL: readonly Step[] = [
   {
     kind: 'container create',
     method: 'POST',
@@ -42,7 +42,7 @@ const BEGINNING: readonly Step[] = [
   { kind: 'container start', method: 'POST', path: '/containers/k2/start', settles: true },
 ];
 
-/** What both remember of all that was done; `{since}` is when that began. */
+/** Returns all events since the start of the sequence. */
 const EVENTS: Step = {
   kind: 'events',
   method: 'GET',
@@ -74,15 +74,15 @@ const SERVICE: Step = {
   settles: true,
 };
 
-/** Requests in a row, for managers of swarms without services. */
+/** Generates sequences of requests for swarms without services. */
 export function serviceSequences(minLength: number, maxLength = minLength): fc.Arbitrary<readonly Step[]> {
   return anyOf(SERVICES, minLength, maxLength).map((others) => [SERVICE, ...others]);
 }
 
-/** Requests in a row, for engines without containers, networks and volumes that users made. */
+/** Generates sequences of requests for engines without containers, networks and volumes. */
 export function sequences(minLength: number, maxLength = minLength): fc.Arbitrary<readonly Step[]> {
   const any = anyOf(REQUEST_KINDS, minLength, maxLength);
   return fc
-    .tuple(fc.subarray([...BEGINNING]), any)
+    .tuple(fc.subarray([...INITIAL]), any)
     .map(([first, others]) => [NETWORK, ...first, ...others, EVENTS]);
 }

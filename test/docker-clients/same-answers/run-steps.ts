@@ -6,12 +6,12 @@ import { askBoth, clear, type EngineSide, settle } from './engine-side.ts';
 import type { Step } from './request-kinds.ts';
 import { removeServices, settleServices } from './swarm-side.ts';
 
-/** A difference that nobody has documented, and after how many requests it was seen. */
+/** An undocumented difference with the number of its request. */
 export interface Finding extends Difference {
   readonly step: number;
 }
 
-/** One request as a person would read it. */
+/** Formats a request. */
 export function textOfStep({ method, path, body }: Step): string {
   const text = body === undefined ? '' : typeof body === 'string' ? '(archive)' : JSON.stringify(body);
   return `${method} ${path} ${text}`.trim();
@@ -20,30 +20,30 @@ export function textOfStep({ method, path, body }: Step): string {
 const RETRIES = 3;
 const RETRY_PAUSE_MS = 500;
 
-/** Asks both, and again where they differ in what a moment may change: programs run on, faster here than there. */
+/** Sends a request to both engines. Repeats it if only timing may cause the difference. */
 async function differencesIn(
   sides: readonly [EngineSide, EngineSide],
   drawn: Step,
-): Promise<{ readonly differences: readonly Difference[]; readonly areAtOne: boolean }> {
+): Promise<{ readonly differences: readonly Difference[]; readonly agree: boolean }> {
   const isRead = drawn.method === 'GET' || drawn.method === 'HEAD';
   for (let retry = 0; ; retry++) {
     const replies = await askBoth(sides, drawn);
     const differences = differencesOf(drawn.kind, replies, [sides[0].names, sides[1].names]);
     const [real, own] = replies.map(({ status }) => status >= 400);
     const isKnown = differences.every((difference) => whyDocumented(difference) !== undefined);
-    if (!isRead || isKnown || retry === RETRIES) return { differences, areAtOne: isRead || real === own };
+    if (!isRead || isKnown || retry === RETRIES) return { differences, agree: isRead || real === own };
     await pause(RETRY_PAUSE_MS);
   }
 }
 
 /**
- * Sends requests one after another to both engines, which are empty at the start, and compares the answers. Ends when one
- * engine did what the other refused: from there on they hold different things.
+ * Sends requests to both engines, which are empty at the start, and compares the responses. Ends after a request that
+ * only one engine refused, because the engines then have different objects.
  */
 export async function runSteps(
   sides: readonly [EngineSide, EngineSide],
   steps: readonly Step[],
-  heard: {
+  callbacks: {
     readonly sent?: () => void;
     readonly documented?: (why: string, difference: Difference) => void;
   } = {},
@@ -52,14 +52,14 @@ export async function runSteps(
   const inSwarm = sides[0].inSwarm;
   await Promise.all(sides.map(inSwarm ? removeServices : clear));
   for (const [step, drawn] of steps.entries()) {
-    const { differences, areAtOne } = await differencesIn(sides, drawn);
-    heard.sent?.();
+    const { differences, agree } = await differencesIn(sides, drawn);
+    callbacks.sent?.();
     for (const difference of differences) {
       const why = whyDocumented(difference);
       if (why === undefined) findings.push({ ...difference, step });
-      else heard.documented?.(why, difference);
+      else callbacks.documented?.(why, difference);
     }
-    if (!areAtOne) return findings;
+    if (!agree) return findings;
     if (drawn.settles === true) await (inSwarm ? settleServices(sides) : settle(sides));
   }
   return findings;

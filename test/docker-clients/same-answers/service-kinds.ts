@@ -6,15 +6,15 @@ import {
   labels,
   maybe,
   PROGRAMS,
-  plain,
+  pathRequest,
   query,
   type RequestKind,
-  some,
+  randomFields,
 } from './draws.ts';
 
 const service = fc.constantFrom('s1', 's1', 's1', 's2', 's2', 'nosuch');
 
-const containerSpec = some<Readonly<Record<string, unknown>>>({
+const containerSpec = randomFields<Readonly<Record<string, unknown>>>({
   Env: fc.constantFrom([], ['A=1', 'B=']),
   Labels: labels,
   Dir: fc.constantFrom('', '/tmp'),
@@ -29,14 +29,14 @@ const containerSpec = some<Readonly<Record<string, unknown>>>({
   Healthcheck: fc.constantFrom({ Test: ['NONE'] }, { Test: ['CMD', 'true'], Interval: 5_000_000_000 }),
 });
 
-const taskSettings = some<Readonly<Record<string, unknown>>>({
+const taskSettings = randomFields<Readonly<Record<string, unknown>>>({
   Resources: fc.constantFrom({}, { Limits: { NanoCPUs: 500_000_000, MemoryBytes: 67_108_864 } }),
   RestartPolicy: fc.constantFrom({ Condition: 'none' }, { Condition: 'on-failure', MaxAttempts: 1 }),
   Placement: fc.constantFrom({}, { Constraints: ['node.role==manager'] }, { Constraints: ['odd'] }),
   ForceUpdate: fc.constantFrom(0, 1),
 });
 
-const settings = some<Readonly<Record<string, unknown>>>({
+const settings = randomFields<Readonly<Record<string, unknown>>>({
   Labels: labels,
   UpdateConfig: fc.constantFrom(
     { Parallelism: 0 },
@@ -67,7 +67,7 @@ const change = (changes: string, body: object): DrawnRequest => ({
   settles: true,
 });
 
-/** What a manager is asked about services. */
+/** Requests about services. */
 export const SERVICES: Readonly<Record<string, RequestKind>> = {
   'service create': {
     weight: 4,
@@ -82,14 +82,14 @@ export const SERVICES: Readonly<Record<string, RequestKind>> = {
   },
   'service inspect': {
     weight: 6,
-    request: plain(
+    request: pathRequest(
       'GET',
       service.map((name) => `/services/${name}`),
     ),
   },
   'service list': {
     weight: 3,
-    request: plain(
+    request: pathRequest(
       'GET',
       maybe(
         fc.constantFrom(
@@ -116,7 +116,7 @@ export const SERVICES: Readonly<Record<string, RequestKind>> = {
   },
   'service remove': {
     weight: 2,
-    request: plain(
+    request: pathRequest(
       'DELETE',
       service.map((name) => `/services/${name}`),
       { settles: true },
@@ -124,7 +124,7 @@ export const SERVICES: Readonly<Record<string, RequestKind>> = {
   },
   'task list': {
     weight: 5,
-    request: plain(
+    request: pathRequest(
       'GET',
       service.map((name) => {
         const by = filters({ service: [name], 'desired-state': ['running'] });

@@ -13,7 +13,7 @@ interface ReadTask {
   readonly Status: { readonly State: string };
 }
 
-/** Each engine is the only node of a swarm of its own from then on. */
+/** Makes the engine a swarm with one node. */
 export async function beginSwarm({ socketPath }: EngineSide): Promise<void> {
   const body = { ListenAddr: '127.0.0.1:2377', AdvertiseAddr: '127.0.0.1' };
   const { status, text } = await ask(socketPath, 'POST', `${VERSION}/swarm/init`, body);
@@ -29,28 +29,28 @@ const ENDED: ReadonlySet<string> = new Set([
   'orphaned',
 ]);
 
-function isAtRest({ DesiredState, Status }: ReadTask): boolean {
+function isTaskSettled({ DesiredState, Status }: ReadTask): boolean {
   return ENDED.has(Status.State) || (DesiredState === 'running' && Status.State === 'running');
 }
 
-async function hasCome({ socketPath }: EngineSide): Promise<boolean> {
+async function isSettled({ socketPath }: EngineSide): Promise<boolean> {
   const read = async (path: string) => JSON.parse((await ask(socketPath, 'GET', VERSION + path)).text);
   const [tasks, services] = await Promise.all([read('/tasks'), read('/services')]);
   return (
-    (tasks as readonly ReadTask[]).every(isAtRest) &&
+    (tasks as readonly ReadTask[]).every(isTaskSettled) &&
     (services as readonly ReadService[]).every(({ UpdateStatus }) => UpdateStatus?.State !== 'updating')
   );
 }
 
-const REST_MS = 300;
-const MAX_RESTS = 60;
+const POLL_MS = 300;
+const MAX_POLLS = 60;
 
-/** Waits until the tasks of both swarms are what they are to be. */
+/** Waits until all tasks of both swarms have their desired state. */
 export async function settleServices(sides: readonly EngineSide[]): Promise<void> {
-  for (let rest = 0; rest < MAX_RESTS; rest++) {
-    // A manager makes tasks some time after it has answered.
-    await pause(REST_MS);
-    const all = await Promise.all(sides.map(hasCome));
+  for (let poll = 0; poll < MAX_POLLS; poll++) {
+    // A manager creates tasks some time after its response.
+    await pause(POLL_MS);
+    const all = await Promise.all(sides.map(isSettled));
     if (all.every((one) => one)) return;
   }
 }

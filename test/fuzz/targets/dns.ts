@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { keepingTimeMs } from '../../../agent/dns/core/answer-cache.ts';
+import { cacheTimeMs } from '../../../agent/dns/core/answer-cache.ts';
 import { isResponseTo, readQuery, readResponse, uint16 } from '../../../agent/dns/core/message.ts';
 import { createNetworkStateIndexer } from '../../../agent/dns/core/name-index.ts';
 import { createQueryHandler } from '../../../agent/dns/dns-server.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type { FuzzTarget } from '../target.ts';
 
-const ASKER = '10.1.0.11';
+const CLIENT = '10.1.0.11';
 const HEADER_BYTES = 12;
 const MAX_UDP_BYTES = 1_232;
 
@@ -24,7 +24,7 @@ const NETWORK_STATE: NetworkState = {
     },
   ],
   balancers: [{ kind: 'balancer', id: 's', name: 'web', mode: 'dnsrr', vips: [], ports: [] }],
-  // More than fit into one datagram.
+  // More addresses than one datagram can contain.
   backends: Array.from({ length: 60 }, (_, place) => ({
     kind: 'backend' as const,
     id: `t${place}`,
@@ -43,7 +43,7 @@ const NETWORK_STATE: NetworkState = {
   })),
 };
 
-/** Header, question, and whatever stands behind it. */
+/** Creates a query with optional additional records. */
 function query(name: string, type: number, additional: readonly number[] = []): Uint8Array {
   const labels = name === '' ? [] : name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)]);
   const counts = [0, 1, 0, 0, 0, 0, 0, additional.length > 0 ? 1 : 0];
@@ -51,7 +51,7 @@ function query(name: string, type: number, additional: readonly number[] = []): 
 }
 
 const EDNS = [0, 0, 41, 4, 208, 0, 0, 128, 0, 0, 0];
-/** An address behind a pointer to the question's name. */
+/** An address record that refers to the name in the question. */
 const RECORD = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, 192, 0, 2, 1];
 
 function response(records: number): Uint8Array {
@@ -70,8 +70,8 @@ const handle = createQueryHandler({
 const INDEX = createNetworkStateIndexer()(NETWORK_STATE);
 
 /**
- * DNS messages of tasks and of resolvers: a task's is answered, with its own id, within what one datagram may hold, by
- * what reads as a response to it, or not at all; a resolver's is read or not, and nothing hangs or throws.
+ * Parses DNS messages as a query of a task and as a response of a resolver. A query must get a valid response with the same
+ * ID that fits into one datagram, or none.
  */
 export const dnsTarget: FuzzTarget = {
   name: 'dns',
@@ -101,24 +101,24 @@ export const dnsTarget: FuzzTarget = {
   ],
   run: async (input) => {
     const facts = readResponse(input);
-    assert.ok(keepingTimeMs(input) >= 0 && keepingTimeMs(input) <= 30_000);
+    assert.ok(cacheTimeMs(input) >= 0 && cacheTimeMs(input) <= 30_000);
     const kind =
       facts === null
         ? 'no response'
         : `${facts.code} ${facts.isTruncated} ${Math.min(facts.answers, 3)} ${facts.negativeTtl !== null}`;
-    const answer = await handle(input, ASKER, 'udp');
-    if (answer === null) return `silence; ${kind}`;
+    const answer = await handle(input, CLIENT, 'udp');
+    if (answer === null) return `no answer; ${kind}`;
     assert.ok(answer.length <= MAX_UDP_BYTES, `${answer.length} bytes`);
     assert.equal(uint16(answer, 0), uint16(input, 0));
-    const asked = readQuery(input);
-    assert.notEqual(asked, 'not-a-question');
-    if (typeof asked === 'string') {
+    const question = readQuery(input);
+    assert.notEqual(question, 'not-a-question');
+    if (typeof question === 'string') {
       assert.equal(answer.length, HEADER_BYTES);
-      return asked;
+      return question;
     }
-    const told = readResponse(answer);
-    assert.ok(told !== null, 'the answer cannot be read');
-    assert.ok(isResponseTo(answer, asked, asked.id), 'the answer is to something else');
-    return `${told.code} ${told.isTruncated} ${Math.min(told.answers, 3)} ${asked.edns?.version} ${asked.type > 255}`;
+    const parsed = readResponse(answer);
+    assert.ok(parsed !== null, 'the answer cannot be read');
+    assert.ok(isResponseTo(answer, question, question.id), 'the answer belongs to another query');
+    return `${parsed.code} ${parsed.isTruncated} ${Math.min(parsed.answers, 3)} ${question.edns?.version} ${question.type > 255}`;
   },
 };

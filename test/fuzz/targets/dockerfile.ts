@@ -8,13 +8,13 @@ import { OPTIONS as PLAIN } from '../../agent/dockerfile/stage-plans.ts';
 
 const OPTIONS: StageOptions = { ...PLAIN, buildArgs: { VERSION: 'v1', HTTP_PROXY: 'p' } };
 
-/** What went wrong must be told with file, line and column. */
+/** Returns the kind of an error, which must have a file, line and column. */
 function refusalOf(error: unknown): string {
   if (!(error instanceof SkepError) || !/^Dockerfile:\d+:\d+: ./s.test(error.message)) throw error;
   return `${error.code} ${error.message.replace(/^Dockerfile:\d+:\d+: |"(?:[^"\\]|\\.)*"|\d+/gs, '').slice(0, 60)}`;
 }
 
-/** Dockerfiles: read, planned, and every stage carried through on an empty base. */
+/** Parses Dockerfiles, and plans all stages with an empty base image. */
 export const dockerfileTarget = {
   name: 'dockerfile',
   seeds: [

@@ -23,7 +23,7 @@ const DOCUMENT = {
   history: [{ created_by: 'x' }],
 };
 
-/** Configuration documents: what is accepted says the same after it was written and read again. */
+/** Parses image configurations. An accepted one must not change if it is encoded and parsed again. */
 export const imageConfigTarget: FuzzTarget = {
   name: 'image-config',
   seeds: [DOCUMENT, { rootfs: DOCUMENT.rootfs }, { rootfs: DOCUMENT.rootfs, config: null, created: '' }].map(

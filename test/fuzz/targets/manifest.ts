@@ -45,7 +45,7 @@ function read(input: Uint8Array): string {
   return `index of ${found.length}, ${found.filter(isOciIndex).length} nested`;
 }
 
-/** Manifests and indexes as archives and registries give them. */
+/** Parses manifests and indexes of archives and registries. */
 export const manifestTarget: FuzzTarget = {
   name: 'manifest',
   seeds: [MANIFEST, INDEX].map((value) => Buffer.from(JSON.stringify(value))),

@@ -5,7 +5,7 @@ import { refusalOf } from './refusal.ts';
 
 const DIGEST = `sha256:${'0123456789abcdef'.repeat(4)}`;
 
-/** Image references: what is accepted is the same reference however often it is written and read. */
+/** Parses image references. An accepted reference must not change if it is formatted and parsed again. */
 export const referenceTarget: FuzzTarget = {
   name: 'reference',
   seeds: [

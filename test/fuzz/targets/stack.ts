@@ -8,7 +8,7 @@ const SEEDS = [
   'services:\n  a:\n    extends: {service: b}\n    volumes: ["d:/d", "./x:/y:ro"]\n    networks: [n]\n  b: {image: x}\nvolumes: {d: }\nnetworks: {n: }\n',
 ];
 
-/** Stack files: read, made into objects, and printed as a text that says the same again. */
+/** Parses stack files, and checks that the printed file defines the same stack. */
 export const stackTarget = {
   name: 'stack',
   seeds: SEEDS.map((text) => Buffer.from(text)),
@@ -77,10 +77,10 @@ export const stackTarget = {
     if ((result === undefined) !== errors.length > 0) throw new Error('neither a stack nor an error');
     const text = result === undefined ? undefined : printed(files);
     if (text !== undefined && !isSameData(composed(files), composed(text))) {
-      throw new Error(`the printed file says something else:\n${text}`);
+      throw new Error(`the printed file defines another stack:\n${text}`);
     }
-    const said =
+    const summary =
       (errors[0]?.message ?? Object.keys(result?.services[0]?.spec.task ?? {}).join(' ')) || 'nothing';
-    return said.replace(/"[^"]*"|\d+/g, '').slice(0, 60);
+    return summary.replace(/"[^"]*"|\d+/g, '').slice(0, 60);
   },
 };

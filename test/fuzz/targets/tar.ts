@@ -55,7 +55,7 @@ const ENTRIES: readonly (readonly TarEntry[])[] = [
   ],
 ];
 
-/** Puts the checksums of all headers right. */
+/** Corrects the checksums of all headers. */
 function repair(input: Uint8Array): Uint8Array {
   const copy = Buffer.from(input);
   for (let at = 0; at + BLOCK_BYTES <= copy.length; at += BLOCK_BYTES) {
@@ -66,13 +66,13 @@ function repair(input: Uint8Array): Uint8Array {
   return copy;
 }
 
-interface Ended {
+interface Result {
   readonly code: number | null;
   readonly stdout: Buffer;
   readonly stderr: string;
 }
 
-function runUnpack(args: readonly string[]): Promise<Ended> {
+function runUnpack(args: readonly string[]): Promise<Result> {
   return new Promise((resolve, reject) => {
     const child = spawn(SANITIZED_UNPACK, [...args], { stdio: ['ignore', 'pipe', 'pipe'], env: ENVIRONMENT });
     const stdout: Buffer[] = [];
@@ -86,33 +86,33 @@ function runUnpack(args: readonly string[]): Promise<Ended> {
   });
 }
 
-function must(holds: boolean, what: string, ended: Ended): void {
+function require(holds: boolean, what: string, ended: Result): void {
   if (!holds)
     throw new Error(
       `${what} (code ${ended.code}): ${ended.stderr.slice(0, 4_000)}${ended.stdout.toString('utf8').slice(0, 500)}`,
     );
 }
 
-/** An accepted layer must give its tar back and be found as its tar says. */
+/** Checks that an accepted layer can be converted to the same tar, and that its files match the tar. */
 async function checkAccepted(base: string, input: Uint8Array): Promise<void> {
   const tree = join(base, 'tree');
   const whole = await runUnpack(['--assemble', tree, base]);
-  must(whole.code === 0, 'assembling failed', whole);
+  require(whole.code === 0, 'assembling failed', whole);
   const isPlain =
     !(input[0] === 0x1f && input[1] === 0x8b) &&
     !(input[0] === 0x28 && input[1] === 0xb5) &&
     (input[1] !== 0x2a || input[2] !== 0x4d);
   if (isPlain)
-    must(whole.stdout.equals(input), 'the assembled tar is another', { ...whole, stdout: Buffer.alloc(0) });
+    require(whole.stdout.equals(input), 'the assembled tar is different', {
+      ...whole,
+      stdout: Buffer.alloc(0),
+    });
   const verified = await runUnpack(['--verify', tree, base, '5']);
-  must(
-    verified.code === 0 && verified.stdout.toString().includes('"differenceCount":0}'),
-    'verifying found',
-    verified,
-  );
+  require(verified.code === 0 &&
+    verified.stdout.toString().includes('"differenceCount":0}'), 'verification found differences', verified);
 }
 
-async function unpackHere(base: string, input: Uint8Array): Promise<string> {
+async function unpackInto(base: string, input: Uint8Array): Promise<string> {
   await mkdir(join(base, 'tree'));
   await writeFile(join(base, 'outside'), 'untouched');
   await writeFile(join(base, 'input'), input);
@@ -123,23 +123,22 @@ async function unpackHere(base: string, input: Uint8Array): Promise<string> {
     join(base, 'input'),
     '--record',
     base,
-    '--no-sync',
   ]);
-  must(ended.code === 0 || ended.code === 1, 'neither unpacked nor refused', ended);
+  require(ended.code === 0 || ended.code === 1, 'neither unpacked nor refused', ended);
   const names = (await readdir(base)).filter(
     (name) => !['tree', 'outside', 'input', 'record', 'kept'].includes(name),
   );
-  must(names.length === 0, `something outside: ${names.join(' ')}`, ended);
-  must((await readFile(join(base, 'outside'), 'utf8')) === 'untouched', 'a file outside changed', ended);
+  require(names.length === 0, `files outside the folder: ${names.join(' ')}`, ended);
+  require((await readFile(join(base, 'outside'), 'utf8')) === 'untouched', 'a file outside changed', ended);
   if (ended.code === 0) {
     await checkAccepted(base, input);
     return `unpacked ${/"entries":(\d+)/.exec(ended.stdout.toString())?.[1]}`;
   }
-  must(/^[^\n]+\n$/.test(ended.stderr), 'a refusal that is not one line', ended);
+  require(/^[^\n]+\n$/.test(ended.stderr), 'the error is not a single line', ended);
   return `refused: ${ended.stderr.replaceAll(/"[^"]*"/g, '"…"').replaceAll(/\d+/g, 'N')}`;
 }
 
-/** Layers as anybody may publish them, through the program that unpacks them, watched for faults of memory. */
+/** Unpacks layers, with checks for memory errors. */
 export const tarTarget: FuzzTarget = {
   name: 'tar',
   seeds: ENTRIES.flatMap((entries) => [tarOf(entries), gzipSync(tarOf(entries))]),
@@ -170,7 +169,7 @@ export const tarTarget: FuzzTarget = {
   run: async (input) => {
     const base = await mkdtemp(join(tmpdir(), 'skep-fuzz-'));
     try {
-      return await unpackHere(base, input);
+      return await unpackInto(base, input);
     } finally {
       await rm(base, { recursive: true, force: true });
     }

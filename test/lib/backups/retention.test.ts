@@ -21,8 +21,8 @@ function kept(backups: readonly DatedBackup[], text: string, timeZone = 'UTC'): 
   return backups.filter(({ id }) => !removed.includes(id)).map(({ id }) => id);
 }
 
-describe('backups that stay', () => {
-  it('are the newest, one for each day, week and month that has any', () => {
+describe('the retention of backups', () => {
+  it('keeps the latest ones, and the latest of each day, week and month', () => {
     const backups = history(0, 0.25, 1, 2, 3, 9, 10, 40, 41, 80);
     assert.deepEqual(kept(backups, '2'), ['d0', 'd0.25']);
     assert.deepEqual(kept(backups, 'daily=3'), ['d0', 'd0.25', 'd2']);
@@ -30,14 +30,14 @@ describe('backups that stay', () => {
     assert.deepEqual(kept(backups, '1,monthly=3'), ['d0', 'd0.25', 'd40']);
   });
 
-  it('are counted by days of the time zone', () => {
-    // Both are on the first of January in UTC, and on different days in New York.
+  it('uses the days of the time zone', () => {
+    // In UTC, both are on 1 January. In New York, they are on different days.
     const backups = [0, 4].map((hours) => ({ id: `h${hours}`, createdAtMs: START_MS + hours * 3_600_000 }));
     assert.deepEqual(kept(backups, 'daily=2', 'UTC'), ['h4']);
     assert.deepEqual(kept(backups, 'daily=2', 'America/New_York'), ['h0', 'h4']);
   });
 
-  it('follow the rule, whatever the history', () => {
+  it('keeps the correct backups of any history', () => {
     const counts = fc.nat(5);
     const keeps = fc.record({ last: counts, daily: counts, weekly: counts, monthly: counts });
     const times = fc.uniqueArray(fc.integer({ min: 0, max: 400 * 24 }), { maxLength: 60 });
@@ -45,27 +45,27 @@ describe('backups that stay', () => {
       fc.property(times, keeps, (hours, keep) => {
         const backups = hours.map((hour) => ({ id: `${hour}`, createdAtMs: START_MS + hour * 3_600_000 }));
         const removed = new Set(backupsToRemove(backups, keep, 'UTC'));
-        const stays = backups.filter(({ id }) => !removed.has(id));
+        const keptBackups = backups.filter(({ id }) => !removed.has(id));
         const sum = keep.last + keep.daily + keep.weekly + keep.monthly;
         if (sum === 0) return removed.size === 0;
         const newest = [...backups].sort((left, right) => right.createdAtMs - left.createdAtMs);
-        assert.ok(stays.length <= Math.max(1, sum), 'no more than asked for');
+        assert.ok(keptBackups.length <= Math.max(1, sum), 'too many backups');
         for (const { id } of newest.slice(0, Math.max(1, keep.last))) assert.ok(!removed.has(id));
-        // Each of the last days with a backup still has its newest one.
+        // Each of the last days with a backup keeps its latest one.
         const days = new Map<number, string>();
         for (const { id, createdAtMs } of newest) {
           const day = Math.floor(createdAtMs / DAY_MS);
           if (!days.has(day)) days.set(day, id);
         }
         for (const id of [...days.values()].slice(0, keep.daily)) assert.ok(!removed.has(id));
-        // The rule removes nothing further from what it kept.
-        assert.deepEqual(backupsToRemove(stays, keep, 'UTC'), []);
+        // Another pass removes no further backups.
+        assert.deepEqual(backupsToRemove(keptBackups, keep, 'UTC'), []);
         return true;
       }),
     );
   });
 
-  it('are written as numbers', () => {
+  it('is parsed and formatted without a change', () => {
     for (const text of ['7', '7,daily=14,weekly=8,monthly=12', 'weekly=1']) {
       assert.equal(formatRetention(parseRetention(text)), text);
     }

@@ -11,8 +11,8 @@ import { MAX_CHANGES_PER_ENTRY, MAX_ENTRY_BYTES } from '../../../manager/store/c
 import { transactionCodec } from '../../../proto/messages.ts';
 import { service, task, taskSpec } from '../../manager/api/cluster-samples.ts';
 
-describe('the bound on the size of a value', () => {
-  it('is never below its JSON in UTF-8', () => {
+describe('encodedSizeBound', () => {
+  it('is at least the size of the value as JSON in UTF-8', () => {
     fc.assert(
       fc.property(
         fc.jsonValue(),
@@ -34,7 +34,7 @@ describe('the changes of one pass', () => {
     ),
   ];
   for (const [index, sample] of samples.entries()) {
-    it(`fit one log entry, whatever they hold (${index + 1})`, () => {
+    it(`fit into one log entry with any content (${index + 1})`, () => {
       const budget = emptyBudget();
       while (!isBudgetSpent(budget)) putWithin(budget, sample);
       const bytes = transactionCodec.encode({ changes: budget.changes, proposedAtMs: 1 }).byteLength;

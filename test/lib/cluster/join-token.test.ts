@@ -9,7 +9,7 @@ import {
 } from '../../../lib/cluster/join-token.ts';
 
 describe('a join token', () => {
-  it('reads back as what it was made of', () => {
+  it('is parsed without a change', () => {
     const bytes = (length: number) => fc.uint8Array({ minLength: length, maxLength: length });
     fc.assert(
       fc.property(bytes(32), bytes(16), (digest, secretBytes) => {
@@ -20,7 +20,7 @@ describe('a join token', () => {
     );
   });
 
-  it('has the form that swarm users know', () => {
+  it('has the format of Docker', () => {
     const rootHash = formatRootHash(new Uint8Array(32).fill(255));
     const secret = newJoinSecret({ bytes: (length) => new Uint8Array(length), fraction: () => 0 });
     assert.equal(
@@ -29,7 +29,7 @@ describe('a join token', () => {
     );
   });
 
-  it('is refused with the mistake named, and never repeated', () => {
+  it('is refused with the reason, which does not repeat the token', () => {
     const refusals: readonly (readonly [string, RegExp])[] = [
       ['', /it is empty/],
       ['hunter2hunter2', /does not begin with SWMTKN-1-/],

@@ -6,7 +6,7 @@ import { formatUnlockKey, newUnlockKey, parseUnlockKey } from '../../../lib/clus
 const anyKey = fc.uint8Array({ minLength: 32, maxLength: 32 });
 
 describe('an unlock key', () => {
-  it('reads back as what it was made of', () => {
+  it('is parsed without a change', () => {
     fc.assert(
       fc.property(anyKey, (key) => {
         assert.deepEqual(parseUnlockKey(` ${formatUnlockKey(key)}\n`), key);
@@ -14,7 +14,7 @@ describe('an unlock key', () => {
     );
   });
 
-  it('has the form that swarm users know: SWMKEY-1- and base 64 without padding', () => {
+  it('has the format of Docker: SWMKEY-1- and Base64 without padding', () => {
     fc.assert(
       fc.property(anyKey, (key) => {
         const base64 = Buffer.from(key).toString('base64').replace(/=+$/, '');
@@ -23,17 +23,17 @@ describe('an unlock key', () => {
     );
   });
 
-  it('is made of 32 random bytes', () => {
-    const asked: number[] = [];
+  it('consists of 32 random bytes', () => {
+    const lengths: number[] = [];
     const bytes = (length: number): Uint8Array => {
-      asked.push(length);
+      lengths.push(length);
       return new Uint8Array(length).fill(255);
     };
     assert.equal(newUnlockKey({ bytes, fraction: () => 0 }), `SWMKEY-1-${'/'.repeat(42)}8`);
-    assert.deepEqual(asked, [32]);
+    assert.deepEqual(lengths, [32]);
   });
 
-  it('is refused with the mistake named, and never repeated', () => {
+  it('is refused with the reason, which does not repeat the key', () => {
     const refusals: readonly (readonly [string, RegExp])[] = [
       ['', /it is empty/],
       ['hunter2hunter2', /does not begin with SWMKEY-1-/],

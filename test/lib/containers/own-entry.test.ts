@@ -7,21 +7,21 @@ import { readEnvironment } from '../../../lib/specification/environment.ts';
 import { parseNetwork } from '../../../lib/specification/service-fields.ts';
 import { matchesLabel } from '../../../lib/text/labels.ts';
 
-/** What every object has. */
-const WORDS = ['constructor', 'toString', 'hasOwnProperty', '__proto__', 'valueOf'];
+/** The names of properties that every object inherits. */
+const INHERITED = ['constructor', 'toString', 'hasOwnProperty', '__proto__', 'valueOf'];
 
-describe('a word that a user wrote', () => {
-  for (const word of WORDS) {
-    it(`finds nothing that nobody put there: ${word}`, () => {
-      assert.equal(ownEntry({}, word), undefined);
-      assert.equal(ownEntry(Object.fromEntries([[word, 'mine']]), word), 'mine');
-      assert.equal(matchesLabel({}, word), false);
-      assert.throws(() => filterRows([], [`${word}=x`], {}), /invalid filter/);
-      assert.deepEqual(readEnvironment([], [word], { environment: {}, files: {} }), []);
-      assert.throws(() => parseNetwork(`name=net,${word}=x`), /invalid network "name=net/);
+describe('the input of a user', () => {
+  for (const name of INHERITED) {
+    it(`is not found in inherited properties: ${name}`, () => {
+      assert.equal(ownEntry({}, name), undefined);
+      assert.equal(ownEntry(Object.fromEntries([[name, 'mine']]), name), 'mine');
+      assert.equal(matchesLabel({}, name), false);
+      assert.throws(() => filterRows([], [`${name}=x`], {}), /invalid filter/);
+      assert.deepEqual(readEnvironment([], [name], { environment: {}, files: {} }), []);
+      assert.throws(() => parseNetwork(`name=net,${name}=x`), /invalid network "name=net/);
       assert.throws(
-        () => parseSeccompProfile(JSON.stringify({ defaultAction: word })),
-        new RegExp(`has the unknown action "${word}"`),
+        () => parseSeccompProfile(JSON.stringify({ defaultAction: name })),
+        new RegExp(`has the unknown action "${name}"`),
       );
     });
   }

@@ -5,8 +5,8 @@ import { formatUlimitRange, parseUlimit, ULIMIT_RESOURCES } from '../../../lib/c
 
 const limit = fc.oneof(fc.constant(-1), fc.nat({ max: Number.MAX_SAFE_INTEGER }));
 
-describe('a ulimit in words', () => {
-  it('gives back the limits that were written', () => {
+describe('the text of a ulimit', () => {
+  it('is parsed without a change', () => {
     fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
         const written = { name, soft, hard };
@@ -15,19 +15,19 @@ describe('a ulimit in words', () => {
     );
   });
 
-  it('has one number for both limits when there is one', () => {
+  it('can contain one number for both limits', () => {
     assert.deepEqual(parseUlimit('nofile=1024'), { name: 'nofile', soft: 1024, hard: 1024 });
     assert.deepEqual(parseUlimit('core=-1'), { name: 'core', soft: -1, hard: -1 });
   });
 
   for (const text of ['', 'nofile', 'nofile=', '=1', 'nofile=1:', 'nofile=:1', 'nofile=1:2:3', 'NOFILE=1']) {
-    it(`is not "${text}"`, () => assert.equal(parseUlimit(text), undefined));
+    it(`cannot be "${text}"`, () => assert.equal(parseUlimit(text), undefined));
   }
   for (const text of ['nofile=-2', 'nofile=1k', 'nofile= 1', 'nofile=1e3', 'nofile=9999999999999999']) {
-    it(`is not "${text}"`, () => assert.equal(parseUlimit(text), undefined));
+    it(`cannot be "${text}"`, () => assert.equal(parseUlimit(text), undefined));
   }
 
-  it('is an answer or none for any text', () => {
+  it('is parsed or refused without an exception', () => {
     fc.assert(
       fc.property(fc.string(), (text) => {
         const parsed = parseUlimit(text);
@@ -36,7 +36,7 @@ describe('a ulimit in words', () => {
     );
   });
 
-  it('has the names of Docker, each with a number of its own', () => {
+  it('supports the names of Docker, each with a different number', () => {
     assert.equal(ULIMIT_RESOURCES.size, 15);
     assert.equal(new Set(ULIMIT_RESOURCES.values()).size, 15);
     assert.equal(ULIMIT_RESOURCES.has('as'), false);

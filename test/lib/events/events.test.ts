@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Service } from '../../../lib/domain/objects.ts';
+import type { Release, Service } from '../../../lib/domain/objects.ts';
 import { eventFilter } from '../../../lib/events/event-filter.ts';
-import { type NodeThing, nodeEvents } from '../../../lib/events/node-event.ts';
+import { type NodeObject, nodeEvents } from '../../../lib/events/node-event.ts';
 import { objectEvent } from '../../../lib/events/object-event.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 
@@ -12,40 +12,68 @@ const SERVICE: Service = {
 };
 const SCALED: Service = { ...SERVICE, spec: { ...SERVICE.spec, mode: { kind: 'replicated', replicas: 5 } } };
 
-describe('an event of the cluster', () => {
-  it('tells that an object was made, changed and removed, and what of it', () => {
-    const told = [
+describe('objectEvent', () => {
+  it('returns an event with attributes for a new, changed or removed object', () => {
+    const events = [
       objectEvent(undefined, SERVICE, 9),
       objectEvent(SERVICE, SCALED, 9),
       objectEvent(SCALED, undefined, 9),
     ].map((event) => [event?.action, event?.attributes]);
-    assert.deepEqual(told, [
+    assert.deepEqual(events, [
       ['create', { name: 'web' }],
       ['update', { name: 'web', 'replicas.old': '2', 'replicas.new': '5' }],
       ['remove', { name: 'web' }],
     ]);
   });
 
-  it('is none where only the managers note something', () => {
+  it('contains the reason of autoscaling', () => {
+    const scaling = { changedAtMs: 8, from: 2, to: 5, cause: 'cpu' } as const;
+    const { attributes } = objectEvent(SERVICE, { ...SCALED, scaling }, 9) ?? {};
+    assert.deepEqual([attributes?.['replicas.new'], attributes?.scaling], ['5', 'cpu']);
+    const later = objectEvent({ ...SCALED, scaling }, { ...SERVICE, scaling }, 9);
+    assert.equal(later?.attributes.scaling, undefined);
+  });
+
+  it('contains the traffic share of a new version, and the measurement that caused a rollback', () => {
+    const release: Release = {
+      ...{ state: 'watching', sinceMs: 0, startedAtMs: 0, newVersion: 2, step: 0, share: 10 },
+      policy: { kind: 'canary', steps: [10] },
+    };
+    const watched = { ...SERVICE, release };
+    assert.equal(objectEvent(SERVICE, watched, 9)?.attributes['traffic.new'], '10%');
+    const numbers = { sinceMs: 0, untilMs: 2_000, requests: 40, errors: 0, slow: 0, latencyMs: 5 };
+    assert.equal(objectEvent(watched, { ...SERVICE, release: { ...release, numbers } }, 9), undefined);
+    const failure = { cause: 'success-rate', value: 95, limit: 99, requests: 200 } as const;
+    const withdrawn = {
+      ...SERVICE,
+      release: { ...release, state: 'withdrawing', share: 0, failure },
+    } as const;
+    assert.match(
+      objectEvent(watched, withdrawn, 9)?.attributes['withdrawn.new'] ?? '',
+      /^95 % of 200 requests/,
+    );
+  });
+
+  it('returns no event if only internal fields change', () => {
     assert.equal(objectEvent(SERVICE, { ...SERVICE, version: 2 }, 9), undefined);
   });
 });
 
-describe('events of a node', () => {
-  const container = (state: string, health = ''): NodeThing => ({
+describe('nodeEvents', () => {
+  const container = (state: string, health = ''): NodeObject => ({
     ...{ type: 'container', id: 'c1', attributes: { name: 'db', image: 'pg:1' }, state, health },
   });
-  const actions = (before: NodeThing | undefined, after: NodeThing | undefined) =>
+  const actions = (before: NodeObject | undefined, after: NodeObject | undefined) =>
     nodeEvents(before, after, 9).map(({ action }) => action);
 
-  it('follow the life of a container', () => {
-    const life = [
+  it('returns an event for each change of the state of a container', () => {
+    const states = [
       undefined,
       ...['created', 'running', 'paused', 'running', 'exited', 'running'].map((state) => container(state)),
       undefined,
     ];
-    const told = life.slice(1).map((after, place) => actions(life[place], after));
-    assert.deepEqual(told, [
+    const events = states.slice(1).map((after, place) => actions(states[place], after));
+    assert.deepEqual(events, [
       ...[['create'], ['start'], ['pause'], ['unpause'], ['die'], ['start'], ['die', 'destroy']],
     ]);
     assert.deepEqual(actions(container('paused'), container('exited')), ['unpause', 'die']);
@@ -55,35 +83,35 @@ describe('events of a node', () => {
     ]);
   });
 
-  it('tell what a container holds while it runs, around its start and end, and with which code it ended', () => {
+  it('returns events for networks and volumes at the start and end of a container, and its exit code', () => {
     const uses = [
       { type: 'network', id: 'n1', attributes: { name: 'red' }, attributesAfter: { name: 'red' } },
       { type: 'volume', id: 'wax', attributes: { destination: '/wax' }, attributesAfter: {} },
     ] as const;
     const running = { ...container('running'), uses };
-    const told = (before: NodeThing, after: NodeThing | undefined) =>
+    const events = (before: NodeObject, after: NodeObject | undefined) =>
       nodeEvents(before, after, 9).map(({ type, action, id, attributes }) => [type, action, id, attributes]);
     const own = { name: 'db', image: 'pg:1' };
-    assert.deepEqual(told(container('created'), running), [
+    assert.deepEqual(events(container('created'), running), [
       ['network', 'connect', 'n1', { container: 'c1', name: 'red' }],
       ['volume', 'mount', 'wax', { container: 'c1', destination: '/wax' }],
       ['container', 'start', 'c1', own],
     ]);
-    assert.deepEqual(told(running, { ...container('exited'), exitCode: 0 }), [
+    assert.deepEqual(events(running, { ...container('exited'), exitCode: 0 }), [
       ['container', 'die', 'c1', { ...own, exitCode: '0' }],
       ['network', 'disconnect', 'n1', { container: 'c1', name: 'red' }],
       ['volume', 'unmount', 'wax', { container: 'c1' }],
     ]);
-    assert.deepEqual(told({ ...container('exited'), exitCode: 3 }, undefined), [
+    assert.deepEqual(events({ ...container('exited'), exitCode: 3 }, undefined), [
       ['container', 'destroy', 'c1', own],
     ]);
-    assert.deepEqual(told(running, { ...running, health: 'starting' }), []);
+    assert.deepEqual(events(running, { ...running, health: 'starting' }), []);
   });
 
-  it('are found by object, kind and action', () => {
+  it('can be filtered by object, kind and action', () => {
     const [event] = nodeEvents(undefined, container('created'), 9);
     assert.ok(event !== undefined);
-    const finds = (wanted: Readonly<Record<string, readonly string[]>>) =>
+    const matches = (wanted: Readonly<Record<string, readonly string[]>>) =>
       eventFilter((name) => wanted[name] ?? [])(event);
     assert.deepEqual(
       [
@@ -92,7 +120,7 @@ describe('events of a node', () => {
         { type: ['service'] },
         { event: ['create'] },
         { service: ['db'] },
-      ].map(finds),
+      ].map(matches),
       [true, true, false, true, false],
     );
   });

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { placeOf, TemplateFault } from '../../../lib/go-template/fault.ts';
 import { FUNCTION_NAMES } from '../../../lib/go-template/functions.ts';
 import { parseTemplate } from '../../../lib/go-template/parse.ts';
-import { fillTemplate } from '../../../lib/go-template/render.ts';
+import { renderTemplate } from '../../../lib/go-template/render.ts';
 
 const DATA = {
   name: 'web',
@@ -22,10 +22,10 @@ const DATA = {
 };
 
 function fill(template: string): string {
-  return fillTemplate(parseTemplate(template, FUNCTION_NAMES), DATA);
+  return renderTemplate(parseTemplate(template, FUNCTION_NAMES), DATA);
 }
 
-/** What docker's command line (28.2) makes of the same templates and data. */
+/** The output of Docker's CLI (28.2) for the same templates and data. */
 const FILLED: Readonly<Record<string, readonly (readonly [template: string, text: string])[]>> = {
   values: [
     ['{{.name}} {{.n}} {{.half}} {{.yes}}', 'web 3 0.5 true'],
@@ -116,29 +116,29 @@ const REFUSED: readonly (readonly [template: string, place: string, message: Reg
   ['{{nosuch .n}}', '1:3', /function "nosuch" not defined/],
   ['{{$x}}', '1:3', /undefined variable "\$x"/],
   ['{{.name "x"}}', '1:3', /\.name is not a function and takes no arguments/],
-  ['{{.name.x}}', '1:3', /cannot read \.x of a text/],
+  ['{{.name.x}}', '1:3', /cannot read \.x of a string/],
   ['{{.nil.x}}', '1:3', /cannot read \.x of nil/],
   ['{{index .list 5}}', '1:3', /error calling index: index out of range: 5/],
   ['{{upper .n}}', '1:3', /error calling upper/],
   ['{{eq .name 1}}', '1:3', /cannot be compared/],
-  ['{{range .name}}{{end}}', '1:9', /can't iterate over a text/],
+  ['{{range .name}}{{end}}', '1:9', /can't iterate over a string/],
   ['{{break}}', '1:1', /outside/],
-  ['{{.name | "x"}}', '1:11', /after "\|" comes a function/],
+  ['{{.name | "x"}}', '1:11', /expected a function after "\|"/],
   ['{{nil}}', '1:3', /nil is not a command/],
   ['{{template "a"}}', '1:1', /template "a" not defined/],
   ['{{constructor}}', '1:3', /not defined/],
   ['{{99999999999999999999}}', '1:3', /integer overflow/],
 ];
 
-describe("Go's templates", () => {
+describe('Go templates', () => {
   for (const [subject, rows] of Object.entries(FILLED)) {
     for (const [template, text] of rows) {
-      it(`have ${subject}: ${template}`, () => assert.equal(fill(template), text));
+      it(`support ${subject}: ${template}`, () => assert.equal(fill(template), text));
     }
   }
 
   for (const [template, place, message] of REFUSED) {
-    it(`are refused at their fault: ${template}`, () => {
+    it(`are refused with the position: ${template}`, () => {
       assert.throws(
         () => fill(template),
         (thrown) => {
@@ -151,7 +151,7 @@ describe("Go's templates", () => {
     });
   }
 
-  it('know nothing of what every object of JavaScript has', () => {
+  it('cannot access inherited properties of JavaScript objects', () => {
     assert.equal(
       fill('{{.constructor}} {{.map.toString}} {{index .map "__proto__"}}'),
       '<no value> <no value> ',
@@ -159,20 +159,20 @@ describe("Go's templates", () => {
   });
 
   const endless: Readonly<Record<string, string>> = {
-    'that call themselves': '{{define "a"}}{{template "a"}}{{end}}{{template "a"}}',
-    'that call two of themselves': '{{define "a"}}{{template "a"}}{{template "a"}}{{end}}{{template "a"}}',
-    'of loops in loops': `${'{{range 999999}}'.repeat(9)}x${'{{end}}'.repeat(9)}`,
-    'whose text doubles': '{{$x := "aa"}}{{range 99}}{{$x = print $x $x}}{{end}}',
-    'of great widths': '{{printf "%999999999d" 1}}',
-    'of great margins': '{{pad "a" 999999999 0}}',
-    'of many brackets': `{{${'('.repeat(99_999)}}}`,
-    'of many blocks': '{{if .yes}}'.repeat(99_999),
+    recursion: '{{define "a"}}{{template "a"}}{{end}}{{template "a"}}',
+    'exponential recursion': '{{define "a"}}{{template "a"}}{{template "a"}}{{end}}{{template "a"}}',
+    'nested loops': `${'{{range 999999}}'.repeat(9)}x${'{{end}}'.repeat(9)}`,
+    'doubled text': '{{$x := "aa"}}{{range 99}}{{$x = print $x $x}}{{end}}',
+    'a large width': '{{printf "%999999999d" 1}}',
+    'a large margin': '{{pad "a" 999999999 0}}',
+    'many parentheses': `{{${'('.repeat(99_999)}}}`,
+    'many blocks': '{{if .yes}}'.repeat(99_999),
   };
   for (const [kind, template] of Object.entries(endless)) {
-    it(`come to an end: ones ${kind}`, () => assert.throws(() => fill(template), TemplateFault));
+    it(`are stopped if they have ${kind}`, () => assert.throws(() => fill(template), TemplateFault));
   }
 
-  it('give a text or say what is wrong, whatever they are made of', () => {
+  it('return a text or an error for any input', () => {
     const piece = fc.constantFrom(
       ...[
         '{{',

@@ -15,7 +15,7 @@ const HOST: HostFacts = {
     hasModules: true,
   },
   controlGroups: { version: 2, controllers: ['cpuset', 'cpu', 'io', 'memory', 'pids'] },
-  isClockKept: true,
+  isClockSynchronized: true,
   disk: {
     folder: '/var/lib/skep',
     fileSystem: 'ext4',
@@ -26,8 +26,8 @@ const HOST: HostFacts = {
     freeFiles: 900,
   },
   portHolders: [],
-  firewall: { nftVersion: '1.0.6', hasIptables: true, chains: [], ufwCloses: false, firewalldCloses: false },
-  neighbours: { docker: false, networkdRemovesRules: false, networkManagerTakesLinks: false },
+  firewall: { nftVersion: '1.0.6', hasIptables: true, chains: [], ufwBlocks: false, firewalldBlocks: false },
+  otherPrograms: { docker: false, networkdRemovesRules: false, networkManagerTakesInterfaces: false },
   appArmor: null,
   selinux: null,
   haproxyVersion: '2.6.12',
@@ -47,8 +47,8 @@ const PEER: PeerFacts = {
 const HOLDER = { protocol: 'tcp', port: 2377, address: '', pid: 7, program: 'nginx', isSkep: false } as const;
 const DROPPING = { name: 'FORWARD', hook: 'forward', policy: 'drop' } as const;
 
-/** What is not fine, as `subject: state`, and whether there is something to do. */
-function troubles(host: Partial<HostFacts>, swarm: Partial<SwarmFacts> = {}): readonly string[] {
+/** Returns the findings that are not fine as `subject: state`, and whether they have a remedy. */
+function problems(host: Partial<HostFacts>, swarm: Partial<SwarmFacts> = {}): readonly string[] {
   return checkHost({ ...HOST, ...host }, { ...NO_SWARM, ...swarm })
     .filter(({ state }) => state !== 'fine')
     .map(({ subject, state, remedy }) => `${subject}: ${state}${remedy === '' ? '' : ', with a remedy'}`);
@@ -60,27 +60,27 @@ function about(findings: readonly Finding[], subject: string): string {
   return `${found.text} → ${found.remedy}`;
 }
 
-describe('the check of a machine', () => {
-  it('finds nothing wrong with a usual server', () => {
-    assert.deepEqual(troubles({}), []);
-    assert.deepEqual(troubles({}, { peers: [PEER] }), []);
+describe('checkHost', () => {
+  it('finds no problems on a normal server', () => {
+    assert.deepEqual(problems({}), []);
+    assert.deepEqual(problems({}, { peers: [PEER] }), []);
   });
 
-  it('tells what a kernel lacks, and what that costs', () => {
+  it('reports missing kernel features and their effects', () => {
     const without = (feature: string) => ({
       kernel: { ...HOST.kernel, features: { ...HOST.kernel.features, [feature]: 'missing' as const } },
     });
-    assert.deepEqual(troubles(without('vxlan')), ['vxlan: fails, with a remedy']);
-    assert.deepEqual(troubles(without('wireguard')), ['wireguard: worse, with a remedy']);
-    assert.deepEqual(troubles({ kernel: { ...HOST.kernel, release: '5.10.0-30-amd64' } }), [
+    assert.deepEqual(problems(without('vxlan')), ['vxlan: fails, with a remedy']);
+    assert.deepEqual(problems(without('wireguard')), ['wireguard: worse, with a remedy']);
+    assert.deepEqual(problems({ kernel: { ...HOST.kernel, release: '5.10.0-30-amd64' } }), [
       'kernel: fails, with a remedy',
     ]);
-    assert.deepEqual(troubles({ kernel: { ...HOST.kernel, release: '5.15.0-91-generic' } }), [
+    assert.deepEqual(problems({ kernel: { ...HOST.kernel, release: '5.15.0-91-generic' } }), [
       'kernel: worse, with a remedy',
     ]);
   });
 
-  it('asks for a restart when the modules of the running kernel were replaced', () => {
+  it('suggests a reboot if the modules of the running kernel were replaced', () => {
     const kernel = {
       ...HOST.kernel,
       features: { ...HOST.kernel.features, vxlan: 'missing' },
@@ -89,56 +89,56 @@ describe('the check of a machine', () => {
     assert.match(about(checkHost({ ...HOST, kernel }), 'vxlan'), /→ reboot$/);
   });
 
-  it('says which limits nobody would keep', () => {
+  it('reports which limits are not supported', () => {
     const controlGroups = { version: 2, controllers: ['cpuset', 'cpu', 'io', 'pids'] } as const;
-    const said = about(checkHost({ ...HOST, controlGroups }), 'control groups');
-    assert.match(said, /without memory.*--limit-memory.*cgroup_enable=memory/);
-    assert.deepEqual(troubles({ controlGroups: { version: null, controllers: [] } }), [
+    const finding = about(checkHost({ ...HOST, controlGroups }), 'control groups');
+    assert.match(finding, /without memory.*--limit-memory.*cgroup_enable=memory/);
+    assert.deepEqual(problems({ controlGroups: { version: null, controllers: [] } }), [
       'control groups: fails, with a remedy',
     ]);
   });
 
-  it('refuses disks that are full, read-only, or no place for an overlay', () => {
+  it('refuses disks that are full, read-only, or do not support overlay mounts', () => {
     for (const change of [
       { freeBytes: 1_000 },
       { isReadOnly: true },
       { fileSystem: 'nfs4' },
       { freeFiles: 0 },
     ]) {
-      assert.deepEqual(troubles({ disk: { ...HOST.disk, ...change } }), ['disk: fails, with a remedy']);
+      assert.deepEqual(problems({ disk: { ...HOST.disk, ...change } }), ['disk: fails, with a remedy']);
     }
-    assert.deepEqual(troubles({ disk: { ...HOST.disk, fileSystem: 'tmpfs' } }), [
+    assert.deepEqual(problems({ disk: { ...HOST.disk, fileSystem: 'tmpfs' } }), [
       'disk: worse, with a remedy',
     ]);
-    assert.deepEqual(troubles({ disk: { ...HOST.disk, freeBytes: 5 * GIB } }), [
+    assert.deepEqual(problems({ disk: { ...HOST.disk, freeBytes: 5 * GIB } }), [
       'disk: worse, with a remedy',
     ]);
   });
 
-  it('tells where containers lack what the kernel’s security modules could hold them to', () => {
+  it('reports missing support for the security modules of the kernel', () => {
     const contexts = contextsOf('process = "u:r:container_t:s0"\nfile = "u:r:container_file_t:s0"\n') ?? null;
-    assert.deepEqual(troubles({ appArmor: { hasLoader: true }, selinux: { contexts, canStart: true } }), []);
+    assert.deepEqual(problems({ appArmor: { hasLoader: true }, selinux: { contexts, canStart: true } }), []);
     const loader = { appArmor: { hasLoader: false } };
-    assert.deepEqual(troubles(loader), ['AppArmor: worse, with a remedy']);
+    assert.deepEqual(problems(loader), ['AppArmor: worse, with a remedy']);
     assert.match(about(checkHost({ ...HOST, ...loader }), 'AppArmor'), /apparmor_parser .*→ apt-get install/);
     for (const selinux of [
       { contexts: null, canStart: false },
       { contexts, canStart: false },
     ])
-      assert.deepEqual(troubles({ selinux }), ['SELinux: worse, with a remedy']);
+      assert.deepEqual(problems({ selinux }), ['SELinux: worse, with a remedy']);
     const without = checkHost({ ...HOST, selinux: { contexts: null, canStart: false } });
     assert.match(about(without, 'SELinux'), /no label for containers.*→ .*selinux\.sh load/);
   });
 
-  it('names who has a port, which matters less for managers’ ports on a worker', () => {
+  it('reports which program uses a port, with a lower severity on a worker for ports of managers', () => {
     assert.match(about(checkHost({ ...HOST, portHolders: [HOLDER] }), 'port 2377/tcp'), /in use by nginx/);
-    assert.deepEqual(troubles({ portHolders: [HOLDER] }), ['port 2377/tcp: fails, with a remedy']);
-    assert.deepEqual(troubles({ portHolders: [HOLDER] }, { isWorker: true }), [
+    assert.deepEqual(problems({ portHolders: [HOLDER] }), ['port 2377/tcp: fails, with a remedy']);
+    assert.deepEqual(problems({ portHolders: [HOLDER] }, { isWorker: true }), [
       'port 2377/tcp: worse, with a remedy',
     ]);
   });
 
-  it('takes no offence at ports of Skep, and at the kernel’s own socket for VXLAN', () => {
+  it('accepts ports that Skep or VXLAN in the kernel uses', () => {
     const kernels = {
       protocol: 'udp',
       port: 4789,
@@ -147,47 +147,47 @@ describe('the check of a machine', () => {
       program: '',
       isSkep: false,
     } as const;
-    assert.deepEqual(troubles({ portHolders: [{ ...HOLDER, isSkep: true }, kernels] }), []);
+    assert.deepEqual(problems({ portHolders: [{ ...HOLDER, isSkep: true }, kernels] }), []);
   });
 
-  it('leaves the table of iptables to skepd, and names the command for any other that drops', () => {
+  it('reports firewall rules that drop packets, except those that skepd can change', () => {
     const firewall = (chain: object) => ({
       firewall: { ...HOST.firewall, chains: [{ ...DROPPING, family: 'ip', table: 'filter', ...chain }] },
     });
-    assert.deepEqual(troubles(firewall({})), []);
-    assert.deepEqual(troubles({ firewall: { ...firewall({}).firewall, hasIptables: false } }), [
+    assert.deepEqual(problems(firewall({})), []);
+    assert.deepEqual(problems({ firewall: { ...firewall({}).firewall, hasIptables: false } }), [
       'firewall: fails, with a remedy',
     ]);
     const own = firewall({ family: 'inet', table: 'mine', name: 'forward' });
     assert.match(about(checkHost({ ...HOST, ...own }), 'firewall'), /nft insert rule inet mine forward/);
     for (const nftVersion of [null, '0.9.8']) {
       const old = { firewall: { ...HOST.firewall, nftVersion } };
-      assert.deepEqual(troubles(old), ['firewall: fails, with a remedy']);
+      assert.deepEqual(problems(old), ['firewall: fails, with a remedy']);
     }
     for (const nftVersion of ['1.0.10', '1.1.3', '2.0', ''])
-      assert.deepEqual(troubles({ firewall: { ...HOST.firewall, nftVersion } }), []);
+      assert.deepEqual(problems({ firewall: { ...HOST.firewall, nftVersion } }), []);
   });
 
-  it('names those who undo what Skep does', () => {
-    const neighbours = { docker: true, networkdRemovesRules: true, networkManagerTakesLinks: true };
-    assert.deepEqual(troubles({ neighbours }), [
+  it('reports programs that undo changes by Skep', () => {
+    const otherPrograms = { docker: true, networkdRemovesRules: true, networkManagerTakesInterfaces: true };
+    assert.deepEqual(problems({ otherPrograms }), [
       'systemd-networkd: worse, with a remedy',
       'NetworkManager: worse, with a remedy',
     ]);
   });
 
-  it('sees routes that cover all pools, or hide a network', () => {
-    assert.deepEqual(troubles({ routes: ['10.1.0.0/16'] }), []);
-    assert.deepEqual(troubles({ routes: ['10.0.0.0/8'] }), ['addresses: fails, with a remedy']);
+  it('reports routes that cover all address pools or hide a network', () => {
+    assert.deepEqual(problems({ routes: ['10.1.0.0/16'] }), []);
+    assert.deepEqual(problems({ routes: ['10.0.0.0/8'] }), ['addresses: fails, with a remedy']);
     const networks = [{ name: 'front', subnet: '10.0.1.0/24' }];
-    assert.deepEqual(troubles({ routes: ['10.0.0.0/16'] }, { networks }), [
+    assert.deepEqual(problems({ routes: ['10.0.0.0/16'] }, { networks }), [
       'addresses: worse, with a remedy',
     ]);
   });
 
-  it('tells each way between two nodes that is closed', () => {
+  it('reports connections between nodes that are blocked in one direction', () => {
     const closed = [{ port: 7946, reached: false }];
-    const peer = (change: Partial<PeerFacts>) => troubles({}, { peers: [{ ...PEER, ...change }] });
+    const peer = (change: Partial<PeerFacts>) => problems({}, { peers: [{ ...PEER, ...change }] });
     for (const change of [
       { there: closed },
       { back: closed },

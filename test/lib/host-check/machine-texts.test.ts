@@ -3,10 +3,10 @@ import { describe, it } from 'node:test';
 import { controlGroupsOf, type KernelTexts, kernelFactsOf } from '../../../lib/host-check/kernel-texts.ts';
 import {
   firewallOf,
+  listeningSockets,
   mountOf,
   networkdKeepsRules,
-  networkManagerKeepsOff,
-  waitingSockets,
+  networkManagerIgnoresTasks,
 } from '../../../lib/host-check/machine-texts.ts';
 
 const MOUNTS = [
@@ -24,28 +24,28 @@ const KERNEL: KernelTexts = {
   fileSystems: 'nodev\tproc\n',
 };
 
-describe('what files of the machine tell', () => {
-  it('is the file system of a folder, by the innermost mount above it', () => {
+describe('the parsers of system files', () => {
+  it('find the file system of a folder by its innermost mount', () => {
     assert.deepEqual(mountOf(MOUNTS, '/var/lib/skep/image'), { fileSystem: 'xfs', isReadOnly: false });
     assert.deepEqual(mountOf(MOUNTS, '/var/lib/skeptic'), { fileSystem: 'ext4', isReadOnly: false });
     assert.deepEqual(mountOf(MOUNTS, '/mnt/old disk'), { fileSystem: 'ext4', isReadOnly: true });
   });
 
-  it('is who waits at a port: TCP that listens, UDP that nobody is connected to', () => {
+  it('find listening TCP sockets, and UDP sockets without a peer', () => {
     const table = [
       '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode',
       '   0: 00000000:0949 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 123 1 0',
       '   1: 0100007F:0949 0100007F:C350 01 00000000:00000000 00:00000000 00000000     0        0 124 1 0',
       '   2: 0100007F:094A 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 125 1 0',
     ].join('\n');
-    assert.deepEqual(waitingSockets(table, 'tcp', [2377, 2378]), [
+    assert.deepEqual(listeningSockets(table, 'tcp', [2377, 2378]), [
       { protocol: 'tcp', port: 2377, address: '', inode: '123' },
       { protocol: 'tcp', port: 2378, address: '127.0.0.1', inode: '125' },
     ]);
-    assert.deepEqual(waitingSockets(table, 'tcp', [80]), []);
+    assert.deepEqual(listeningSockets(table, 'tcp', [80]), []);
   });
 
-  it('is what the kernel has: in use, on the disk, built in, or left out', () => {
+  it('distinguish kernel features that are loaded, installed, built in or missing', () => {
     const vxlan = (texts: Partial<KernelTexts>) => kernelFactsOf({ ...KERNEL, ...texts }).features.vxlan;
     assert.equal(vxlan({}), 'unknown');
     assert.equal(vxlan({ loaded: 'vxlan 155648 0 - Live 0x0\n' }), 'here');
@@ -56,13 +56,13 @@ describe('what files of the machine tell', () => {
     assert.equal(vxlan({ config: 'CONFIG_VXLAN=y\n' }), 'here');
     assert.equal(vxlan({ config: '# CONFIG_VXLAN is not set\n' }), 'missing');
     assert.equal(vxlan({ modules: 'kernel/drivers/net/veth.ko:\n' }), 'missing');
-    // A module that the configuration promises, and a disk without it: the kernel was replaced.
+    // The configuration has the module, but the disk does not, so the kernel was replaced.
     const replaced = kernelFactsOf({ ...KERNEL, config: 'CONFIG_VXLAN=m\n' });
     assert.equal(replaced.features.vxlan, 'missing');
     assert.equal(replaced.hasModules, false);
   });
 
-  it('is the version of control groups, the first one where both are mounted', () => {
+  it('return the version of control groups, or 1 if both are mounted', () => {
     const mixed = '1 0 0:1 / /a rw - cgroup cgroup rw,cpu,cpuacct\n2 0 0:2 / /b rw - cgroup cgroup rw,memory';
     assert.deepEqual(controlGroupsOf(mixed, null).version, 1);
     assert.deepEqual(controlGroupsOf(MOUNTS, 'cpu io memory\n'), {
@@ -72,7 +72,7 @@ describe('what files of the machine tell', () => {
     assert.equal(controlGroupsOf(MOUNTS, null).version, null);
   });
 
-  it('is which chains packets pass, and whose they are', () => {
+  it('return the chains of the firewall, and whether ufw blocks the port', () => {
     const chain = (name: string, more: object = {}) => ({
       chain: { family: 'ip', table: 'filter', name, handle: 1, ...more },
     });
@@ -81,23 +81,23 @@ describe('what files of the machine tell', () => {
     const texts = { listing: JSON.stringify(listing), ufwRules: null, trustedZone: null };
     assert.deepEqual(firewallOf(texts, 2377), {
       chains: [{ family: 'ip', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' }],
-      ufwCloses: true,
-      firewalldCloses: false,
+      ufwBlocks: true,
+      firewalldBlocks: false,
     });
     const ufwRules = '-A ufw-user-input -p tcp --dport 2377 -j ACCEPT\n';
-    assert.equal(firewallOf({ ...texts, ufwRules }, 2377).ufwCloses, false);
+    assert.equal(firewallOf({ ...texts, ufwRules }, 2377).ufwBlocks, false);
   });
 
-  it('is what other programs were told to leave alone, by the last word on it', () => {
+  it('return whether other programs ignore the objects of Skep, by their last setting', () => {
     assert.equal(networkdKeepsRules([]), false);
     assert.equal(networkdKeepsRules(['[Network]\n#ManageForeignRoutingPolicyRules=no\n']), false);
     assert.equal(networkdKeepsRules(['[Network]\nManageForeignRoutingPolicyRules=no\n']), true);
     const both = ['ManageForeignRoutingPolicyRules=no', 'ManageForeignRoutingPolicyRules=yes'];
     assert.equal(networkdKeepsRules(both), false);
     assert.equal(
-      networkManagerKeepsOff(['[keyfile]\nunmanaged-devices=interface-name:skep*;interface-name:skt*']),
+      networkManagerIgnoresTasks(['[keyfile]\nunmanaged-devices=interface-name:skep*;interface-name:skt*']),
       true,
     );
-    assert.equal(networkManagerKeepsOff(['# interface-name:skt*']), false);
+    assert.equal(networkManagerIgnoresTasks(['# interface-name:skt*']), false);
   });
 });

@@ -13,8 +13,8 @@ function row6(link: string, destination: string, length: string, flags = '000000
   return `${destination.padEnd(32, '0')} ${length} ${zero} 00 ${zero} 00000100 00000001 00000000 ${flags}     ${link}\n`;
 }
 
-describe('the routes that a node tells of', () => {
-  it('are its subnets, direct or by gateway, most specific first, and each once', () => {
+describe('hostRoutesOf', () => {
+  it('returns each subnet once, with the longest prefix first', () => {
     const table =
       HEAD +
       row('eth0', '000010AC', '0000F0FF', '0003') +
@@ -24,7 +24,7 @@ describe('the routes that a node tells of', () => {
     assert.deepEqual(hostRoutesOf(table, ''), ['192.168.1.7/32', '192.168.1.0/24', '172.16.0.0/12']);
   });
 
-  it('are neither defaults, nor Skep’s own, nor refusals, nor what no network may use', () => {
+  it('excludes default routes, those of Skep, unreachable ones, and reserved addresses', () => {
     const table =
       HEAD +
       row('eth0', '00000000', '00000000', '0003') +
@@ -44,14 +44,14 @@ describe('the routes that a node tells of', () => {
     assert.deepEqual(hostRoutesOf(table, table6), []);
   });
 
-  it('are of both families', () => {
+  it('returns IPv4 and IPv6 routes', () => {
     assert.deepEqual(
       hostRoutesOf(HEAD + row('eth0', '0001A8C0', '00FFFFFF'), row6('eth0', 'fd000001', '40')),
       ['192.168.1.0/24', 'fd00:1::/64'],
     );
   });
 
-  it('are no more than a bound, with room for both families', () => {
+  it('returns a limited number of routes, with equal shares of both families', () => {
     const many = Array.from({ length: 200 }, (_, index) =>
       row('eth0', `0000${(index + 1).toString(16).padStart(2, '0').toUpperCase()}0A`, '0000FFFF'),
     ).join('');

@@ -39,11 +39,10 @@ describe('an image reference', () => {
     [`reg:1/web:2@${DIGEST}`, `reg:1/web:2@${DIGEST}`],
   ];
   for (const [text, expected] of complete) {
-    it(`${text} is completed to ${expected}`, () =>
-      assert.equal(formatReference(parseReference(text)), expected));
+    it(`"${text}" becomes ${expected}`, () => assert.equal(formatReference(parseReference(text)), expected));
   }
 
-  it('has its parts', () => {
+  it('is parsed into its parts', () => {
     assert.deepEqual(parseReference(`reg:1/a/b:2@${DIGEST}`), {
       domain: 'reg:1',
       path: 'a/b',
@@ -87,11 +86,11 @@ describe('an image reference', () => {
     ['-reg.example/web', /the registry is not a host name/],
   ];
   for (const [text, reason] of refused) {
-    it(`${JSON.stringify(text.slice(0, 40))} is refused with the reason`, () =>
+    it(`is refused as ${JSON.stringify(text.slice(0, 40))}`, () =>
       assert.throws(() => parseReference(text), { code: 'INVALID_ARGUMENT', message: reason }));
   }
 
-  it('never breaks with anything but a SkepError, and is stable once complete', () => {
+  it('causes no other exception than SkepError, and does not change when it is parsed again', () => {
     const likely = textOf(`a B 0 . _ - / : @ ${DIGEST} é localhost [::1] \n`, [' '], 10);
     fc.assert(
       fc.property(fc.oneof(fc.string(), likely), (text) => {

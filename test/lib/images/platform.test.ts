@@ -9,7 +9,7 @@ function read(text: string): string {
 }
 
 describe('a platform', () => {
-  it('that is none is refused with the reason', () => {
+  it('is refused with the reason if it is invalid', () => {
     for (const [text, message] of [
       ['', /a part is empty/],
       ['linux/', /a part is empty/],
@@ -47,7 +47,7 @@ describe('a platform', () => {
   ];
   for (const [written, means] of same) it(`${written} is ${means}`, () => assert.equal(read(written), means));
 
-  it('is written one way for good', () => {
+  it('has a canonical form', () => {
     for (const [written] of same) {
       const once = parsePlatform(written, HOST);
       assert.deepEqual(normalPlatform(once), once);
@@ -55,7 +55,7 @@ describe('a platform', () => {
     }
   });
 
-  it('runs its own, then what is older, then 32 bits, and nothing newer', () => {
+  it('supports itself first, then earlier variants and 32 bits, but no later variants', () => {
     const order = (machine: string, ...offered: readonly string[]) => {
       const ranks = offered.map((text) =>
         platformRank(parsePlatform(machine, HOST), parsePlatform(text, HOST)),

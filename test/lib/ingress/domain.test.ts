@@ -18,7 +18,7 @@ describe('a domain', () => {
     [`port=8080, host=${SHOP}, strip-path=false`, route(SHOP, '', 8080)],
     ['*.example.com', route('*.example.com')],
     ['localhost', route('localhost')],
-    // As people type and paste them.
+    // Common variants of user input.
     [' Shop.Example.COM. ', route(SHOP)],
     [`https://${SHOP}/`, route(SHOP)],
     [`HTTPS://${SHOP}/api/:8080`, route(SHOP, '/api', 8080)],
@@ -29,7 +29,7 @@ describe('a domain', () => {
     ['例え。テスト', route('xn--r8jz45g.xn--zckzah')],
   ] as const;
   for (const [text, expected] of accepted) {
-    it(`is read from "${text}"`, () => assert.deepEqual(parseDomain(text), expected));
+    it(`is parsed from "${text}"`, () => assert.deepEqual(parseDomain(text), expected));
   }
 
   const refused: readonly (readonly [string, RegExp])[] = [
@@ -58,7 +58,7 @@ describe('a domain', () => {
     });
   }
 
-  it('is read again from its text, whatever was typed', () => {
+  it('is parsed again from its text without a change', () => {
     const part = fc.stringMatching(/^[a-z0-9A-ZäöüßÉ]([a-z0-9-]{0,8}[a-z0-9])?$/);
     const host = fc.array(part, { minLength: 1, maxLength: 4 }).map((parts) => parts.join('.'));
     const path = fc.array(fc.stringMatching(/^[\wäß~.%-]{0,5}$/), { maxLength: 3 });
@@ -73,7 +73,7 @@ describe('a domain', () => {
     );
   });
 
-  it('is never read from text that a browser would send to another host', () => {
+  it('is never a name that browsers would interpret as another host', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary', maxLength: 12 }), (text) => {
         if (refusalOf(() => parseHost(text)) !== undefined) return;

@@ -6,7 +6,7 @@ import { ingressOf, labelWarnings } from '../../../lib/ingress/ingress.ts';
 
 const HASH = `$2y$05$${'a'.repeat(53)}`;
 
-/** Labels as a stack file lists them, without `traefik.http.`. */
+/** Returns labels from lines in a stack file, to which it adds `traefik.http.`. */
 function labelsOf(...lines: readonly string[]): Readonly<Record<string, string>> {
   const entries = lines.map((line) => {
     const equals = line.indexOf('=');
@@ -30,7 +30,7 @@ function domains(...lines: readonly string[]): readonly string[] {
 }
 
 describe('the labels of a Traefik router', () => {
-  it('make a route, with HTTPS or without', () => {
+  it('create a route, with or without HTTPS', () => {
     const plain = { routes: [{ host: 'a.test', path: '', port: 8080 }], redirects: [], plainHttp: true };
     const { plainHttp: _, ...secure } = plain;
     assert.deepEqual(read(RULE, PORT), { ingress: plain, warnings: '' });
@@ -39,7 +39,7 @@ describe('the labels of a Traefik router', () => {
     assert.deepEqual(read(RULE, PORT, 'routers.web.entrypoints=web,websecure').ingress, plain);
   });
 
-  it('are read in any case, and not when they are switched off', () => {
+  it('are read regardless of case, unless they are disabled', () => {
     const labels = {
       'traefik.http.routers.Web.Rule': 'Host(`a.test`)',
       [`traefik.http.${PORT.split('=')[0]}`]: '80',
@@ -49,7 +49,7 @@ describe('the labels of a Traefik router', () => {
     assert.equal(ingressOf({ labels: { team: 'shop' } }), undefined);
   });
 
-  it('may redirect to HTTPS by a middleware that is elsewhere', () => {
+  it('can redirect to HTTPS with a middleware of another service', () => {
     const { ingress, warnings } = read(
       ...['routers.web-http.rule=Host(`a.test`)', 'routers.web-http.entrypoints=http'],
       ...['routers.web-http.middlewares=https-redirect', RULE, 'routers.web.entrypoints=https', PORT],
@@ -58,7 +58,7 @@ describe('the labels of a Traefik router', () => {
     assert.deepEqual([ingress?.plainHttp, ingress?.routes.length, warnings], [undefined, 1, '']);
   });
 
-  it('lead several routers to several ports', () => {
+  it('can map several routers to several ports', () => {
     const lines = [
       ...[
         'routers.ui.rule=Host(`a.test`)',
@@ -71,11 +71,11 @@ describe('the labels of a Traefik router', () => {
     assert.deepEqual(domains(...lines), ['a.test/api:81', 'a.test']);
     assert.match(
       read(...lines.filter((line) => !line.includes('.service='))).warnings,
-      /which of the services/,
+      /does not name one of the services/,
     );
   });
 
-  it('have the settings of their middlewares', () => {
+  it('support the settings of middlewares', () => {
     const { ingress, warnings } = read(
       ...[RULE, PORT, SECURE, 'routers.web.middlewares=auth,only@docker,limit, head'],
       `middlewares.auth.basicauth.users=ann:${HASH},bob:${HASH.replaceAll('$', '$$$$')}`,
@@ -107,7 +107,7 @@ describe('the labels of a Traefik router', () => {
     });
   });
 
-  it('may be about one path only', () => {
+  it('can be limited to one path', () => {
     const { ingress } = read(
       'routers.web.rule=Host(`a.test`) && (Path(`/x`) || PathPrefix(`/x`))',
       PORT,
@@ -117,7 +117,7 @@ describe('the labels of a Traefik router', () => {
     assert.deepEqual(ingress?.routes, [{ ...route, exactPath: true }, route]);
   });
 
-  it('strip a prefix, also one that the rule does not have', () => {
+  it('can strip a prefix, even if the rule does not contain it', () => {
     const strip = ['routers.web.middlewares=strip', 'middlewares.strip.stripprefix.prefixes=/api'];
     assert.deepEqual(domains('routers.web.rule=Host(`a.test`) && PathPrefix(`/api/`)', PORT, ...strip), [
       'a.test/api:8080,strip-path',
@@ -127,7 +127,7 @@ describe('the labels of a Traefik router', () => {
     assert.match(read(deeper, PORT, ...strip).warnings, /only the whole path \/api\/v1 can be stripped/);
   });
 
-  it('redirect www to the name without it, and the other way', () => {
+  it('redirect www to the name without it, or the reverse', () => {
     const both = 'routers.web.rule=Host(`a.test`) || Host(`www.a.test`)';
     const use = 'routers.web.middlewares=www';
     for (const [regex, replacement, host, redirected] of [
@@ -142,7 +142,7 @@ describe('the labels of a Traefik router', () => {
     }
   });
 
-  const unfollowed: readonly (readonly [lines: readonly string[], warning: RegExp])[] = [
+  const ignored: readonly (readonly [lines: readonly string[], warning: RegExp])[] = [
     [[RULE], /routers\.web\.rule: the label .*server\.port is missing/],
     [[PORT, 'routers.web.rule=PathPrefix(`/api`)'], /the rule has no Host/],
     [[PORT, 'routers.web.rule=Host(`a.test`) && Method(`GET`)'], /Method is not supported/],
@@ -156,19 +156,19 @@ describe('the labels of a Traefik router', () => {
     ],
     [
       [PORT, RULE, 'routers.web.middlewares=a', 'middlewares.a.basicauth.users=ann:$apr1$x$y'],
-      /HAProxy cannot check the hashes of Apache/,
+      /the password is not a hash/,
     ],
-    [[PORT, RULE, 'services.web.loadbalancer.server.scheme=https'], /tasks must speak http, not https/],
+    [[PORT, RULE, 'services.web.loadbalancer.server.scheme=https'], /tasks must use http, not https/],
   ];
-  for (const [lines, warning] of unfollowed) {
-    it(`make no route and a warning: ${lines.at(-1)}`, () => {
+  for (const [lines, warning] of ignored) {
+    it(`create a warning and no route: ${lines.at(-1)}`, () => {
       const { ingress, warnings } = read(...lines);
       assert.equal(ingress, undefined);
       assert.match(warnings, warning);
     });
   }
 
-  it('make no route that would open what another router protects', () => {
+  it('create no route that would expose requests that another router protects', () => {
     const admin = 'routers.admin.rule=Host(`a.test`) && PathPrefix(`/admin`)';
     const auth = ['middlewares.auth.basicauth.users=ann:$apr1$x$y', 'routers.admin.middlewares=auth'];
     const { ingress, warnings } = read(RULE, PORT, admin, ...auth, 'routers.other.rule=Host(`b.test`)');
@@ -178,11 +178,11 @@ describe('the labels of a Traefik router', () => {
     );
     assert.match(
       warnings,
-      /routers\.web\.rule: some of its requests belong to a router that cannot be followed/,
+      /routers\.web\.rule: some of its requests belong to a router that is not supported/,
     );
   });
 
-  it('keep their route when a setting is unknown, and name it', () => {
+  it('create a route with a warning if a setting is unknown', () => {
     const { ingress, warnings } = read(
       ...[
         RULE,
@@ -199,11 +199,11 @@ describe('the labels of a Traefik router', () => {
     ]);
   });
 
-  it('lose against domains of the service, whose other settings they take', () => {
+  it('are ignored if the service has domains, except for other settings', () => {
     const labels = labelsOf(RULE, PORT);
     const own = { routes: [{ host: 'own.test', path: '', port: 1 }], redirects: [] };
     assert.deepEqual(ingressOf({ labels, ingress: own }), own);
-    const resting = ingressOf({ labels, ingress: { routes: [], redirects: [], maintenance: true } });
-    assert.deepEqual([resting?.routes[0]?.host, resting?.maintenance], ['a.test', true]);
+    const inMaintenance = ingressOf({ labels, ingress: { routes: [], redirects: [], maintenance: true } });
+    assert.deepEqual([inMaintenance?.routes[0]?.host, inMaintenance?.maintenance], ['a.test', true]);
   });
 });

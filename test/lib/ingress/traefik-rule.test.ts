@@ -3,12 +3,12 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type Match, parseRule } from '../../../lib/ingress/traefik-rule.ts';
 
-/** `a.test/api`, `*` for all hosts, and `=` behind a path that has nothing below it. */
+/** Formats a match as `a.test/api`, with `*` for all hosts, and `=` after an exact path. */
 function shown({ host = '*', path, isExact }: Match): string {
   return `${host}${path}${isExact ? '=' : ''}`;
 }
 
-describe('a rule of Traefik', () => {
+describe('a Traefik rule', () => {
   const rules = [
     ['Host(`a.test`)', ['a.test']],
     ['Host(`A.test`, `b.test`)', ['a.test', 'b.test']],
@@ -28,7 +28,7 @@ describe('a rule of Traefik', () => {
     ['HostRegexp(`^[a-zA-Z0-9-]+\\.a\\.test$`) && Host(`x.a.test`)', ['x.a.test']],
   ] as const;
   for (const [rule, expected] of rules) {
-    it(`is followed: ${rule}`, () => {
+    it(`is supported: ${rule}`, () => {
       const { matches, problem } = parseRule(rule);
       assert.equal(problem, undefined);
       assert.deepEqual(matches.map(shown), expected);
@@ -52,15 +52,15 @@ describe('a rule of Traefik', () => {
     [Array(9).fill('(Host(`a.test`) || PathPrefix(`/x`))').join(' && '), /combinations/],
   ] as const;
   for (const [rule, reason] of others) {
-    it(`is not followed: ${rule.slice(0, 50)}`, () => assert.match(parseRule(rule).problem ?? '', reason));
+    it(`is not supported: ${rule.slice(0, 50)}`, () => assert.match(parseRule(rule).problem ?? '', reason));
   }
 
-  it('stands for more requests, never for fewer, when it is not followed', () => {
+  it('that is not supported matches more requests, never fewer', () => {
     assert.deepEqual(parseRule('Host(`a.test`) && Method(`GET`)').matches.map(shown), ['a.test']);
     assert.deepEqual(parseRule('Host(`a.test`) || Method(`GET`)').matches.map(shown), ['a.test', '*']);
   });
 
-  it('is read to the end, whatever is written', () => {
+  it('is parsed without an exception for any text', () => {
     const word = fc.constantFrom(
       'Host',
       'Path',

@@ -21,11 +21,11 @@ const anyBlock = fc
   .filter((block) => block !== undefined);
 
 describe('an IPv6 address', () => {
-  it('is the same after it was written and read', () => {
+  it('is formatted and parsed without a change', () => {
     fc.assert(fc.property(anyAddress, (address) => parseAddress6(formatAddress6(address)) === address));
   });
 
-  it('has one text (RFC 5952)', () => {
+  it('has a canonical text (RFC 5952)', () => {
     const texts = {
       '2001:0DB8::0001': '2001:db8::1',
       '2001:db8:0:0:1:0:0:1': '2001:db8::1:0:0:1',
@@ -40,7 +40,7 @@ describe('an IPv6 address', () => {
     }
   });
 
-  it('is read where Node reads one, and nowhere else', () => {
+  it('accepts the same texts as Node.js', () => {
     const text = textOf('0 1 ffff 12345 g : :: . 1.2.3.4 1.2.3 %eth0 /', [], 17);
     const likely = fc
       .array(fc.constantFrom('0', 'a', 'ffff', ''), { maxLength: 9 })
@@ -59,7 +59,7 @@ describe('an IPv6 address', () => {
 });
 
 describe('an IPv6 block', () => {
-  it('drops the bits after its prefix, and has a text', () => {
+  it('ignores the bits after its prefix', () => {
     const block = parseBlock6('fd00:1:2:3::9/64');
     assert.equal(block && formatBlock6(block), 'fd00:1:2:3::/64');
     for (const text of ['::', '::/129', '::/064', '::/-1', '::/1/2', '10.0.0.0/8']) {
@@ -67,7 +67,7 @@ describe('an IPv6 block', () => {
     }
   });
 
-  it('overlaps another one exactly when one holds the first address of the other', () => {
+  it('overlaps another one if one contains the first address of the other', () => {
     fc.assert(
       fc.property(anyBlock, anyBlock, (left, right) => {
         const holds = blockContains6(left, right.first) || blockContains6(right, left.first);
@@ -77,7 +77,7 @@ describe('an IPv6 block', () => {
     );
   });
 
-  it('has an address of its own for every IPv4 address', () => {
+  it('contains a different address for each IPv4 address', () => {
     const block = parseBlock6('fd00::/64');
     assert.ok(block !== undefined);
     assert.equal(formatAddress6(embedAddress(block, parseAddress('10.0.1.5') ?? 0)), 'fd00::a00:105');

@@ -7,25 +7,21 @@ function port(publishedPort: number, targetPort: number, change: Partial<PortCon
   return { protocol: 'tcp', publishMode: 'ingress', publishedPort, targetPort, ...change };
 }
 
-describe('published ports in a list', () => {
+describe('formatPublished', () => {
   const cases: readonly [string, readonly PortConfig[], string][] = [
+    ['shows consecutive ports as a range', [port(8_001, 81), port(8_000, 80)], '*:8000-8001->80-81/tcp'],
     [
-      'show ports in a row as a range, whatever their order',
-      [port(8_001, 81), port(8_000, 80)],
-      '*:8000-8001->80-81/tcp',
-    ],
-    [
-      'keep apart what differs in more than numbers',
+      'separates ports with different protocols',
       [port(8_000, 80), port(8_001, 81, { protocol: 'udp' })],
       '*:8000->80/tcp, *:8001->81/udp',
     ],
     [
-      'show one target under many ports one by one',
+      'lists several ports with the same target',
       [port(8_000, 80), port(8_001, 80)],
       '*:8000->80/tcp, *:8001->80/tcp',
     ],
     [
-      'name the policy, unless it is to spread',
+      'shows the policy, except for "spread"',
       [
         port(80, 80, { policy: 'spread' }),
         port(90, 90, { policy: 'local-only' }),

@@ -4,10 +4,10 @@ import { parseAffinity } from '../../../lib/placement/placement.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { serviceSpec } from '../../manager/api/cluster-samples.ts';
 
-describe('an affinity', () => {
-  it('means a service by its name in any spelling, or services by a label', () => {
+describe('an affinity rule', () => {
+  it('selects a service by name regardless of case, or services by label', () => {
     const db = serviceSpec({ name: 'db', labels: { tier: 'data' } });
-    const meant = [
+    const rules = [
       'service=DB',
       'service = db',
       'service.labels.tier=data',
@@ -15,19 +15,19 @@ describe('an affinity', () => {
       'service=d',
     ];
     assert.deepEqual(
-      meant.map((text) => parseAffinity(text).isOf(db)),
+      rules.map((text) => parseAffinity(text).matches(db)),
       [true, true, true, false, false],
     );
   });
 
-  it('is about one node and hard, unless it says otherwise', () => {
+  it('applies to single nodes and is not soft by default', () => {
     const { per, isSoft } = parseAffinity('service=db');
     assert.deepEqual([per, isSoft], [undefined, false]);
     const other = parseAffinity('per=node.labels.zone, service=db, soft');
     assert.deepEqual([other.per, other.isSoft], [{ key: 'node.labels', label: 'zone' }, true]);
   });
 
-  const refused: readonly (readonly [text: string, why: RegExp])[] = [
+  const refused: readonly (readonly [text: string, reason: RegExp])[] = [
     ['', /expected service=NAME or service\.labels\.LABEL=VALUE, not "/],
     ['soft', /the service is missing/],
     ['service=', /expected service=NAME or service\.labels\.LABEL=VALUE, not "/],
@@ -39,9 +39,9 @@ describe('an affinity', () => {
     ['service=a,per=node.id,per=node.ip', /twice/],
     [`service=${'a'.repeat(600)}`, /longer than 512/],
   ];
-  for (const [text, why] of refused) {
+  for (const [text, reason] of refused) {
     it(`is refused as "${text.slice(0, 30)}"`, () => {
-      assert.throws(() => parseAffinity(text), refusal('INVALID_ARGUMENT', why));
+      assert.throws(() => parseAffinity(text), refusal('INVALID_ARGUMENT', reason));
     });
   }
 });

@@ -12,7 +12,7 @@ const h1 = node('n1', {
 });
 
 describe('a constraint', () => {
-  const holds: readonly string[] = [
+  const satisfied: readonly string[] = [
     'node.id==n1',
     'node.id!=n2',
     'node.hostname == h1',
@@ -45,10 +45,10 @@ describe('a constraint', () => {
     'node.role==worker || node.labels.disk exists',
     'node.hostname==h2||node.role==worker||node.hostname==h1',
   ];
-  for (const text of holds)
-    it(`${text.trim()} holds`, () => assert.ok(nodeMatches([parseConstraint(text)], h1)));
+  for (const text of satisfied)
+    it(`"${text.trim()}" is satisfied`, () => assert.ok(nodeMatches([parseConstraint(text)], h1)));
 
-  const fails: readonly string[] = [
+  const unsatisfied: readonly string[] = [
     'node.id==N1',
     'node.hostname==h2',
     'node.role==worker',
@@ -67,31 +67,31 @@ describe('a constraint', () => {
     'node.labels.disk not exists',
     'node.role==worker || node.hostname==h2',
   ];
-  for (const text of fails) {
-    it(`${text} does not hold`, () => assert.ok(!nodeMatches([parseConstraint(text)], h1)));
+  for (const text of unsatisfied) {
+    it(`"${text}" is not satisfied`, () => assert.ok(!nodeMatches([parseConstraint(text)], h1)));
   }
 
-  it('must hold together with all others', () => {
+  it('is combined with all others by AND', () => {
     assert.ok(!nodeMatches(parseConstraints(['node.id==n1', 'node.role==worker']), h1));
     assert.ok(nodeMatches([], h1));
   });
 
-  it('on the hostname holds on no node that has not said its name', () => {
-    const { description: _absent, ...silent } = h1;
-    assert.ok(!nodeMatches([parseConstraint('node.hostname==H1')], silent));
-    assert.ok(nodeMatches([parseConstraint('node.hostname!=H1')], silent));
+  it('for the hostname is only satisfied by nodes that have reported it', () => {
+    const { description: _absent, ...withoutName } = h1;
+    assert.ok(!nodeMatches([parseConstraint('node.hostname==H1')], withoutName));
+    assert.ok(nodeMatches([parseConstraint('node.hostname!=H1')], withoutName));
   });
 
-  it('takes every value after == as it stands', () => {
+  it('accepts any value after ==', () => {
     const value = fc
       .string({ minLength: 1, maxLength: 40, unit: 'grapheme-ascii' })
       .map((text) => text.trim())
       .filter((text) => text !== '' && !/^[=!<>~]/.test(text) && !text.includes('||'));
     fc.assert(
       fc.property(value, (text) => {
-        const labelled = { ...h1, spec: { ...h1.spec, labels: { x: text } } };
-        assert.ok(nodeMatches([parseConstraint(`node.labels.x == ${text}`)], labelled));
-        assert.ok(!nodeMatches([parseConstraint(`node.labels.x!=${text}`)], labelled));
+        const withLabel = { ...h1, spec: { ...h1.spec, labels: { x: text } } };
+        assert.ok(nodeMatches([parseConstraint(`node.labels.x == ${text}`)], withLabel));
+        assert.ok(!nodeMatches([parseConstraint(`node.labels.x!=${text}`)], withLabel));
       }),
       { seed: 15 },
     );
@@ -99,12 +99,12 @@ describe('a constraint', () => {
     assert.ok(nodeMatches([parseConstraint('node.labels.x==a||b')], either));
   });
 
-  it('with a pattern that others take for ever for is tried at once', () => {
+  it('with a regular expression is evaluated quickly, without backtracking', () => {
     const long = { ...h1, spec: { ...h1.spec, labels: { x: `${'a'.repeat(2_000)}b` } } };
     assert.ok(!nodeMatches([parseConstraint('node.labels.x =~ ^(a+)+$')], long));
   });
 
-  const wrong: readonly (readonly [string, RegExp])[] = [
+  const invalid: readonly (readonly [string, RegExp])[] = [
     ['', /empty/],
     ['node.role', /the operator is missing/],
     ['node.role=worker', /operator must be ==, !=/],
@@ -129,8 +129,8 @@ describe('a constraint', () => {
     ['node.labels.a==x\ny', /control character/],
     [`node.labels.a==${'x'.repeat(600)}`, /longer than 512/],
   ];
-  for (const [text, reason] of wrong) {
-    it(`"${text.slice(0, 30).replace('\n', '\\n')}" is refused with the text, the reason and an example`, () => {
+  for (const [text, reason] of invalid) {
+    it(`"${text.slice(0, 30).replace('\n', '\\n')}" is refused with the reason and an example`, () => {
       const refused = refusalOf(() => parseConstraint(text)) ?? assert.fail('it was accepted');
       assert.equal(refused.code, 'INVALID_ARGUMENT');
       assert.match(refused.message, reason);

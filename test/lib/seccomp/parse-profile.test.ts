@@ -24,7 +24,7 @@ function refusal(profile: string): string {
 }
 
 describe('a seccomp profile', () => {
-  it("is read in Docker's form", () => {
+  it('can be in the format of Docker', () => {
     const profile = parseSeccompProfile(
       text(
         [
@@ -84,7 +84,7 @@ describe('a seccomp profile', () => {
     });
   });
 
-  it('knows six actions, and EPERM as the errno of one that names none', () => {
+  it('supports the actions of Docker, and uses EPERM without an errno', () => {
     const kinds = ['ALLOW', 'LOG', 'ERRNO', 'TRAP', 'KILL', 'KILL_THREAD', 'KILL_PROCESS'].map((action) => {
       const { defaultAction } = parseSeccompProfile(JSON.stringify({ defaultAction: `SCMP_ACT_${action}` }));
       return defaultAction.kind === 'errno' ? `errno ${defaultAction.errno}` : defaultAction.kind;
@@ -101,9 +101,9 @@ describe('a seccomp profile', () => {
   });
 
   const faults: readonly (readonly [string, string, RegExp])[] = [
-    ['no JSON', '{', /invalid JSON/],
+    ['invalid JSON', '{', /invalid JSON/],
     ['a list', '[]', /it must be an object, not \[\]/],
-    ['no default', '{}', /defaultAction has the unknown action nothing/],
+    ['no default action', '{}', /defaultAction has the unknown action nothing/],
     [
       'an unknown action',
       text([{ names: ['read'], action: 'ALLOW' }]),
@@ -115,10 +115,10 @@ describe('a seccomp profile', () => {
       text([{ names: ['read'], action: 'SCMP_ACT_NOTIFY' }]),
       /syscalls\[0\]\.action "SCMP_ACT_NOTIFY" needs a process that answers/,
     ],
-    ['a listener’s path', text([], { listenerPath: '/run/x' }), /listenerPath asks for notifications/],
+    ['a listener’s path', text([], { listenerPath: '/run/x' }), /listenerPath requests notifications/],
     ['a rule without names', text([{ names: [], action: ALLOW }]), /syscalls\[0\] has no system call names/],
     [
-      'a name that is none',
+      'an invalid name',
       text([{ names: [7], action: ALLOW }]),
       /syscalls\[0\]\.names contains 7, which is not a name/,
     ],
@@ -134,7 +134,7 @@ describe('a seccomp profile', () => {
       /args\[0\]\.index must be between 0 and 5, not 6/,
     ],
     [
-      'a value that JSON cannot hold',
+      'a value above the limit of JSON',
       text([{ names: ['read'], action: ALLOW, args: [{ ...equalTo, value: 2 ** 60 }] }]),
       /syscalls\[0\]\.args\[0\]\.value must be an integer of at most 64 bits, not/,
     ],
@@ -149,7 +149,7 @@ describe('a seccomp profile', () => {
       /errnoRet must be between 0/,
     ],
     [
-      'a kernel that is none',
+      'an invalid kernel version',
       text([{ names: ['read'], action: ALLOW, includes: { minKernel: 'new' } }]),
       /syscalls\[0\]\.includes\.minKernel must be a version such as 4\.8, not/,
     ],
@@ -159,7 +159,7 @@ describe('a seccomp profile', () => {
       /syscalls contain 4001 names, more than the 4000 allowed/,
     ],
     [
-      'too many comparisons, counted once a name',
+      'too many comparisons, which are counted for each name',
       text([
         {
           names: Array.from({ length: MAX_PROFILE_CONDITIONS + 1 }, () => 'read'),
@@ -170,7 +170,7 @@ describe('a seccomp profile', () => {
       /syscalls contain 301 argument comparisons, more than the 300 allowed/,
     ],
     [
-      'too long a text',
+      'too many characters',
       ' '.repeat(MAX_PROFILE_LENGTH + 1),
       /the profile has 131073 characters, more than the 131072 allowed/,
     ],
@@ -181,7 +181,7 @@ describe('a seccomp profile', () => {
     });
   }
 
-  it('never fails in another way, whatever it holds', () => {
+  it('causes no other exception with any content', () => {
     fc.assert(
       fc.property(
         fc.oneof(

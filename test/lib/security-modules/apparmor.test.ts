@@ -10,14 +10,14 @@ import {
 import { refusal } from '../../harness/refusal.ts';
 
 describe('the AppArmor profile of a container', () => {
-  it('is Skep’s own, none for a privileged one, and what was asked for before either', () => {
+  it('is that of Skep by default, none for a privileged container, or the specified one', () => {
     assert.equal(wantedProfile({}), 'skep-default');
     assert.equal(wantedProfile({ privileged: true }), 'unconfined');
     assert.equal(wantedProfile({ privileged: true, apparmorProfile: 'strict' }), 'strict');
     assert.equal(wantedProfile({ apparmorProfile: 'unconfined' }), 'unconfined');
   });
 
-  it('is looked for among those that the kernel has', () => {
+  it('is searched in the list of the kernel', () => {
     const listing = 'skep-default (enforce)\nmy own (with words) (complain)\n/usr/sbin/ntpd//child (kill)\n';
     assert.deepEqual(
       [...loadedProfiles(listing)],
@@ -26,7 +26,7 @@ describe('the AppArmor profile of a container', () => {
     assert.deepEqual([...loadedProfiles('')], []);
   });
 
-  it('is loaded when it is Skep’s own, done without when that fails, and refused when it is another', () => {
+  it('is loaded if it is the default profile, and must already exist otherwise', () => {
     const loaded = new Set(['strict']);
     const table = [
       ['strict', true, 'enter'],
@@ -41,7 +41,7 @@ describe('the AppArmor profile of a container', () => {
     );
   });
 
-  it('takes signals of a daemon that has a profile itself', () => {
+  it('allows signals from a daemon that has a profile itself', () => {
     assert.equal(profileOfLabel('my skepd (enforce)\n'), 'my skepd');
     assert.equal(profileOfLabel('unconfined\n'), 'unconfined');
     assert.match(ownProfileText('my skepd'), /signal \(receive\) peer="my skepd",/);

@@ -29,7 +29,7 @@ const OWN = {
 };
 
 describe('the SELinux label of a container', () => {
-  it('is made of what the policy has for containers', () => {
+  it('uses the contexts of the policy', () => {
     assert.deepEqual(labelsOf({ isOnNode: false }, CONTEXTS, LEVEL), OWN);
     assert.equal(contextsOf('process = "system_u:system_r:container_t:s0"'), undefined);
     assert.equal(contextsOf(''), undefined);
@@ -38,14 +38,14 @@ describe('the SELinux label of a container', () => {
     assert.equal(parseContext('kernel'), undefined);
   });
 
-  it('has types that the module in the package brings, where the policy has none', () => {
+  it('has by default the types of the module in the package', () => {
     const module = join(projectRoot(), 'packaging/host/usr/share/selinux/packages/skep.cil');
     const brought = readFileSync(module, 'utf8').matchAll(/^\(type (\w+)\)$/gm);
     const types = Object.values(OWN_CONTEXTS).map(({ type }) => type);
     assert.deepEqual([...brought].map(([, type]) => type).sort(), types.sort());
   });
 
-  it('has a level of its own: any order of starts and ends', () => {
+  it('has a unique level, after any sequence of starts and ends', () => {
     const step = fc.record({ id: fc.string({ minLength: 1, maxLength: 4 }), ends: fc.boolean() });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
@@ -65,39 +65,39 @@ describe('the SELinux label of a container', () => {
     assert.equal(freeLevel('web', new Set()), freeLevel('web', new Set(['s0:c1,c2'])));
   });
 
-  it('is none where it would be in the way, unless one is asked for', () => {
-    for (const wish of [
+  it('is not set if the container needs access to the host, unless it is specified', () => {
+    for (const options of [
       { privileged: true, isOnNode: false },
       { isOnNode: true },
       { selinux: { disabled: true }, isOnNode: false },
     ]) {
-      const { program, file } = labelsOf(wish, CONTEXTS, LEVEL);
+      const { program, file } = labelsOf(options, CONTEXTS, LEVEL);
       assert.deepEqual([program, file], [undefined, 'system_u:object_r:container_file_t:s0:c1022,c1023']);
     }
-    const asked = {
+    const specified = {
       privileged: true,
       isOnNode: true,
       selinux: { type: 'mine_t', level: 's0', fileType: 'my_file_t' },
     };
-    assert.deepEqual(labelsOf(asked, CONTEXTS, LEVEL), {
+    assert.deepEqual(labelsOf(specified, CONTEXTS, LEVEL), {
       program: 'system_u:system_r:mine_t:s0',
       file: 'system_u:object_r:my_file_t:s0',
       layer: OWN.layer,
     });
   });
 
-  it('is that of the container whose processes it shares', () => {
+  it('is that of the container whose process namespace it shares', () => {
     const joined = 'system_u:system_r:container_t:s0:c8,c9';
     const { program, file } = labelsOf({ isOnNode: false, joined }, CONTEXTS, LEVEL);
     assert.deepEqual([program, file], [joined, 'system_u:object_r:container_file_t:s0:c8,c9']);
   });
 
-  it('leaves its categories out for files that others use as well', () => {
+  it('has no categories for files that other containers use too', () => {
     assert.equal(sharedLabel(OWN.file), 'system_u:object_r:container_file_t:s0');
     assert.equal(sharedLabel('u:object_r:t'), 'u:object_r:t');
   });
 
-  it('is found in the mounts of a process', () => {
+  it('is read from the mounts of a process', () => {
     const line = (place: string, options: string) => `1 0 0:1 / ${place} rw - overlay overlay ${options}`;
     const mounts = [line('/', `rw,context="${OWN.file}",lowerdir=a`), line('/dev', 'rw,context=a:b:c')];
     assert.equal(labelOfRoot(mounts.join('\n')), OWN.file);
@@ -105,7 +105,7 @@ describe('the SELinux label of a container', () => {
     assert.equal(labelOfRoot(line('/', 'rw,seclabel,lowerdir=a')), '');
   });
 
-  it('is never given to folders that the node needs', () => {
+  it('is never set on system folders', () => {
     for (const path of [
       '/',
       '/etc',

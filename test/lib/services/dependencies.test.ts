@@ -25,11 +25,11 @@ function reason(condition: Dependency['condition'], db: Service | undefined, ...
   return unmetDependency(view, { ...spec, dependsOn: { items: [{ service: 'DB', condition }] } });
 }
 
-describe('why tasks wait', () => {
+describe('unmetDependency', () => {
   const db = service({ id: 'db', mode: { kind: 'replicated', replicas: 3 } });
   const job = service({ id: 'db', mode: { kind: 'replicated-job', replicas: 2 } });
 
-  it('is told with how far the other service is', () => {
+  it('returns the current state of the other service', () => {
     assert.equal(reason('started', undefined), 'waits until DB has started: the service does not exist yet');
     assert.equal(
       reason('healthy', db, task('a', db, { state: 'STARTING' })),
@@ -41,7 +41,7 @@ describe('why tasks wait', () => {
     );
   });
 
-  it('ends with the first task that answers, and with the last one of a job', () => {
+  it('returns undefined after the first task of a service is healthy, or the last one of a job is complete', () => {
     assert.equal(reason('healthy', db, task('a', db)), undefined);
     assert.equal(reason('started', job, task('a', job, { state: 'COMPLETE' })), undefined);
     const done = [1, 2].map((slot) => task(`t${slot}`, job, { slot, state: 'COMPLETE' }));
@@ -49,14 +49,14 @@ describe('why tasks wait', () => {
   });
 });
 
-describe('a circle of dependencies', () => {
-  it('is told with its way, in whatever spelling', () => {
+describe('dependencyCycle', () => {
+  it('returns the names of a cycle, regardless of case', () => {
     const services = stored(dependent('b', 'c', 'x'), dependent('c', 'A'));
     assert.deepEqual(dependencyCycle(services, dependent('a', 'b').spec), ['a', 'b', 'c', 'a']);
     assert.deepEqual(dependencyCycle(stored(), dependent('a', 'a').spec), ['a', 'a']);
   });
 
-  it('is none where ways only meet, and the new specification counts', () => {
+  it('returns undefined if dependencies only share a service, and uses the new specification', () => {
     const services = stored(
       dependent('b', 'd'),
       dependent('c', 'd'),

@@ -18,7 +18,7 @@ function running(owner: Service, count: number): readonly Task[] {
 }
 
 describe('--min-available', () => {
-  it('is a number of tasks or a share of all', () => {
+  it('is a number of tasks or a percentage', () => {
     assert.deepEqual(parseMinAvailable('2'), { amount: 2, isShare: false });
     assert.deepEqual(parseMinAvailable('50%'), { amount: 50, isShare: true });
     for (const text of ['', '%', '-1', '1.5', '101%', '2 %', 'all']) {
@@ -36,29 +36,29 @@ describe('--min-available', () => {
     ['50%', 0, 0],
   ];
   for (const [text, total, least] of cases) {
-    it(`${text ?? 'nothing'} of ${total} tasks is ${least}`, () => {
+    it(`${text ?? 'nothing'} means ${least} of ${total} tasks`, () => {
       assert.equal(leastAvailable(replicated(total, text).spec, total), least);
     });
   }
 });
 
-describe('a task may be stopped', () => {
+describe('stopBudget allows stopping a task', () => {
   const nodes = nodesById([node('n1'), node('n2')]);
 
-  it('at any time where the service asks for nothing', () => {
+  it('of a service without a budget', () => {
     const owner = replicated(1);
     const [only] = running(owner, 1);
     assert(only !== undefined && mayStop(only, owner, [only], nodes));
   });
 
-  it('while enough others are ready', () => {
+  it('while enough other tasks are ready', () => {
     const owner = replicated(3, '2');
     const tasks = running(owner, 3);
     const budget = stopBudget(owner, tasks, nodes);
     assert.deepEqual(tasks.map(budget.take), [true, false, false]);
   });
 
-  it('when it serves nobody anyway', () => {
+  it('that is not ready', () => {
     const owner = replicated(3, '100%');
     const [first, ...others] = running(owner, 3);
     assert(first !== undefined);
@@ -72,14 +72,14 @@ describe('a task may be stopped', () => {
     assert(!mayStop(first, owner, [first, ...others], nodes));
   });
 
-  it('not on the word of a node that a new leader has not heard of', () => {
+  it('only if its node has already connected to a new leader', () => {
     const owner = replicated(3, '1');
     const tasks = running(owner, 3);
-    const unheard = nodesById([node('n1', { state: 'unknown' })]);
-    for (const each of tasks) assert(!mayStop(each, owner, tasks, unheard));
+    const unknown = nodesById([node('n1', { state: 'unknown' })]);
+    for (const each of tasks) assert(!mayStop(each, owner, tasks, unknown));
   });
 
-  it('of a global service, once all are ready on the nodes that stay', () => {
+  it('of a global service if all tasks on the remaining nodes are ready', () => {
     const owner = service({ mode: { kind: 'global' }, minAvailable: '100%' });
     const all = nodesById([node('n1', { availability: 'drain' }), node('n2'), node('n3')]);
     const tasks = ['n1', 'n2', 'n3'].map((nodeId) => task(nodeId, owner, { nodeId }));
@@ -90,7 +90,7 @@ describe('a task may be stopped', () => {
     assert(!mayStop(leaving, owner, [leaving, starting, ...others.slice(1)], all));
   });
 
-  it('by one budget as by asking again after each that stopped, and never below the least', () => {
+  it('with the same result as a new budget after each stopped task', () => {
     const health = fc.constantFrom<TaskHealth | undefined>(undefined, 'healthy', 'failing', 'unhealthy');
     const anyTask = fc.record({
       state: fc.constantFrom('RUNNING', 'RUNNING', 'STARTING', 'FAILED'),
@@ -107,9 +107,9 @@ describe('a task may be stopped', () => {
       fc.property(
         fc.array(anyTask, { maxLength: 8 }),
         fc.constantFrom('1', '3', '50%', '100%'),
-        (wishes, minAvailable) => {
-          const owner = replicated(wishes.length, minAvailable);
-          let tasks = wishes.map(({ state, health: sign, nodeId }, index): Task => {
+        (samples, minAvailable) => {
+          const owner = replicated(samples.length, minAvailable);
+          let tasks = samples.map(({ state, health: sign, nodeId }, index): Task => {
             const made = task(`t${index}`, owner, { slot: index + 1, state, nodeId });
             return sign === undefined ? made : { ...made, status: { ...made.status, health: sign } };
           });

@@ -8,7 +8,7 @@ import {
 } from '../../../lib/services/generic-resource.ts';
 
 describe('a generic resource', () => {
-  it('is a count of a kind, or one by its name', () => {
+  it('is a count, or a single one with a name', () => {
     assert.deepEqual(parseGenericResource('GPU=2'), { kind: 'GPU', count: 2 });
     assert.deepEqual(parseGenericResource('NVIDIA-GPU=UUID-1.a'), {
       kind: 'NVIDIA-GPU',
@@ -31,10 +31,10 @@ describe('a generic resource', () => {
     'GPU=a b',
     'GPU=9999999999',
   ]) {
-    it(`is not "${text}"`, () => assert.throws(() => parseGenericResource(text), /generic resource/));
+    it(`cannot be "${text}"`, () => assert.throws(() => parseGenericResource(text), /generic resource/));
   }
 
-  it('is had by a node by count or by name, not both, and once', () => {
+  it('cannot be listed twice for a node, or both by count and by name', () => {
     const items = parseNodeResources(['GPU=A,GPU=B', 'SSD=3']);
     assert.deepEqual(items.map(formatGenericResource), ['GPU=A', 'GPU=B', 'SSD=3']);
     assert.throws(() => parseNodeResources(['GPU=2', 'GPU=A']), /both by count and by name/);
@@ -45,7 +45,7 @@ describe('a generic resource', () => {
     assert.throws(() => parseNodeResources(many), /at most 256/);
   });
 
-  it('is told to a program as in Docker', () => {
+  it('is passed to programs in the same environment variables as in Docker', () => {
     const items = parseNodeResources(['GPU=UUID1', 'SSD=3', 'GPU=UUID2']);
     assert.deepEqual(genericEnvironment(items), ['DOCKER_RESOURCE_GPU=UUID1,UUID2', 'DOCKER_RESOURCE_SSD=3']);
     assert.deepEqual(genericEnvironment([]), []);

@@ -16,7 +16,7 @@ const CONTEXT: TemplateContext = {
   nodeHostname: 'h1',
 };
 
-describe('a template of a service', () => {
+describe('a template in a service', () => {
   const filled: readonly (readonly [template: string, text: string])[] = [
     ['plain }} text', 'plain }} text'],
     ['{{.Service.ID}} {{.Service.Name}}', 'service1 web'],
@@ -48,13 +48,13 @@ describe('a template of a service', () => {
     ['{{upper .Service.Name}}', 'WEB'],
   ];
   for (const [template, text] of filled) {
-    it(`is filled in: ${template}`, () => {
+    it(`is evaluated: ${template}`, () => {
       assert.equal(templateFault(template, LABELS), undefined);
       assert.equal(expandTemplate(template, CONTEXT), text);
     });
   }
 
-  const refused: readonly (readonly [template: string, why: RegExp])[] = [
+  const refused: readonly (readonly [template: string, reason: RegExp])[] = [
     ['{{.Nothing}}', /unknown field \.Nothing/],
     ['a{{.Task.ID}} {{.Nothing}} b', /unknown field \.Nothing/],
     ['{{constructor}}', /"constructor"/],
@@ -66,7 +66,7 @@ describe('a template of a service', () => {
     ['{{}}', /missing/],
     ['{{.Task.ID .Task.Name}}', /\.Task\.ID is not a function and takes no arguments/],
     ['{{if .Task.Slot}}a', /unclosed/],
-    ['{{index .Service.Name "x"}}', /error calling index: a list is indexed by numbers, not a text/],
+    ['{{index .Service.Name "x"}}', /error calling index: a list is indexed by numbers, not a string/],
     ['{{printf "%d" .Task.Slot}}', /error calling printf: the format does not match its arguments/],
     ['{{(print "a"}}', /unclosed/],
     [`{{${'('.repeat(5_000)}}}`, /deep|within each other/],
@@ -75,11 +75,11 @@ describe('a template of a service', () => {
     ['{{ .Task.ID }', /unclosed/],
     ['{{range 1000000000}}x{{end}}', /the output of the template is too large/],
   ];
-  for (const [template, why] of refused) {
+  for (const [template, reason] of refused) {
     it(`is refused: ${template.slice(0, 40)}`, () => {
       const fault = templateFault(template, LABELS);
       assert.equal(fault?.code, 'INVALID_ARGUMENT');
-      assert.match(fault?.message ?? '', why);
+      assert.match(fault?.message ?? '', reason);
       assert.match(
         fault?.help ?? '',
         /available are \.Service\.ID, \.Service\.Name, \.Node\.ID, \.Node\.Hostname/,
@@ -87,7 +87,7 @@ describe('a template of a service', () => {
     });
   }
 
-  it('stays text where earlier versions left it so: not closed, or with a line break amid its words', () => {
+  it('remains text if it is not closed or contains a line break, as in earlier versions', () => {
     for (const text of ['A={{', '{{.Task.ID', '{{ a\nb }} {{.Task.ID}'])
       assert.equal(expandTemplate(text, CONTEXT), text);
     assert.throws(
@@ -96,7 +96,7 @@ describe('a template of a service', () => {
     );
   });
 
-  it('can stand for any text, as a constant', () => {
+  it('can produce any text with a constant', () => {
     const piece = fc.constantFrom('{{', '}}', '"', '\\', '-', ' ', '.Task.ID', '/*', 'x', 'é', '\n');
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
@@ -108,7 +108,7 @@ describe('a template of a service', () => {
     );
   });
 
-  it('becomes what the first version made of it, wherever that took it', () => {
+  it('has the same result as in the first version, if it was valid there', () => {
     const piece = fc.constantFrom(
       '{{',
       '}}',
@@ -130,8 +130,8 @@ describe('a template of a service', () => {
         const text = pieces.join('');
         const names = [...text.matchAll(/\{\{\s*(.*?)\s*\}\}/g)].map(([, name = '']) => name);
         fc.pre(names.every((name) => name in values));
-        const wanted = text.replace(/\{\{\s*(.*?)\s*\}\}/g, (_, name: string) => values[name] ?? '');
-        assert.equal(expandTemplate(text, CONTEXT), wanted);
+        const expected = text.replace(/\{\{\s*(.*?)\s*\}\}/g, (_, name: string) => values[name] ?? '');
+        assert.equal(expandTemplate(text, CONTEXT), expected);
       }),
       { seed: 7, numRuns: 500 },
     );

@@ -8,23 +8,23 @@ import { runFields } from '../../../lib/specification/run-fields.ts';
 const refuse = (why: string) => new UsageError(why, '');
 const inputs = { environment: {}, files: {} };
 
-for (const [whose, { hosts }] of Object.entries({
+for (const [target, { hosts }] of Object.entries({
   'a service': containerFields,
   'one container': runFields,
 })) {
-  describe(`a host given to ${whose}`, () => {
+  describe(`an additional host of ${target}`, () => {
     const read = (text: string) => hosts.read(text, refuse, inputs);
 
-    it('becomes a line of /etc/hosts', () => {
+    it('becomes a line in /etc/hosts', () => {
       assert.deepEqual(read('db:192.0.2.1'), ['192.0.2.1 db']);
       assert.deepEqual(read('db:2001:db8::1'), ['2001:db8::1 db']);
     });
 
-    it('is the node where Docker says host-gateway', () => {
+    it('is the node with the address host-gateway', () => {
       assert.deepEqual(read('host.docker.internal:host-gateway'), [`${HOST_GATEWAY} host.docker.internal`]);
     });
 
-    it('has a name and an address', () => {
+    it('needs a name and an address', () => {
       for (const text of ['db', 'db:', ':192.0.2.1']) assert.throws(() => read(text), UsageError);
     });
   });

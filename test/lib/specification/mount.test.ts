@@ -49,7 +49,7 @@ describe('--mount', () => {
     ],
   ] as const;
   for (const [text, expected] of accepted) {
-    it(`takes "${text}"`, () =>
+    it(`accepts "${text}"`, () =>
       assert.deepEqual(
         parseMount(text, (path) => resolve('/here', path)),
         expected,

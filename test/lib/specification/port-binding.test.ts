@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { UsageError } from '../../../lib/errors.ts';
 import { parsePortBinding } from '../../../lib/specification/port-binding.ts';
 
-describe('the short form of a published port', () => {
+describe('the short syntax of a published port', () => {
   for (const text of [
     '',
     '0',
@@ -19,7 +19,7 @@ describe('the short form of a published port', () => {
     '80/tcp/udp',
     '::1:80:80',
   ]) {
-    it(`"${text}" is refused`, () => {
+    it(`refuses "${text}"`, () => {
       assert.throws(() => parsePortBinding(text), UsageError);
     });
   }
@@ -38,7 +38,7 @@ describe('the short form of a published port', () => {
     ['80-81', ':0>80/tcp,:0>81/tcp'],
   ];
   for (const [text, shown] of rows) {
-    it(`${text} is ${shown}`, () => {
+    it(`${text} means ${shown}`, () => {
       const bindings = parsePortBinding(text).map(
         ({ hostAddress, hostPort, containerPort, protocol }) =>
           `${hostAddress}:${hostPort}>${containerPort}/${protocol}`,

@@ -23,7 +23,7 @@ describe('--publish', () => {
     ['published=8080-8081,target=80-81', [port(8080, 80), port(8081, 81)]],
   ] as const;
   for (const [text, expected] of accepted) {
-    it(`takes "${text}"`, () => assert.deepEqual(parsePublish(text), expected));
+    it(`accepts "${text}"`, () => assert.deepEqual(parsePublish(text), expected));
   }
   const refused = [
     '',
@@ -42,7 +42,7 @@ describe('--publish', () => {
     'target=80,,mode=host',
   ];
   for (const text of refused) {
-    it(`refuses "${text}" in one line`, () => {
+    it(`refuses "${text}" with one line`, () => {
       assert.throws(
         () => parsePublish(text),
         (thrown) => {
@@ -54,7 +54,7 @@ describe('--publish', () => {
     });
   }
 
-  it('takes ranges, a policy, and the PROXY protocol only to be off', () => {
+  it('accepts ranges and a policy, but not the PROXY protocol', () => {
     const text = 'published=8000-8002,target=80-82,protocol=sctp,policy=source-hash,proxy-protocol=off';
     const ports = parsePublish(text);
     assert.deepEqual(
@@ -82,7 +82,7 @@ describe('--publish', () => {
     );
   });
 
-  it('is removed by its target port, and by its protocol when that is said', () => {
+  it('can be removed by target port, and optionally by protocol', () => {
     const ports = parsePublish('8080:80').concat(parsePublish('53:80/udp'), parsePublish('81:81'));
     assert.deepEqual(ports.filter(parsePublishRemoval('80')), ports.slice(0, 2));
     assert.deepEqual(ports.filter(parsePublishRemoval('80/udp')), ports.slice(1, 2));

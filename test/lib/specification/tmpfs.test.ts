@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { parseTmpfs } from '../../../lib/specification/mount.ts';
 import { usageError } from '../../harness/refusal.ts';
 
-describe('a file system in memory', () => {
+describe('parseTmpfs', () => {
   const tmpfsRows: readonly (readonly [options: string, settings: object])[] = [
     ['', {}],
     [':size=64m,mode=755,ro,nosuid', { readOnly: true, sizeBytes: 67_108_864, mode: 0o755 }],
@@ -20,7 +20,7 @@ describe('a file system in memory', () => {
     [':size=1k,size=5%', { options: 'size=5%' }],
   ];
   for (const [options, settings] of tmpfsRows) {
-    it(`reads --tmpfs /run${options}`, () => {
+    it(`accepts --tmpfs /run${options}`, () => {
       assert.deepEqual(parseTmpfs(`/run${options}`), {
         kind: 'tmpfs',
         target: '/run',
@@ -30,16 +30,16 @@ describe('a file system in memory', () => {
     });
   }
 
-  it('refuses by name what a tmpfs does not take', () => {
+  it('refuses unsupported options by name', () => {
     const rows: readonly (readonly [string, RegExp])[] = [
       ['run', /"run" is not an absolute path/],
       ['/run:shared', /the option "shared" is not supported/],
       ['/run:huge=always', /the option "huge" is not supported/],
-      ['/run:size=x', /size is a number of bytes, or 1% to 100%/],
-      ['/run:size=101%', /size is a number of bytes, or 1% to 100%/],
+      ['/run:size=x', /size must be a number of bytes, or 1% to 100%/],
+      ['/run:size=101%', /size must be a number of bytes, or 1% to 100%/],
       ['/run:mode=9', /the mode "9" is not octal/],
-      ['/run:uid=bee', /uid is a number/],
-      ['/run:uid', /uid is a number/],
+      ['/run:uid=bee', /uid must be a number/],
+      ['/run:uid', /uid must be a number/],
     ];
     for (const [text, words] of rows) {
       assert.throws(() => parseTmpfs(text), usageError(words));

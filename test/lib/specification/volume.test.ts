@@ -7,7 +7,7 @@ function here(path: string): string {
   return path.startsWith('/') ? path : `/here/${path}`;
 }
 
-describe('the short form of a volume', () => {
+describe('the short syntax of a volume', () => {
   const rows: readonly (readonly [text: string, mount: object])[] = [
     ['/data', { kind: 'volume', source: '', target: '/data', readOnly: false }],
     ['db:/data', { kind: 'volume', source: 'db', target: '/data', readOnly: false }],
@@ -33,7 +33,7 @@ describe('the short form of a volume', () => {
     ],
   ];
   for (const [text, mount] of rows) {
-    it(`reads ${text}`, () => {
+    it(`accepts ${text}`, () => {
       const isBind = 'kind' in mount && mount.kind === 'bind';
       assert.deepEqual(parseVolume(text, here), { ...mount, ...(isBind ? { createMountpoint: true } : {}) });
     });
@@ -49,7 +49,7 @@ describe('the short form of a volume', () => {
     'db:/data:rslave',
     '/a:/b:nocopy',
   ]) {
-    it(`"${text}" is refused`, () => {
+    it(`refuses "${text}"`, () => {
       assert.throws(() => parseVolume(text, here), UsageError);
     });
   }

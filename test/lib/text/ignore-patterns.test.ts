@@ -12,7 +12,7 @@ function ignores(file: string, path: string): boolean {
   return isIgnored(parseIgnoreFile(file), path);
 }
 
-describe('a .dockerignore', () => {
+describe('a .dockerignore file', () => {
   const table: readonly (readonly [file: string, path: string, ignored: boolean])[] = [
     ['', 'a', false],
     ['a', 'a', true],
@@ -67,30 +67,30 @@ describe('a .dockerignore', () => {
     ['Dockerfile\n.dockerignore', 'Dockerfile', true],
   ];
   for (const [file, path, ignored] of table) {
-    it(`${JSON.stringify(file)} ${ignored ? 'leaves out' : 'keeps'} ${path}`, () => {
+    it(`${JSON.stringify(file)} ${ignored ? 'excludes' : 'includes'} ${path}`, () => {
       assert.equal(ignores(file, path), ignored);
     });
   }
 
-  it('names the line that is malformed', () => {
-    const malformed = (text: string, place: string): void =>
+  it('is refused with the line of an invalid pattern', () => {
+    const assertRefused = (text: string, place: string): void =>
       assert.throws(() => parseIgnoreFile(text), {
         code: 'INVALID_ARGUMENT',
         message: new RegExp(`^${place}: invalid pattern`),
       });
-    malformed('a\n[', '\\.dockerignore:2');
-    malformed('!', '\\.dockerignore:1');
-    malformed('a\\', '\\.dockerignore:1');
-    malformed('a'.repeat(5_000), '\\.dockerignore:1');
+    assertRefused('a\n[', '\\.dockerignore:2');
+    assertRefused('!', '\\.dockerignore:1');
+    assertRefused('a\\', '\\.dockerignore:1');
+    assertRefused('a'.repeat(5_000), '\\.dockerignore:1');
     assert.throws(() => ignorePatterns(['[']), /^SkepError: --exclude:1: /);
     assert.throws(() => parseIgnoreFile('a\n'.repeat(1_001)), { code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('takes a pattern that begins with # from a flag as it is', () => {
+  it('has comments, unlike patterns in a flag', () => {
     assert.equal(isIgnored(ignorePatterns(['#a']), '#a'), true);
   });
 
-  it('lets a walk go into an ignored folder only where something below may be kept', () => {
+  it('lets the search skip an excluded folder only if it cannot contain included files', () => {
     const patterns = parseIgnoreFile('*\n!a/b/*.c\n!**/deep\n');
     assert.deepEqual(
       ['a', 'a/b', 'x'].map((folder) => mayContainKept(patterns, folder)),
@@ -103,7 +103,7 @@ describe('a .dockerignore', () => {
     );
   });
 
-  it('keeps the same files whether a walk skips folders or looks at all', () => {
+  it('includes the same files whether the search skips folders or not', () => {
     const name = fc.constantFrom('a', 'b', 'ab', '*', '?', '**', '[ab]', 'a*');
     const line = fc.tuple(fc.constantFrom('', '!'), fc.array(name, { minLength: 1, maxLength: 3 }));
     const tree = ['a', 'b', 'ab'].flatMap((one) => [
@@ -120,17 +120,17 @@ describe('a .dockerignore', () => {
             .slice(1);
           return folders.some((folder) => isIgnored(patterns, folder) && !mayContainKept(patterns, folder));
         };
-        const looked = tree.filter((path) => !isIgnored(patterns, path));
+        const included = tree.filter((path) => !isIgnored(patterns, path));
         assert.deepEqual(
-          looked.filter((path) => !isSkipped(path)),
-          looked,
+          included.filter((path) => !isSkipped(path)),
+          included,
         );
       }),
       { numRuns: 500 },
     );
   });
 
-  it('does not take long for any pattern', () => {
+  it('is evaluated quickly with any pattern', () => {
     assert.equal(ignores(`${'a*'.repeat(1_000)}b`, 'a'.repeat(3_000)), false);
     assert.equal(ignores(`${'**/'.repeat(500)}b`, `${'a/'.repeat(200)}c`), false);
   });

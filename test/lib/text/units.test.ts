@@ -10,7 +10,7 @@ import {
   parseNanoCpus,
 } from '../../../lib/text/units.ts';
 
-describe('units', () => {
+describe('the parsers and formatters of units', () => {
   const durations: readonly (readonly [text: string, expected: number | undefined])[] = [
     ['0', 0],
     ['0s', 0],
@@ -33,15 +33,15 @@ describe('units', () => {
     ['1m30', undefined],
   ];
   for (const [text, expected] of durations) {
-    it(`reads the duration "${text}" as ${expected}`, () => assert.equal(parseDurationMs(text), expected));
+    it(`parse the duration "${text}" as ${expected}`, () => assert.equal(parseDurationMs(text), expected));
   }
 
-  it('prints durations as Go does', () => {
+  it('format durations like Go', () => {
     const printed = [0, 0.25, 500, 10_000, 90_000, 5_400_000, 1_500].map(formatDuration);
     assert.deepEqual(printed, ['0s', '250µs', '500ms', '10s', '1m30s', '1h30m0s', '1.5s']);
   });
 
-  it('reads back every whole number of milliseconds that it prints', () => {
+  it('parse every formatted number of milliseconds without a change', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 31_536_000_000 }), (durationMs) => {
         assert.equal(parseDurationMs(formatDuration(durationMs)), durationMs);
@@ -66,7 +66,7 @@ describe('units', () => {
     ['9999999p', undefined],
   ];
   for (const [text, expected] of bytes) {
-    it(`reads "${text}" as ${expected} bytes`, () => assert.equal(parseByteCount(text), expected));
+    it(`parse "${text}" as ${expected} bytes`, () => assert.equal(parseByteCount(text), expected));
   }
 
   const cpus: readonly (readonly [text: string, expected: number | undefined])[] = [
@@ -81,10 +81,10 @@ describe('units', () => {
     ['-1', undefined],
   ];
   for (const [text, expected] of cpus) {
-    it(`reads "${text}" CPUs as ${expected} billionths`, () => assert.equal(parseNanoCpus(text), expected));
+    it(`parse "${text}" CPUs as ${expected} billionths`, () => assert.equal(parseNanoCpus(text), expected));
   }
 
-  it('shows sizes with as many digits as a person wants', () => {
+  it('format sizes with three digits', () => {
     assert.deepEqual([0, 999, 5_590_000, 1_234_567_890].map(formatByteSize), [
       '0B',
       '999B',

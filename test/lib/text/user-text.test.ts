@@ -10,18 +10,18 @@ function swapPairs(bytes: Buffer): Buffer {
   return Buffer.from(bytes).swap16();
 }
 
-describe('text as users save it', () => {
+describe('text from users', () => {
   const utf16 = Buffer.from(TEXT, 'utf16le');
   const forms: readonly (readonly [name: string, bytes: Buffer])[] = [
     ['UTF-8', Buffer.from(TEXT)],
-    ['UTF-8 with a byte-order mark', Buffer.from(`\uFEFF${TEXT}`)],
-    ['UTF-16 of Windows', Buffer.from(`\uFEFF${TEXT}`, 'utf16le')],
-    ['UTF-16 with the high byte first', swapPairs(Buffer.from(`\uFEFF${TEXT}`, 'utf16le'))],
-    ['UTF-16 without a mark', utf16],
-    ['UTF-16 without a mark, the high byte first', swapPairs(utf16)],
+    ['UTF-8 with a byte order mark', Buffer.from(`\uFEFF${TEXT}`)],
+    ['UTF-16 little-endian', Buffer.from(`\uFEFF${TEXT}`, 'utf16le')],
+    ['UTF-16 big-endian', swapPairs(Buffer.from(`\uFEFF${TEXT}`, 'utf16le'))],
+    ['UTF-16 without a byte order mark', utf16],
+    ['UTF-16 big-endian without a mark', swapPairs(utf16)],
   ];
   for (const [name, bytes] of forms) {
-    it(`reads ${name}`, () => assert.equal(decodeUserText(bytes, 'a.env'), TEXT));
+    it(`can be ${name}`, () => assert.equal(decodeUserText(bytes, 'a.env'), TEXT));
   }
 
   const refused: readonly (readonly [name: string, bytes: Buffer, message: string])[] = [
@@ -30,7 +30,7 @@ describe('text as users save it', () => {
     ['half of a UTF-16 character', Buffer.from([0xff, 0xfe, 0x41]), 'a.env is not valid UTF-16LE'],
   ];
   for (const [name, bytes, message] of refused) {
-    it(`refuses ${name} and names the place`, () => {
+    it(`cannot be ${name}, and the error contains the position`, () => {
       assert.throws(
         () => decodeUserText(bytes, 'a.env'),
         (error) =>
@@ -39,7 +39,7 @@ describe('text as users save it', () => {
     });
   }
 
-  it('is gathered no further than it may be long', () => {
+  it('is refused if it exceeds the maximum length', () => {
     const gatherer = createByteGatherer('a.env', 5);
     const bytes = Buffer.from('käse');
     for (const piece of [bytes.subarray(0, 2), bytes.subarray(2)]) gatherer.add(piece);
@@ -50,13 +50,13 @@ describe('text as users save it', () => {
     });
   });
 
-  it('has lines that end as on any system', () => {
+  it('can have the line breaks of any system', () => {
     for (const text of ['a\n\nb\n', 'a\r\n\r\nb\r\n', 'a\r\rb\r'])
       assert.deepEqual(linesOf(text), ['a', '', 'b', '']);
     assert.deepEqual(linesOf('a\rb\nc'), ['a\rb', 'c']);
   });
 
-  it('gives back any text without a zero in both encodings', () => {
+  it('is decoded without a change in both encodings if it has no NUL character', () => {
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         fc.pre(!text.includes('\0') && !text.startsWith('\uFEFF'));

@@ -4,10 +4,10 @@ import { nextPauseMs, pauseAfterMs } from '../../../lib/time/timing.ts';
 
 const PAUSES = { firstMs: 100, longestMs: 1_000 };
 
-describe('pauses between tries', () => {
-  it('double up to the bound, whether the last one or the failures are remembered', () => {
+describe('pauses between attempts', () => {
+  it('double up to the maximum, calculated from the last pause or the number of failures', () => {
     const pauses: number[] = [];
-    for (let tries = 0; tries < 6; tries++) pauses.push(nextPauseMs(PAUSES, pauses.at(-1) ?? 0));
+    for (let attempts = 0; attempts < 6; attempts++) pauses.push(nextPauseMs(PAUSES, pauses.at(-1) ?? 0));
     assert.deepEqual(pauses, [100, 200, 400, 800, 1_000, 1_000]);
     assert.deepEqual(
       pauses.map((_, place) => pauseAfterMs(PAUSES, place + 1)),
@@ -15,7 +15,7 @@ describe('pauses between tries', () => {
     );
   });
 
-  it('stay at the bound however long it goes on failing', () => {
+  it('remain at the maximum after many failures', () => {
     assert.equal(pauseAfterMs(PAUSES, 100_000), 1_000);
   });
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createWakeup, type Wakeup } from '../../../lib/time/timing.ts';
 
-/** True when the next wait is over within some turns. */
+/** Returns whether the next wait ends within some turns of the event loop. */
 async function isAwake(wakeup: Wakeup): Promise<boolean> {
   let awake = false;
   void wakeup.next().then(() => {
@@ -13,7 +13,7 @@ async function isAwake(wakeup: Wakeup): Promise<boolean> {
 }
 
 describe('a wakeup', () => {
-  it('remembers a wake that came before the wait, once', async () => {
+  it('ends the next wait once if it was called before', async () => {
     const wakeup = createWakeup(new AbortController().signal);
     wakeup.wake();
     wakeup.wake();
@@ -21,7 +21,7 @@ describe('a wakeup', () => {
     assert.equal(await isAwake(wakeup), false);
   });
 
-  it('counts a wake that ended a wait for that wait only', async () => {
+  it('ends only one wait', async () => {
     const wakeup = createWakeup(new AbortController().signal);
     const waiting = wakeup.next();
     wakeup.wake();
@@ -29,7 +29,7 @@ describe('a wakeup', () => {
     assert.equal(await isAwake(wakeup), false);
   });
 
-  it('ends every wait once the signal is aborted', async () => {
+  it('ends every wait after the signal is aborted', async () => {
     const abort = new AbortController();
     const wakeup = createWakeup(abort.signal);
     const waiting = wakeup.next();

@@ -30,34 +30,34 @@ function planOf(nodes: readonly Node[], facts: Partial<UpgradeFacts> = {}) {
 }
 const three = [old('h2', true), old('h1', false), old('h3', false)];
 
-describe('the plan of an upgrade', () => {
-  it('takes workers first, by their names, then managers, and the leader last', () => {
+describe('planUpgrade', () => {
+  it('starts with workers in the order of their names, then managers, and the leader last', () => {
     const plan = planOf([...three, old('w10'), old('w9')]);
     assert.deepEqual(plan.steps, ['w9', 'w10', 'h1', 'h3', 'h2']);
     assert.ok(plan.findings.every(({ state }) => state === 'fine'));
   });
 
-  it('leaves out who has the version, and is about the next one when all have', () => {
-    const begun = planOf([old('h1', true), nodeOf('h2', '0.2.0', 4)]);
-    assert.deepEqual([begun.isDone, begun.steps], [false, ['h1']]);
+  it('skips nodes with the new version, or plans the next upgrade if all have it', () => {
+    const partial = planOf([old('h1', true), nodeOf('h2', '0.2.0', 4)]);
+    assert.deepEqual([partial.isDone, partial.steps], [false, ['h1']]);
     const done = planOf([nodeOf('h1', '0.2.0', 4, true), nodeOf('h2', '0.2.0', 4)]);
     assert.deepEqual([done.isDone, done.steps], [true, ['h2', 'h1']]);
   });
 
-  it('tells versions of one name apart by the state that they read, unless the leader is too old to tell', () => {
-    const told = planOf([nodeOf('h1', '0.2.0', 4, true), nodeOf('h2', '0.2.0', 0)]);
-    assert.deepEqual([told.steps, told.found('version')], [['h2'], undefined]);
-    const untold = planOf([nodeOf('h1', '0.2.0', 0, true), nodeOf('h2', '0.2.0', 0)]);
-    assert.deepEqual([untold.steps, untold.found('version')?.state], [['h2', 'h1'], 'worse']);
+  it('distinguishes builds of the same version by their log format, unless the leader does not know it', () => {
+    const known = planOf([nodeOf('h1', '0.2.0', 4, true), nodeOf('h2', '0.2.0', 0)]);
+    assert.deepEqual([known.steps, known.found('version')], [['h2'], undefined]);
+    const unknown = planOf([nodeOf('h1', '0.2.0', 0, true), nodeOf('h2', '0.2.0', 0)]);
+    assert.deepEqual([unknown.steps, unknown.found('version')?.state], [['h2', 'h1'], 'worse']);
   });
 
-  it('fails where a node has a later version than the one that is asked about', () => {
+  it('fails if a node has a later version than the target', () => {
     const plan = planOf([nodeOf('h1', '0.3.0', 5, true), old('h2')]);
     assert.deepEqual(plan.steps, ['h2']);
     assert.equal(plan.found('version')?.state, 'fails');
   });
 
-  it('names what is interrupted when a short absence counts as a loss', () => {
+  it('lists interrupted services if a short restart counts as a failure', () => {
     const database = sampleService({ name: 'database' }, { id: 'database' });
     const web = sampleService({ name: 'web', replicas: '2' }, { id: 'web' });
     const tasks = [
@@ -78,15 +78,15 @@ describe('the plan of an upgrade', () => {
     ['two managers', [old('h1', true), old('h2', false)], 'worse'],
     ['three managers', three, 'fine'],
     [
-      'three managers, one of them silent',
+      'three managers, one unreachable',
       [old('h1', true), old('h2', false), old('h3', false, false)],
       'fails',
     ],
-    ['one manager that etcd keeps the state for', [old('h1', true)], undefined, false],
-    ['workers alone to upgrade', [nodeOf('h1', '0.2.0', 4, true), old('h2')], undefined],
+    ['one manager with etcd', [old('h1', true)], undefined, false],
+    ['outdated workers only', [nodeOf('h1', '0.2.0', 4, true), old('h2')], undefined],
   ];
   for (const [what, nodes, state, managersVote = true] of quorums) {
-    it(`finds ${state ?? 'nothing to say'} about the managers with ${what}`, () => {
+    it(`reports ${state ?? 'nothing'} about the managers with ${what}`, () => {
       assert.equal(planOf(nodes, { managersVote }).found('managers')?.state, state);
     });
   }

@@ -18,11 +18,11 @@ const REFUSED: readonly (readonly [
 ])[] = [
   ['an unknown driver', 'journald', {}, /unknown log driver "journald"/],
   ['no driver', '', {}, /unknown log driver ""/],
-  ['a name of every object', 'constructor', {}, /unknown log driver "constructor"/],
+  ['an inherited property', 'constructor', {}, /unknown log driver "constructor"/],
   ['an option of another driver', 'json-file', { tag: 'x' }, /the log driver json-file has no option "tag"/],
-  ['an option for none', 'none', { 'max-size': '1m' }, /none has no option "max-size" \(it has no options\)/],
-  ['a size that is none', 'json-file', { 'max-size': 'much' }, /invalid log option max-size="much"/],
-  ['a size below the least', 'json-file', { 'max-size': '1023' }, /invalid log option max-size="1023"/],
+  ['an option of none', 'none', { 'max-size': '1m' }, /none has no option "max-size" \(it has no options\)/],
+  ['an invalid size', 'json-file', { 'max-size': 'much' }, /invalid log option max-size="much"/],
+  ['a size below 1024', 'json-file', { 'max-size': '1023' }, /invalid log option max-size="1023"/],
   ['no files', 'json-file', { 'max-file': '0' }, /max-file="0".*1 to 1000/],
   ['too many files', 'json-file', { 'max-file': '1001' }, /max-file="1001"/],
   ['half a file', 'json-file', { 'max-file': '1.5' }, /max-file="1\.5"/],
@@ -39,12 +39,7 @@ const REFUSED: readonly (readonly [
     { 'syslog-address': 'udp://:514' },
     /invalid log option syslog-address=/,
   ],
-  [
-    'a port that is none',
-    'syslog',
-    { 'syslog-address': 'udp://h:65536' },
-    /invalid log option syslog-address=/,
-  ],
+  ['an invalid port', 'syslog', { 'syslog-address': 'udp://h:65536' }, /invalid log option syslog-address=/],
   [
     'a socket without a path',
     'syslog',
@@ -57,7 +52,7 @@ const REFUSED: readonly (readonly [
     { 'syslog-address': 'udp://h', 'syslog-facility': 'bees' },
     /unknown syslog-facility "bees".*local7, or 0 to 23/,
   ],
-  ['a facility above the last', 'syslog', { 'syslog-address': 'udp://h', 'syslog-facility': '24' }, /"24"/],
+  ['a facility above 23', 'syslog', { 'syslog-address': 'udp://h', 'syslog-facility': '24' }, /"24"/],
   [
     'an unknown tag',
     'tcp',
@@ -70,7 +65,7 @@ const REFUSED: readonly (readonly [
 ];
 
 describe('a log driver', () => {
-  it('has files with a bound unless it is asked otherwise', () => {
+  it('has files with a limited size by default', () => {
     const bounded = { maxBytes: 100 * 1024 * 1024, maxFiles: 5 };
     assert.deepEqual(parse('json-file').files, bounded);
     assert.deepEqual(syslog({}).files, bounded);
@@ -82,7 +77,7 @@ describe('a log driver', () => {
     assert.equal(parse('none').files, null);
   });
 
-  it('sends to a receiver by its address', () => {
+  it('can send logs to a server', () => {
     assert.deepEqual(syslog({ 'syslog-facility': 'local3' }).receiver, {
       kind: 'syslog',
       transport: { kind: 'udp', host: '10.0.0.9', port: 514 },
@@ -106,7 +101,7 @@ describe('a log driver', () => {
     assert.equal(parse('json-file').receiver, null);
   });
 
-  it('tags with what it knows of the container', () => {
+  it('can add a tag with data of the container', () => {
     const values = { id: 'abcdefghijklmnop', name: 'web.1', imageName: 'web:1' };
     assert.equal(expandLogTag(syslog({}).tag, values), 'web.1');
     const { tag } = syslog({ tag: '{{ .ID }}/{{.FullID}}/{{.ImageName}}/{{.DaemonName}}' });

@@ -12,7 +12,7 @@ function check(changes: Partial<ContainerSpec>, allowContainer: boolean): void {
   validateContainerSpec('service "web"', { ...container, ...changes }, { allowContainer });
 }
 
-const FINE: readonly Partial<ContainerSpec>[] = [
+const ACCEPTED: readonly Partial<ContainerSpec>[] = [
   { pidMode: 'host' },
   ...['private', 'shareable', 'none', 'host'].map((ipcMode) => ({ ipcMode })),
   { utsMode: 'host' },
@@ -41,8 +41,8 @@ const REFUSED: readonly (readonly [changes: Partial<ContainerSpec>, reason: RegE
 ];
 
 describe('the namespaces of a specification', () => {
-  it('are taken where they go together', () => {
-    for (const changes of FINE) for (const single of [true, false]) check(changes, single);
+  it('are accepted in valid combinations', () => {
+    for (const changes of ACCEPTED) for (const single of [true, false]) check(changes, single);
   });
 
   for (const [changes, reason] of REFUSED) {
@@ -53,7 +53,7 @@ describe('the namespaces of a specification', () => {
     });
   }
 
-  it('are those of another container only for a single one of a node', () => {
+  it('can only be those of another container for a container without a service', () => {
     for (const changes of [{ pidMode: 'container:a' }, { ipcMode: 'container:a' }]) {
       check(changes, true);
       assert.throws(
@@ -64,7 +64,7 @@ describe('the namespaces of a specification', () => {
     assert.throws(() => check({ pidMode: 'container:' }, true), /pid must be host or container:NAME/);
   });
 
-  it('name the other container behind a colon', () => {
+  it('refer to the other container after a colon', () => {
     assert.equal(joinedReference('container:a:b'), 'a:b');
     for (const mode of ['host', 'containers:a', undefined]) assert.equal(joinedReference(mode), undefined);
   });

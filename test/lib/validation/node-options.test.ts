@@ -20,11 +20,11 @@ function control(settings: Partial<ControlGroupSettings>, limits: Resources = {}
   validateControlGroup('it', controlGroup(settings), limits);
 }
 
-describe('devices of a container', () => {
+describe('the devices of a container', () => {
   const check = (mappings: ReturnType<typeof mapping>[], rules: string[] = []) =>
     validateDevices('it', { mappings, rules });
 
-  it('are bounded in number', () => {
+  it('are limited in number', () => {
     check(
       many(128, (index) => mapping(`/dev/${index}`)),
       many(100, (index) => `c 1:${index} r`),
@@ -43,7 +43,7 @@ describe('devices of a container', () => {
     );
   });
 
-  it('have each a place of its own, inside the root', () => {
+  it('have unique paths below the root directory', () => {
     assert.throws(
       () => check([mapping('/dev/a'), mapping('/dev/a', '/dev/y')]),
       /two devices have the path "\/dev\/a"/,
@@ -63,7 +63,7 @@ describe('devices of a container', () => {
 });
 
 describe('the control group of a container', () => {
-  it('takes numbers from the least to the most of the kernel', () => {
+  it('accepts the same ranges as the kernel', () => {
     control({ cpuShares: 2, cpuQuotaUs: 1_000, cpuPeriodUs: 1_000, memorySwappiness: 0, blockWeight: 10 });
     control({
       cpuShares: 262_144,
@@ -86,17 +86,17 @@ describe('the control group of a container', () => {
     for (const settings of beyond) assert.throws(() => control(settings, { memoryBytes: 1 }), /must be/);
   });
 
-  it('counts swap and memory together', () => {
+  it('has a swap limit that includes memory', () => {
     control({ memorySwapBytes: -1 });
     control({ memorySwapBytes: 5 }, { memoryBytes: 5 });
     assert.throws(
       () => control({ memorySwapBytes: 4 }, { memoryBytes: 5 }),
-      /it: memory-swap must not be less than the memory limit: it is the/,
+      /it: memory-swap must not be less than the memory limit: memory-swap is the/,
     );
     assert.throws(() => control({ memorySwapBytes: 4 }), /needs a memory limit/);
   });
 
-  it('limits each device once, and not too many', () => {
+  it('has limits for each device only once, and for a limited number of devices', () => {
     const rates = (count: number) => many(count, (index) => ({ path: `/dev/sd${index}`, rate: 1 }));
     control({ readBytesPerSecond: rates(32) });
     assert.throws(() => control({ writeBytesPerSecond: rates(33) }), /33 devices, more than the 32/);
@@ -112,7 +112,7 @@ describe('the control group of a container', () => {
     );
   });
 
-  it('takes sets of numbers as the kernel prints them', () => {
+  it('accepts sets of numbers in the format of the kernel', () => {
     for (const text of ['0', '0-3', '1,3-5,7', '8191']) assert.ok(isNumberSet(text), text);
     for (const text of ['', ',', '0,', '3-1', '-1', 'a', '0 1', '8192', '1-'])
       assert.ok(!isNumberSet(text), text);
@@ -127,7 +127,7 @@ describe('a reservation of generic resources', () => {
   const check = (...items: { kind: string; name?: string; count: number }[]) =>
     validateGenericReservation('it', { items });
 
-  it('says how many of each kind, once', () => {
+  it('contains a count for each kind once', () => {
     check({ kind: 'GPU', count: 1 }, { kind: 'NVIDIA-GPU', count: 1_000_000_000 });
     assert.throws(() => check({ kind: 'GPU', count: 1 }, { kind: 'GPU', count: 2 }), /given twice/);
     assert.throws(

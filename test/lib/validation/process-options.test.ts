@@ -6,7 +6,7 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
 import { validateContainerSpec } from '../../../lib/validation/container-spec.ts';
-import { MAX_FURTHER_GROUPS, MAX_SYSCTLS } from '../../../lib/validation/process-options.ts';
+import { MAX_ADDITIONAL_GROUPS, MAX_SYSCTLS } from '../../../lib/validation/process-options.ts';
 
 const { container } = blankTaskSpec('web:1');
 const check = (changes: Partial<ContainerSpec>): void =>
@@ -27,11 +27,11 @@ function isRefusal(error: unknown, reason: RegExp): boolean {
 }
 
 const REFUSED: readonly (readonly [title: string, changes: Partial<ContainerSpec>, reason: RegExp])[] = [
-  ['a group of two words', { groups: ['a b'] }, /group "a b" is neither/],
+  ['a group with a space', { groups: ['a b'] }, /group "a b" is neither/],
   ['an empty group', { groups: [''] }, /group "" is neither/],
   ['a group with its user', { groups: ['bee:bees'] }, /group "bee:bees"/],
-  ['a group id that no kernel has', { groups: ['4294967295'] }, /group "4294967295"/],
-  ['too many groups', { groups: numbered(MAX_FURTHER_GROUPS + 1) }, /65 groups, more than the 64/],
+  ['a group id above 32 bits', { groups: ['4294967295'] }, /group "4294967295"/],
+  ['too many groups', { groups: numbered(MAX_ADDITIONAL_GROUPS + 1) }, /65 groups, more than the 64/],
   ['an unknown ulimit', { ulimits: [{ name: 'files', soft: 1, hard: 1 }] }, /unknown ulimit "files"/],
   ['the ulimit as', { ulimits: [{ name: 'as', soft: 1, hard: 1 }] }, /unknown ulimit "as"/],
   [
@@ -52,50 +52,50 @@ const REFUSED: readonly (readonly [title: string, changes: Partial<ContainerSpec
     /ulimit nofile is given twice/,
   ],
   [
-    'a setting of the whole node',
+    'a sysctl of the node',
     sysctl('kernel.panic'),
     /sysctl "kernel\.panic" is not namespaced and cannot be set in a/,
   ],
-  ['a setting of memory', sysctl('vm.swappiness'), /vm\.swappiness/],
-  ['a setting of files', sysctl('fs.file-max'), /fs\.file-max/],
-  ['the host name as a setting', sysctl('kernel.hostname'), /kernel\.hostname/],
+  ['a memory sysctl', sysctl('vm.swappiness'), /vm\.swappiness/],
+  ['a file sysctl', sysctl('fs.file-max'), /fs\.file-max/],
+  ['the hostname sysctl', sysctl('kernel.hostname'), /kernel\.hostname/],
   [
-    'a setting that climbs',
+    'a sysctl with a path outside',
     sysctl('net.../../vm/swappiness'),
     /" is not namespaced and cannot be set in a container/,
   ],
-  ['a setting with two dots', sysctl('net..core'), /" is not namespaced and cannot be set in a container/],
+  ['a sysctl with ".."', sysctl('net..core'), /" is not namespaced and cannot be set in a container/],
   [
-    'a setting with slashes',
+    'a sysctl with slashes',
     sysctl('net/core/somaxconn'),
     /" is not namespaced and cannot be set in a container/,
   ],
-  ['the folder of all settings', sysctl('net.'), /" is not namespaced and cannot be set in a container/],
+  ['a sysctl folder', sysctl('net.'), /" is not namespaced and cannot be set in a container/],
   [
-    'a setting without a value',
+    'a sysctl without a value',
     sysctl('net.core.somaxconn', ' '),
     /sysctl net\.core\.somaxconn needs a value/,
   ],
   [
-    'a setting of two lines',
+    'a sysctl with two lines',
     sysctl('net.core.somaxconn', '1\n2'),
-    /sysctl net\.core\.somaxconn: the value must be a single short line/,
+    /sysctl net\.core\.somaxconn: the value must be one line of at most 4000 characters/,
   ],
   [
-    'too many settings',
+    'too many sysctls',
     { sysctls: Object.fromEntries(numbered(MAX_SYSCTLS + 1).map((name) => [`net.a${name}`, '1'])) },
     /129 sysctls, more than the 128/,
   ],
   ['an OOM score above 1000', { oomScoreAdj: 1_001 }, /oom-score-adj must be between -1000 and 1000/],
   ['an OOM score below -1000', { oomScoreAdj: -1_001 }, /oom-score-adj/],
   ['half an OOM score', { oomScoreAdj: 0.5 }, /oom-score-adj must be an integer, not 0\.5/],
-  ['no room in /dev/shm', { shmSizeBytes: 0 }, /shm-size must be between 1/],
-  ['less than no room in /dev/shm', { shmSizeBytes: -1 }, /shm-size/],
+  ['an empty /dev/shm', { shmSizeBytes: 0 }, /shm-size must be between 1/],
+  ['a negative size of /dev/shm', { shmSizeBytes: -1 }, /shm-size/],
 ];
 
-describe('what a container asks of the kernel', () => {
+describe('the kernel settings of a container', () => {
   for (const [title, changes, reason] of REFUSED) {
-    it(`with ${title} is refused`, () => {
+    it(`are refused with ${title}`, () => {
       assert.throws(
         () => check(changes),
         (error) => isRefusal(error, reason),
@@ -103,7 +103,7 @@ describe('what a container asks of the kernel', () => {
     });
   }
 
-  it('is accepted as Docker users write it', () => {
+  it('are accepted in the formats of Docker', () => {
     check({
       groups: ['wheel', '1000', 'domain-users$', 'a.b'],
       ulimits: [
@@ -122,19 +122,19 @@ describe('what a container asks of the kernel', () => {
     });
   });
 
-  it('accepts a ulimit exactly when its soft limit is not above its hard one', () => {
+  it('accept a ulimit if the soft limit does not exceed the hard limit', () => {
     const limit = fc.oneof(fc.constant(-1), fc.nat());
     const reach = (value: number): number => (value === -1 ? Number.POSITIVE_INFINITY : value);
     fc.assert(
       fc.property(fc.constantFrom(...ULIMIT_RESOURCES.keys()), limit, limit, (name, soft, hard) => {
-        const verdict = () => check({ ulimits: [{ name, soft, hard }] });
-        if (reach(soft) <= reach(hard)) verdict();
-        else assert.throws(verdict, SkepError);
+        const checkLimit = () => check({ ulimits: [{ name, soft, hard }] });
+        if (reach(soft) <= reach(hard)) checkLimit();
+        else assert.throws(checkLimit, SkepError);
       }),
     );
   });
 
-  it('never lets a setting through whose path leaves the folders of its namespaces', () => {
+  it('accept no sysctl outside of the namespaces of a container', () => {
     const part = fc.oneof(
       fc.constantFrom('net', 'kernel', 'fs', 'mqueue', '..', '', '/', 'vm', 'sem'),
       fc.string(),

@@ -7,7 +7,7 @@ import { refusalOf } from '../../harness/refusal.ts';
 import { port, serviceSpec, taskSpec } from '../../manager/api/cluster-samples.ts';
 import { healthCheck } from '../../samples/container.ts';
 
-/** Refuses as a user would see it: one line, the right code, the service named. */
+/** Asserts that the specification is refused with one line and the right code. */
 function assertRefused(spec: ServiceSpec, reason: RegExp): void {
   const refused = refusalOf(() => validateServiceSpec(spec)) ?? assert.fail('it was accepted');
   assert.equal(refused.code, 'INVALID_ARGUMENT');
@@ -22,8 +22,8 @@ const withContainer = (changes: Partial<ContainerSpec>) =>
 const withUpdate = (changes: Partial<ServiceSpec['update']>) =>
   serviceSpec({ update: { ...serviceSpec().update, ...changes } });
 const health = healthCheck({ intervalMs: 1_000, timeoutMs: 1_000 });
-/** A value that the types forbid but the wire allows. */
-const odd = <T>(value: unknown) => value as T;
+/** Returns a value that the type does not allow, but a request can contain. */
+const untyped = <T>(value: unknown) => value as T;
 const bind = (source: string, target: string) => ({ kind: 'bind', source, target, readOnly: false }) as const;
 
 const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
@@ -37,12 +37,12 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ['a name of 64 characters', serviceSpec({ name: 'a'.repeat(64) }), /longer than 63/],
   [
     'an unknown mode',
-    serviceSpec({ mode: odd({ kind: 'job' }) }),
+    serviceSpec({ mode: untyped({ kind: 'job' }) }),
     /mode must be replicated, global, replicated-job or global-job, not "job"/,
   ],
   [
     'no number of replicas',
-    serviceSpec({ mode: odd({ kind: 'replicated' }) }),
+    serviceSpec({ mode: untyped({ kind: 'replicated' }) }),
     /number of replicas is missing/,
   ],
   [
@@ -51,12 +51,12 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
     /replicas must be between/,
   ],
   [
-    'part of a replica',
+    'half a replica',
     serviceSpec({ mode: { kind: 'replicated', replicas: 1.5 } }),
     /replicas must be an integer, not 1\.5/,
   ],
-  ['no task', serviceSpec({ task: odd(null) }), /part "task"/],
-  ['no restart policy', withTask({ restart: odd(null) }), /part "restart"/],
+  ['no task', serviceSpec({ task: untyped(null) }), /part "task"/],
+  ['no restart policy', withTask({ restart: untyped(null) }), /part "restart"/],
   ['an empty label key', serviceSpec({ labels: { '': 'x' } }), /the labels contain an empty key/],
   ['no image', withContainer({ image: '' }), /image is missing/],
   ['a malformed image', withContainer({ image: 'Web:1' }), /image reference/],
@@ -64,8 +64,8 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ['env without key', withContainer({ env: ['=1'] }), /invalid env "=1": the key is missing/],
   ['env with NUL', withContainer({ env: ['A=\0'] }), /NUL/],
   ['a relative workdir', withContainer({ workdir: 'srv' }), /workdir "srv" is not an absolute path/],
-  ['a strange user', withContainer({ user: 'a:b:c' }), /user "a:b:c"/],
-  ['a strange hostname', withContainer({ hostname: 'a b' }), /hostname "a b"/],
+  ['an invalid user', withContainer({ user: 'a:b:c' }), /user "a:b:c"/],
+  ['an invalid hostname', withContainer({ hostname: 'a b' }), /hostname "a b"/],
   [
     'a relative bind source',
     withContainer({ mounts: [bind('data', '/d')] }),
@@ -88,48 +88,48 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ],
   [
     'an unknown mount type',
-    withContainer({ mounts: [odd({ kind: 'npipe', target: '/d', readOnly: false })] }),
+    withContainer({ mounts: [untyped({ kind: 'npipe', target: '/d', readOnly: false })] }),
     /mount type must be bind, tmpfs or volume/,
   ],
   [
-    'a volume with a path for a name',
+    'a path as the name of a volume',
     withContainer({ mounts: [{ kind: 'volume', source: '../etc', target: '/d', readOnly: false }] }),
     /volume name "\.\.\/etc" is not allowed/,
   ],
   [
-    'a part of a volume without a name',
+    'a subpath of a volume without a name',
     withContainer({ mounts: [{ kind: 'volume', source: '', target: '/d', readOnly: false, subpath: 'a' }] }),
-    /volume-subpath "a" works only with named volumes: a new volume is/,
+    /volume-subpath "a" works only with named volumes, because/,
   ],
   [
-    'an absolute path in a volume',
+    'an absolute subpath',
     withContainer({
       mounts: [{ kind: 'volume', source: 'data', target: '/d', readOnly: false, subpath: '/a' }],
     }),
     /volume-subpath "\/a" must be a relative path, without a leading slash/,
   ],
   [
-    'a path out of a volume',
+    'a subpath outside of the volume',
     withContainer({
       mounts: [{ kind: 'volume', source: 'data', target: '/d', readOnly: false, subpath: 'a/../../b' }],
     }),
-    /volume-subpath "a\/\.\.\/\.\.\/b" must not lead out of the volume/,
+    /volume-subpath "a\/\.\.\/\.\.\/b" must not leave the volume/,
   ],
   [
-    'no path in a volume',
+    'an empty subpath',
     withContainer({
       mounts: [{ kind: 'volume', source: 'data', target: '/d', readOnly: false, subpath: '' }],
     }),
     /volume-subpath "" is empty/,
   ],
   [
-    'an option that no tmpfs has',
+    'an invalid tmpfs option',
     withContainer({ mounts: [{ kind: 'tmpfs', target: '/d', readOnly: false, options: 'exec,shared' }] }),
     /the tmpfs at "\/d": the option "shared" is not supported/,
   ],
   [
     'an unknown propagation',
-    withContainer({ mounts: [{ ...bind('/a', '/d'), propagation: odd('both') }] }),
+    withContainer({ mounts: [{ ...bind('/a', '/d'), propagation: untyped('both') }] }),
     /bind-propagation must be/,
   ],
   ['a host line without a name', withContainer({ hosts: ['10.0.0.1'] }), /host "10\.0\.0\.1"/],
@@ -149,7 +149,7 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ],
   ['a health interval of zero', withContainer({ health: { ...health, intervalMs: 0 } }), /health-interval/],
   [
-    'a broken seccomp profile',
+    'an invalid seccomp profile',
     withContainer({ seccompProfile: '{}' }),
     /seccomp profile: defaultAction has the unknown action nothing/,
   ],
@@ -181,7 +181,7 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ],
   [
     'an unknown restart condition',
-    withTask({ restart: { ...base.restart, condition: odd('always') } }),
+    withTask({ restart: { ...base.restart, condition: untyped('always') } }),
     /restart-condition must be/,
   ],
   [
@@ -190,7 +190,7 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
     /invalid constraint "node\.role=worker"/,
   ],
   [
-    'a bound per node on a global service',
+    'a limit per node for a global service',
     serviceSpec({
       mode: { kind: 'global' },
       task: taskSpec({ placement: { constraints: [], maxReplicasPerNode: 1 } }),
@@ -207,16 +207,16 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
     }),
     /network "a" is attached twice/,
   ],
-  ['a strange alias', withTask({ networks: [{ target: 'a', aliases: ['x y'] }] }), /network alias "x y"/],
+  ['an invalid alias', withTask({ networks: [{ target: 'a', aliases: ['x y'] }] }), /network alias "x y"/],
   [
     'a failure ratio above 1',
     withUpdate({ maxFailureRatio: 1.1 }),
     /update-max-failure-ratio must be between 0 and 1, not 1\.1/,
   ],
-  ['a failure ratio that is no number', withUpdate({ maxFailureRatio: Number.NaN }), /max-failure-ratio/],
+  ['a failure ratio of NaN', withUpdate({ maxFailureRatio: Number.NaN }), /max-failure-ratio/],
   [
     'an unknown order',
-    withUpdate({ order: odd('any') }),
+    withUpdate({ order: untyped('any') }),
     /update-order must be stop-first or start-first, not "any"/,
   ],
   [
@@ -241,7 +241,7 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
   ],
   [
     'an unknown protocol',
-    serviceSpec({ endpoint: { mode: 'vip', ports: [port(80, { protocol: odd('icmp') })] } }),
+    serviceSpec({ endpoint: { mode: 'vip', ports: [port(80, { protocol: untyped('icmp') })] } }),
     /port protocol must be tcp, udp or sctp/,
   ],
   [
@@ -250,7 +250,7 @@ const REFUSED: readonly (readonly [string, ServiceSpec, RegExp])[] = [
     /needs endpoint-mode vip/,
   ],
   [
-    'more than fits the log',
+    'more data than fit into a log entry',
     withContainer({ args: ['x'.repeat(100_000), 'y'.repeat(100_000)] }),
     /bytes, more than/,
   ],
@@ -261,7 +261,7 @@ describe('a service specification', () => {
     it(`with ${title} is refused`, () => assertRefused(spec, reason));
   }
 
-  it('with everything that Docker users write is accepted', () => {
+  it('with the formats of Docker is accepted', () => {
     validateServiceSpec(
       serviceSpec({
         name: 'stack_web-1',
@@ -298,7 +298,7 @@ describe('a service specification', () => {
     );
   });
 
-  it('may publish host-mode ports without VIP', () => {
+  it('can publish ports in host mode without a VIP', () => {
     validateServiceSpec(
       serviceSpec({ endpoint: { mode: 'dnsrr', ports: [port(80, { publishMode: 'host' })] } }),
     );

@@ -15,14 +15,14 @@ import type { StoreView } from '../../../manager/store/store.ts';
 import { NOW_MS, network, node, service, task } from '../api/cluster-samples.ts';
 import { allocated, attachment, changed, ended, heldAddresses, on, smallCluster } from './network-samples.ts';
 
-const WISHES = [{}, {}, {}, { address: '10.1.0.5' }, { vip: '10.1.0.6' }, { vip: '10.1.0.5' }] as const;
+const FIXED = [{}, {}, {}, { address: '10.1.0.5' }, { vip: '10.1.0.6' }, { vip: '10.1.0.5' }] as const;
 
 const anyStep = fc.oneof(
   fc.record({
     kind: fc.constant('service' as const),
     number: fc.nat(3),
     net: fc.constantFrom('small', 'given', 'six'),
-    wish: fc.constantFrom(...WISHES),
+    fixed: fc.constantFrom(...FIXED),
     mode: fc.constantFrom('vip' as const, 'dnsrr' as const),
   }),
   fc.record({ kind: fc.constant('remove' as const), number: fc.nat(3) }),
@@ -38,21 +38,21 @@ const anyStep = fc.oneof(
 );
 type Step = typeof anyStep extends fc.Arbitrary<infer T> ? T : never;
 
-/** What users and nodes do, without the allocator. `at` makes ids that were never used before. */
-function act(view: StoreView, step: Step, at: number): readonly StoreObject[] {
+/** Applies an action of a user or node, without the allocator. `at` makes new ids unique. */
+function applyStep(view: StoreView, step: Step, at: number): readonly StoreObject[] {
   const all = changed(view, (one) => one);
   switch (step.kind) {
     case 'service': {
-      const spec = on(step.net, step.net === 'given' ? step.wish : {});
+      const spec = on(step.net, step.net === 'given' ? step.fixed : {});
       const id = `s${step.number}`;
       const before = view.services.get(id);
-      const wish = { task: spec, endpoint: { mode: step.mode, ports: [] } };
+      const fixed = { task: spec, endpoint: { mode: step.mode, ports: [] } };
       const made =
-        before === undefined ? service(id, wish) : { ...before, spec: { ...before.spec, ...wish } };
+        before === undefined ? service(id, fixed) : { ...before, spec: { ...before.spec, ...fixed } };
       return [...all.filter((one) => one.id !== id), made];
     }
     case 'remove':
-      // Its tasks end some time later.
+      // The tasks of the service end later.
       return all.filter(({ id }) => id !== `s${step.number}`);
     case 'scale': {
       const owner = view.services.get(`s${step.number}`);
@@ -75,7 +75,7 @@ function act(view: StoreView, step: Step, at: number): readonly StoreObject[] {
   }
 }
 
-function checkSound(view: StoreView): void {
+function checkAddresses(view: StoreView): void {
   const taken = new Map<string, string>();
   for (const [address, holder] of heldAddresses(view)) {
     assert.equal(taken.get(address), undefined, `${address} of ${holder}`);
@@ -89,33 +89,33 @@ function checkSound(view: StoreView): void {
   assert.equal(new Set(subnets).size, subnets.length, 'no subnet belongs to two networks');
   for (const [address, holder] of taken) {
     const number = parseAddress(address);
-    const six = parseAddress6(address) ?? 0n;
-    const isIn = subnets.some((text) => {
+    const address6 = parseAddress6(address) ?? 0n;
+    const isInSubnet = subnets.some((text) => {
       const block = parseBlock(text);
       const block6 = parseBlock6(text);
       if (block !== undefined) return number !== undefined && blockContains(block, number);
-      return number === undefined && block6 !== undefined && blockContains6(block6, six);
+      return number === undefined && block6 !== undefined && blockContains6(block6, address6);
     });
-    assert.ok(isIn, `${address} of ${holder} is in no subnet`);
+    assert.ok(isInSubnet, `${address} of ${holder} is in no subnet`);
   }
 }
 
-/** A task that wants any address waits only while there is none. */
-function checkNoneWaitsInVain(view: StoreView): void {
+/** Checks that a task without a fixed address waits only while its network is full. */
+function checkWaitingTasks(view: StoreView): void {
   const waiting = [...view.tasks.values()].filter(
     (each) => each.status.state === 'NEW' && view.services.has(each.serviceId),
   );
   for (const { id, status, spec } of waiting) {
-    assert.ok(status.error !== undefined, `${id} says why it waits`);
+    assert.ok(status.error !== undefined, `${id} shows why it waits`);
     const isFixed = spec.networks.some(({ address }) => address !== undefined);
     if (isFixed || /is in use by/.test(status.error)) continue;
     const net = view.networks.get(spec.networks[0]?.target ?? '');
-    assert.match(net?.problem ?? '', /all \d+ addresses/, `${net?.spec.name} says that it is full`);
+    assert.match(net?.problem ?? '', /all \d+ addresses/, `${net?.spec.name} reports that it is full`);
   }
 }
 
-describe('addresses, whatever users and nodes do', () => {
-  it('belong to one live holder, lie in the subnets of networks, and are given to whoever waits', () => {
+describe('addresses after any sequence of changes', () => {
+  it('are unique, belong to a subnet of their network, and are assigned to every task that can have one', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { minLength: 5, maxLength: 40 }), (steps) => {
         let nowMs = NOW_MS;
@@ -129,13 +129,13 @@ describe('addresses, whatever users and nodes do', () => {
         for (const [at, step] of steps.entries()) {
           nowMs += step.kind === 'wait' ? SUBNET_KEPT_MS : 1;
           const before = new Map(heldAddresses(view).map(([address, holder]) => [holder + address, address]));
-          const next = act(view, step, at);
+          const next = applyStep(view, step, at);
           view = allocated(next, nowMs);
-          checkSound(view);
-          checkNoneWaitsInVain(view);
+          checkAddresses(view);
+          checkWaitingTasks(view);
           if (step.kind === 'wait') {
             const now = new Set(heldAddresses(view).map(([address, holder]) => holder + address));
-            for (const key of before.keys()) assert.ok(now.has(key), 'nobody loses an address');
+            for (const key of before.keys()) assert.ok(now.has(key), 'no address is lost');
           }
         }
       }),

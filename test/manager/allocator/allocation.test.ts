@@ -32,7 +32,7 @@ function allocate(...objects: readonly StoreObject[]): StoreView {
 
 function taskOf(view: StoreView, id: string): Task {
   const found = view.tasks.get(id);
-  assert.ok(found !== undefined, `task ${id} is there`);
+  assert.ok(found !== undefined, `task ${id} exists`);
   return found;
 }
 
@@ -40,8 +40,8 @@ function addressOf(view: StoreView, id: string, networkId = 'net'): string | und
   return taskOf(view, id).attachments.find((attachment) => attachment.networkId === networkId)?.address;
 }
 
-describe('a cluster at its start', () => {
-  it('has an ingress network at the start of the first pool, a host network, and routers at the end', () => {
+describe('the initial networks', () => {
+  it('are ingress at the start of the first pool and host, with router addresses at its end', () => {
     const pools = ['10.0.0.0/8', '172.16.0.0/12'];
     const [ingress, host] = initialNetworks({ nowMs: NOW_MS, newId: counter('id') }, pools);
     assert.equal(ingress?.spec.name, 'ingress');
@@ -51,7 +51,7 @@ describe('a cluster at its start', () => {
     assert.equal(routerSubnetFor(pools), '10.255.0.0/16');
   });
 
-  it('leaves half of a small pool to networks', () => {
+  it('leave half of a small pool to other networks', () => {
     const pools = ['192.168.0.0/22'];
     const [ingress] = initialNetworks({ nowMs: NOW_MS, newId: counter('id') }, pools);
     assert.equal(ingress?.spec.subnet, '192.168.0.0/24');
@@ -60,12 +60,12 @@ describe('a cluster at its start', () => {
 });
 
 describe('the allocator', () => {
-  it('does nothing before there is a cluster', () => {
+  it('does nothing before the cluster exists', () => {
     const { passes } = settle(decideAllocation, [node('n1', { routerAddress: '' }), network('net')]);
     assert.equal(passes, 0);
   });
 
-  it('gives each node its own router address', () => {
+  it('gives each node a unique router address', () => {
     const view = allocate(
       node('n1', { routerAddress: '10.255.0.2' }),
       node('n2', { routerAddress: '' }),
@@ -77,7 +77,7 @@ describe('the allocator', () => {
     );
   });
 
-  it('says on a node why it has no router address', () => {
+  it('reports on a node why it has no router address', () => {
     const full = cluster({ routerSubnet: '10.255.0.0/29' });
     const nodes = [1, 2, 3, 4, 5, 6].map((number) => node(`n${number}`, { routerAddress: '' }));
     const { view } = settle(decideAllocation, [full, ...nodes]);
@@ -85,7 +85,7 @@ describe('the allocator', () => {
     assert.equal(view.nodes.get('n6')?.status.message, 'all 5 router addresses of 10.255.0.0/29 are in use');
   });
 
-  it('gives a network the first subnet that nothing else uses', () => {
+  it('gives a network the first unused subnet', () => {
     const view = allocate(
       network('a', {}, '10.1.0.0/24'),
       network('b', { subnet: '10.1.1.0/24' }),
@@ -99,7 +99,7 @@ describe('the allocator', () => {
     assert.equal(view.networks.get('host')?.subnet, '');
   });
 
-  it('keeps a task NEW and says so when its network cannot have its subnet', () => {
+  it('keeps a task NEW with the reason while the subnet of its network is not available', () => {
     const view = allocate(
       network('a', {}, '10.1.0.0/16'),
       network('net', { subnet: '10.1.7.0/24' }),
@@ -111,7 +111,7 @@ describe('the allocator', () => {
     assert.equal(status.message, 'network net: the subnet 10.1.7.0/24 overlaps 10.1.0.0/16, network a');
   });
 
-  it('says when the pools have no subnet left', () => {
+  it('reports that the address pools have no free subnet', () => {
     const small = cluster({
       spec: { ...cluster().spec, defaultAddressPools: ['10.0.0.0/22'] },
       routerSubnet: '10.0.3.0/24',
@@ -131,8 +131,8 @@ describe('the allocator', () => {
   });
 });
 
-describe('a service', () => {
-  it('gets a VIP in each of its networks, and keeps it when another network is added', () => {
+describe('the allocator, for a service,', () => {
+  it('assigns a VIP in each network, and keeps it when another network is added', () => {
     const before = allocate(network('net', {}, '10.1.0.0/24'), service('web', { task: attachedTo('net') }));
     const web = before.services.get('web');
     assert.ok(web !== undefined);
@@ -145,7 +145,7 @@ describe('a service', () => {
     ]);
   });
 
-  it('of endpoint mode dnsrr has no VIP', () => {
+  it('assigns no VIP with endpoint mode dnsrr', () => {
     const view = allocate(
       network('net', {}, '10.1.0.0/24'),
       service('web', { task: attachedTo('net'), endpoint: { mode: 'dnsrr', ports: [] } }),
@@ -153,7 +153,7 @@ describe('a service', () => {
     assert.deepEqual(view.services.get('web')?.endpoint, { mode: 'dnsrr', ports: [], vips: [] });
   });
 
-  it('that leaves a port open gets the first one that nobody holds or asks for', () => {
+  it('assigns the first port that no service uses or requests', () => {
     const view = allocate(
       service('a', { endpoint: { mode: 'vip', ports: [port(0), port(0, { targetPort: 81 })] } }),
       service('b', { endpoint: { mode: 'vip', ports: [port(30_000)] } }),
@@ -165,7 +165,7 @@ describe('a service', () => {
     assert.deepEqual(ports('c'), [30_000]);
   });
 
-  it('keeps the port it was given when another is added, and frees what it drops', () => {
+  it('keeps an assigned port when another port is added, and releases removed ports', () => {
     const given = [{ ...port(0), publishedPort: 30_007 }, port(8080, { targetPort: 81 })];
     const view = allocate(
       service(
@@ -182,7 +182,7 @@ describe('a service', () => {
     assert.equal(view.services.get('b')?.endpoint?.ports[0]?.publishedPort, 8080);
   });
 
-  it('may take the port of another one that takes its own', () => {
+  it('lets services exchange their ports', () => {
     const swapped = (id: string, before: number, after: number) =>
       service(
         id,
@@ -194,7 +194,7 @@ describe('a service', () => {
     assert.deepEqual(ports, [81, 82, 80]);
   });
 
-  it('waits, and its tasks say why, while another service publishes its port', () => {
+  it('waits while another service publishes the port, and shows the reason on the tasks', () => {
     const held = service(
       'api',
       { endpoint: { mode: 'vip', ports: [port(8080)] } },
@@ -210,15 +210,15 @@ describe('a service', () => {
     assert.equal(taskOf(view, 't1').status.error, taskOf(view, 't1').status.message);
   });
 
-  it('may share a host-mode port with another', () => {
+  it('lets several services publish the same port in host mode', () => {
     const hostPort = { mode: 'dnsrr', ports: [port(8080, { publishMode: 'host' })] } as const;
     const view = allocate(service('a', { endpoint: hostPort }), service('b', { endpoint: hostPort }));
     assert.equal(view.services.get('b')?.endpoint?.ports[0]?.publishedPort, 8080);
   });
 });
 
-describe('a new task', () => {
-  it('becomes PENDING with an address in each network, and in ingress when ports are published', () => {
+describe('the allocator, for a new task,', () => {
+  it('assigns an address in each network, and in ingress for published ports, and sets PENDING', () => {
     const view = allocate(
       network('net', {}, '10.1.0.0/24'),
       service('web', { task: attachedTo('net'), endpoint: { mode: 'vip', ports: [port(8080)] } }),
@@ -233,7 +233,7 @@ describe('a new task', () => {
     assert.equal(ports[0]?.publishedPort, 8080);
   });
 
-  it('on the host network has no address of its own', () => {
+  it('assigns no address on the host network', () => {
     const view = allocate(
       service('web', { task: attachedTo('host') }),
       task('t1', 'web', 'NEW', { spec: attachedTo('host') }),
@@ -242,7 +242,7 @@ describe('a new task', () => {
     assert.deepEqual(taskOf(view, 't1').attachments, []);
   });
 
-  it('that is no longer wanted, or whose service is gone, is left alone', () => {
+  it('does nothing if the task is to stop or its service was removed', () => {
     const view = allocate(
       service('web'),
       task('t1', 'web', 'NEW', { desiredState: 'SHUTDOWN' }),
@@ -252,7 +252,7 @@ describe('a new task', () => {
     assert.equal(taskOf(view, 't2').status.state, 'NEW');
   });
 
-  it('waits with the counts when every address is in use, is not written again, and goes on when one is free', () => {
+  it('reports once that all addresses are in use, and continues when one is free', () => {
     const objects: StoreObject[] = [
       cluster(),
       network('net', { subnet: '10.1.0.0/29' }, '10.1.0.0/29'),
@@ -278,12 +278,12 @@ describe('a new task', () => {
     ]).view;
     assert.equal(taskOf(after, 't5').status.state, 'PENDING');
     assert.equal(taskOf(after, 't5').status.error, undefined);
-    // It is full again, of others.
+    // The network is full again, with other tasks.
     assert.equal(after.networks.get('net')?.problem, GIVEN_AND_FULL);
     assert.equal(addressOf(after, 't5'), addressOf(view, 't2'));
   });
 
-  it('does not get the address that was freed last while others are free', () => {
+  it('does not reuse the last released address while others are free', () => {
     const attached = (address: string) => [{ networkId: 'net', address, aliases: [] }];
     const objects = [
       network('net', {}, '10.1.0.0/24'),
@@ -301,7 +301,7 @@ describe('a new task', () => {
     assert.equal(addressOf(allocate(...objects), 't3'), '10.1.0.5');
   });
 
-  it('that lacks an address in one network holds none in another', () => {
+  it('assigns no address in one network while another network is full', () => {
     const endpoint = { mode: 'dnsrr', ports: [] } as const;
     const takenIn = (networkId: string, prefix: string, lasts: readonly number[]) =>
       lasts.map((last) =>
@@ -324,7 +324,7 @@ describe('a new task', () => {
     assert.equal(addressOf(view, 't2'), '10.1.0.6');
   });
 
-  it('takes the lowest free address again after the highest was given', () => {
+  it('continues with the lowest free address after the highest one', () => {
     const attached = [{ networkId: 'net', address: '10.1.0.254', aliases: [] }];
     const view = allocate(
       network('net', {}, '10.1.0.0/24'),
@@ -335,7 +335,7 @@ describe('a new task', () => {
     assert.equal(addressOf(view, 't2'), '10.1.0.2');
   });
 
-  it('comes in any number: what one pass leaves over is done by the next', () => {
+  it('continues in the next pass after the limit of one pass', () => {
     const tasks = Array.from({ length: 2_500 }, (_, index) => task(`t${index}`, 'web', 'NEW'));
     const { view, passes } = settle(decideAllocation, [
       cluster(),
@@ -349,18 +349,18 @@ describe('a new task', () => {
   });
 });
 
-describe('addresses', () => {
+describe('allocated addresses', () => {
   const anyState = fc.constantFrom<TaskState>('NEW', 'NEW', 'PENDING', 'RUNNING', 'FAILED', 'SHUTDOWN');
 
-  it('are never shared by living tasks and VIPs, and never the network, gateway or broadcast one', () => {
+  it('are unique among active tasks and VIPs, and never the network, gateway or broadcast address', () => {
     const anyTasks = fc.array(fc.record({ state: anyState, last: fc.integer({ min: 0, max: 15 }) }), {
       maxLength: 24,
     });
     fc.assert(
-      fc.property(anyTasks, fc.boolean(), (wishes, hasVip) => {
+      fc.property(anyTasks, fc.boolean(), (samples, hasVip) => {
         const seen = new Set<number>();
-        const tasks = wishes.map(({ state, last }, index) => {
-          // The state before must itself be sound: living tasks have addresses of their own.
+        const tasks = samples.map(({ state, last }, index) => {
+          // In a valid initial state, active tasks have unique addresses.
           const isSound = isTerminal(state) || (last > 1 && last < 15 && !seen.has(last));
           if (!isTerminal(state) && state !== 'NEW') seen.add(last);
           const holds = state !== 'NEW' && isSound;

@@ -12,8 +12,8 @@ function attachmentOf(view: StoreView, id: string) {
   return view.tasks.get(id)?.attachments[0];
 }
 
-describe('a network with IPv6', () => {
-  it('gets the next free /64 of the pool, clear of what is held and of nodes’ routes', () => {
+describe('the allocator, with IPv6 networks,', () => {
+  it('assigns the next free /64 of the pool that overlaps neither networks nor routes of nodes', () => {
     const view = allocated([
       CLUSTER_6,
       node('n1', { description: { hostRoutes: ['fd12:3456:789a:1::/64', '10.0.0.0/24'] } }),
@@ -28,7 +28,7 @@ describe('a network with IPv6', () => {
     assert.equal(view.networks.get('d')?.subnet6, 'fd12:3456:789a:4::/64');
   });
 
-  it('gives tasks, virtual addresses and containers the IPv6 address that their IPv4 one stands for', () => {
+  it('derives the IPv6 addresses of tasks, services and containers from their IPv4 addresses', () => {
     const view = allocated([
       CLUSTER_6,
       NET,
@@ -44,7 +44,7 @@ describe('a network with IPv6', () => {
     assert.equal(view.attachments.get('a-box')?.address6, 'fd12::a01:4');
   });
 
-  it('that has no IPv6 subnet yet gives nothing out', () => {
+  it('assigns no addresses before the network has an IPv6 subnet', () => {
     const noPool = { ...CLUSTER_6, spec: { ...CLUSTER_6.spec, defaultAddressPool6: '' } };
     const objects = [network('net', { ipv6: true }), service('web', { task: on('net') })];
     const view = allocated([noPool, ...objects, task('t1', 'web', 'NEW', { spec: on('net') })]);
@@ -54,7 +54,7 @@ describe('a network with IPv6', () => {
     assert.equal(view.services.get('web')?.endpoint, undefined);
   });
 
-  it('leaves a network without IPv6 as it is', () => {
+  it('does not change a network without IPv6', () => {
     const plain = network('net', {}, '10.1.0.0/24');
     const view = allocated([CLUSTER_6, plain, service('web', { task: on('net') })]);
     assert.deepEqual(view.services.get('web')?.endpoint?.vips, [{ networkId: 'net', address: '10.1.0.2' }]);
@@ -62,8 +62,8 @@ describe('a network with IPv6', () => {
   });
 });
 
-describe('what a specification sets aside', () => {
-  it('is given to nobody: gateway, auxiliary addresses, and all outside of the range', () => {
+describe('the allocator, with reserved addresses,', () => {
+  it('does not assign the gateway, auxiliary addresses, or addresses outside the IP range', () => {
     const spec = {
       subnet: '10.1.0.0/24',
       gateway: '10.1.0.66',
@@ -77,15 +77,15 @@ describe('what a specification sets aside', () => {
       service('web', { task: on('net'), endpoint: DNSRR }),
       ...tasks,
     ]);
-    const given = [...view.tasks.values()].map((each) => each.attachments[0]?.address);
-    assert.deepEqual(given, ['10.1.0.65', '10.1.0.67', '10.1.0.68', '10.1.0.69', '10.1.0.71', undefined]);
+    const assigned = [...view.tasks.values()].map((each) => each.attachments[0]?.address);
+    assert.deepEqual(assigned, ['10.1.0.65', '10.1.0.67', '10.1.0.68', '10.1.0.69', '10.1.0.71', undefined]);
     assert.equal(
       view.tasks.get('f')?.status.message,
       'network net: all 5 addresses of 10.1.0.64/29 are in use, and its subnet was set explicitly, so it cannot grow',
     );
   });
 
-  it('leaves the first address to use where the gateway is another', () => {
+  it('assigns the first address if the gateway has another one', () => {
     const net = network('net', { subnet: '10.1.0.0/24', gateway: '10.1.0.254' });
     const view = allocated([CLUSTER_6, net, service('web', { task: on('net') })]);
     assert.equal(view.services.get('web')?.endpoint?.vips[0]?.address, '10.1.0.1');
@@ -93,10 +93,10 @@ describe('what a specification sets aside', () => {
 });
 
 describe('a fixed address', () => {
-  const wish = { address: '10.1.0.77', address6: 'fd12::77:0:0:1' };
+  const fixed = { address: '10.1.0.77', address6: 'fd12::77:0:0:1' };
 
-  it('goes to the task that asks for it, and to nobody else before', () => {
-    const asking = service('db', { task: on('net', wish), endpoint: DNSRR });
+  it('is reserved for the task that requests it', () => {
+    const asking = service('db', { task: on('net', fixed), endpoint: DNSRR });
     const tight = network('net', { subnet: '10.1.0.72/29' }, '10.1.0.72/29');
     const others = [1, 2, 3, 4, 5, 6].map((number) => task(`o${number}`, 'web', 'NEW', { spec: on('net') }));
     const web = service('web', { task: on('net'), endpoint: DNSRR });
@@ -104,21 +104,21 @@ describe('a fixed address', () => {
     assert.ok(others.every(({ id }) => attachmentOf(waiting, id)?.address !== '10.1.0.77'));
     assert.match(waiting.tasks.get('o6')?.status.message ?? '', /all 5 addresses .* are in use or requested/);
 
-    const db = task('t1', 'db', 'NEW', { spec: on('net', wish) });
+    const db = task('t1', 'db', 'NEW', { spec: on('net', fixed) });
     const view = allocated([CLUSTER_6, NET, asking, db]);
-    assert.deepEqual(attachmentOf(view, 't1'), { networkId: 'net', ...wish, aliases: [] });
+    assert.deepEqual(attachmentOf(view, 't1'), { networkId: 'net', ...fixed, aliases: [] });
   });
 
-  it('that another has makes the task wait, and say who it is, until it is free', () => {
+  it('makes the task wait while another one uses it, and the reason names that task', () => {
     const objects = [
       CLUSTER_6,
       NET,
-      service('db', { task: on('net', wish), endpoint: DNSRR }),
+      service('db', { task: on('net', fixed), endpoint: DNSRR }),
       task('old', 'db', 'RUNNING', {
-        spec: on('net', wish),
-        attachments: [{ networkId: 'net', ...wish, aliases: [] }],
+        spec: on('net', fixed),
+        attachments: [{ networkId: 'net', ...fixed, aliases: [] }],
       }),
-      task('new', 'db', 'NEW', { spec: on('net', wish) }),
+      task('new', 'db', 'NEW', { spec: on('net', fixed) }),
     ];
     const view = allocated(objects);
     assert.equal(
@@ -133,10 +133,10 @@ describe('a fixed address', () => {
     assert.equal(after.tasks.get('new')?.status.state, 'PENDING');
   });
 
-  it('passes from a task to the one that takes its place, as does any of a full network', () => {
+  it('passes from an old task to its replacement in place, as any address of a full network does', () => {
     const full = network('net', { subnet: '10.1.0.0/30' }, '10.1.0.0/30');
     for (const [net, asked, held] of [
-      [NET, wish, wish],
+      [NET, fixed, fixed],
       [full, {}, { address: '10.1.0.2' }],
     ] as const) {
       const spec = on('net', asked);
@@ -150,25 +150,28 @@ describe('a fixed address', () => {
       ];
       const inPlace = allocated(objects({ inPlace: true, desiredState: 'READY' }));
       assert.deepEqual(attachmentOf(inPlace, 'new'), attachments[0]);
-      const beside = allocated(objects({})).tasks.get('new')?.status;
-      assert.equal(beside?.state, 'NEW');
-      assert.match(beside?.message ?? '', /; the task that it replaces still has its place: .* stop-first$/);
+      const notInPlace = allocated(objects({})).tasks.get('new')?.status;
+      assert.equal(notInPlace?.state, 'NEW');
+      assert.match(
+        notInPlace?.message ?? '',
+        /; the old task keeps its resources and addresses until the new one runs: .* stop-first$/,
+      );
     }
   });
 
-  it('of IPv6 alone is refused to a second one, who then holds no IPv4 address either', () => {
-    const only6 = { address6: wish.address6 };
+  it('for IPv6 only is refused if it is in use, and no IPv4 address is assigned either', () => {
+    const only6 = { address6: fixed.address6 };
     const view = allocated([
       CLUSTER_6,
       NET,
       node('n1'),
-      attachment('one', { wantedAddress6: wish.address6 }),
-      attachment('two', { wantedAddress6: wish.address6 }),
+      attachment('one', { wantedAddress6: fixed.address6 }),
+      attachment('two', { wantedAddress6: fixed.address6 }),
       service('db', { task: on('net', only6), endpoint: DNSRR }),
       task('t1', 'db', 'NEW', { spec: on('net', only6) }),
     ]);
-    const holders = ['a-one', 'a-two'].filter((id) => view.attachments.get(id)?.address6 === wish.address6);
-    const isTask = attachmentOf(view, 't1')?.address6 === wish.address6;
+    const holders = ['a-one', 'a-two'].filter((id) => view.attachments.get(id)?.address6 === fixed.address6);
+    const isTask = attachmentOf(view, 't1')?.address6 === fixed.address6;
     assert.equal(holders.length + (isTask ? 1 : 0), 1);
     assert.equal(view.attachments.get('a-two')?.address, '');
     assert.match(view.attachments.get('a-two')?.problem ?? '', /the address fd12::77:0:0:1 is in use by/);
@@ -176,12 +179,12 @@ describe('a fixed address', () => {
 });
 
 describe('a fixed virtual address', () => {
-  it('is the service’s, takes the place of an earlier one, and stays when it is asked for no more', () => {
+  it('replaces the previous one of the service, and is kept when the request for it is removed', () => {
     const before = allocated([CLUSTER_6, NET, service('web', { task: on('net') })]);
     const vip = { vip: '10.1.0.9' };
-    const set = (wish: object) => (one: ReturnType<typeof service> | object) =>
+    const set = (fixed: object) => (one: ReturnType<typeof service> | object) =>
       'kind' in one && one.kind === 'service'
-        ? { ...one, spec: { ...one.spec, task: on('net', wish) } }
+        ? { ...one, spec: { ...one.spec, task: on('net', fixed) } }
         : one;
     const asking = allocated(changed(before, set(vip) as never));
     assert.deepEqual(asking.services.get('web')?.endpoint?.vips, [
@@ -191,7 +194,7 @@ describe('a fixed virtual address', () => {
     assert.deepEqual(after.services.get('web')?.endpoint, asking.services.get('web')?.endpoint);
   });
 
-  it('that a task has makes the service wait and its tasks say why', () => {
+  it('makes the service wait while a task uses it, with the reason on the tasks of the service', () => {
     const view = allocated([
       CLUSTER_6,
       NET,
@@ -207,8 +210,8 @@ describe('a fixed virtual address', () => {
   });
 });
 
-describe('a container that joined a network', () => {
-  it('gets the address it wants, and is removed when its node or network is gone', () => {
+describe('the attachment of a container to a network', () => {
+  it('gets the requested address, and is removed with its node or network', () => {
     const view = allocated([
       CLUSTER_6,
       NET,
@@ -221,7 +224,7 @@ describe('a container that joined a network', () => {
     assert.equal(view.attachments.get('a-box')?.address, '10.1.0.40');
   });
 
-  it('that wanted an address in use loses its reason once it has it', () => {
+  it('gets the requested address when it is released, and loses the error', () => {
     const objects = [CLUSTER_6, NET, node('n1')];
     const first = attachment('one', { address: '10.1.0.40' });
     const view = allocated([...objects, first, attachment('two', { wantedAddress: '10.1.0.40' })]);

@@ -16,8 +16,8 @@ function problemOf(objects: readonly StoreObject[]): string | undefined {
   return allocated(objects).networks.get('net')?.problem;
 }
 
-describe('a network all of whose addresses are in use', () => {
-  it('grows by free subnets of the pool, as many as it needs', () => {
+describe('a network without free addresses', () => {
+  it('gets as many additional subnets of the pool as it needs', () => {
     const view = allocated([smallCluster('10.0.0.0/24'), network('net'), network('b'), WEB, ...tasks(13)]);
     assert.equal(view.networks.get('net')?.subnet, '10.0.0.0/29');
     assert.deepEqual(view.networks.get('net')?.moreSubnets, ['10.0.0.16/29', '10.0.0.24/29']);
@@ -27,7 +27,7 @@ describe('a network all of whose addresses are in use', () => {
     assert.ok(!addresses.includes(undefined));
   });
 
-  it('says so with counts where the pool is empty, as its tasks do, and no more once one is free', () => {
+  it('reports the number of addresses if the pool is empty, until an address is free', () => {
     const objects = [smallCluster('10.0.0.0/28'), network('net'), WEB, ...tasks(11)];
     const view = allocated(objects);
     const problem =
@@ -36,21 +36,21 @@ describe('a network all of whose addresses are in use', () => {
     assert.equal(view.tasks.get('t10')?.status.message, problem);
     assert.equal(view.networks.get('net')?.problem, problem);
 
-    const freed = (...ids: readonly string[]) =>
+    const afterEndOf = (...ids: readonly string[]) =>
       changed(view, (one) => (one.kind === 'task' && ids.includes(one.id) ? ended(one) : one));
-    assert.equal(problemOf(freed('t3')), problem, 'the one that waited has taken it');
-    assert.equal(problemOf(freed('t3', 't4')), undefined);
+    assert.equal(problemOf(afterEndOf('t3')), problem, 'the waiting task uses the released address');
+    assert.equal(problemOf(afterEndOf('t3', 't4')), undefined);
     assert.equal(problemOf(changed(view, (one) => (one.id === 't10' ? undefined : one))), problem);
   });
 
-  it('comes to rest: a second look changes nothing', () => {
+  it('is not changed again by a second pass', () => {
     const view = allocated([smallCluster('10.0.0.0/28'), network('net'), WEB, ...tasks(30)]);
     const again = decideAllocation(view, { nowMs: NOW_MS + 1, newId: counter('x') });
     assert.deepEqual(again.changes, []);
   });
 });
 
-describe('further subnets', () => {
+describe('additional subnets', () => {
   const grown = allocated([smallCluster('10.0.0.0/24'), network('net'), WEB, ...tasks(13)]);
   const without = (...ids: readonly string[]) =>
     changed(grown, (one) => (ids.includes(one.id) ? undefined : one));
@@ -59,13 +59,13 @@ describe('further subnets', () => {
     .map(({ id }) => id);
   const lateMs = NOW_MS + SUBNET_KEPT_MS;
 
-  it('stay for a while, and the allocator looks again after it', () => {
+  it('are kept for a while, and the allocator schedules their removal', () => {
     const view = allocated(without(...inLast), lateMs - 1);
     assert.equal(view.networks.get('net')?.moreSubnets?.length, 2);
     assert.equal(decideAllocation(view, { nowMs: lateMs - 1, newId: counter('x') }).wakeAtMs, lateMs);
   });
 
-  it('go then, but for those in use', () => {
+  it('are removed after that time if they are unused', () => {
     assert.deepEqual(allocated(without(...inLast), lateMs).networks.get('net')?.moreSubnets, ['10.0.0.8/29']);
     assert.equal(
       allocated([...changed(grown, (one) => one)], lateMs).networks.get('net')?.moreSubnets?.length,
@@ -73,10 +73,10 @@ describe('further subnets', () => {
     );
   });
 
-  it('stay while a container is in them, or a task was until lately', () => {
+  it('are kept while a container, or a recently ended task, has an address in them', () => {
     const box = attachment('box', { address: '10.0.0.18' });
-    const beside = allocated([...without(...inLast), node('n1'), box], lateMs);
-    assert.equal(beside.networks.get('net')?.moreSubnets?.length, 2);
+    const withContainer = allocated([...without(...inLast), node('n1'), box], lateMs);
+    assert.equal(withContainer.networks.get('net')?.moreSubnets?.length, 2);
     const endedAt = (timestampMs: number) =>
       changed(grown, (one) => {
         if (one.kind !== 'task' || !inLast.includes(one.id)) return one;
@@ -86,7 +86,7 @@ describe('further subnets', () => {
     assert.equal(allocated(endedAt(NOW_MS), lateMs).networks.get('net')?.moreSubnets?.length, 1);
   });
 
-  it('stay while a virtual or fixed address is in them', () => {
+  it('are kept while a virtual address is in them', () => {
     const vips = [{ networkId: 'net', address: '10.0.0.18' }];
     const held = service('api', { task: on('net') }, { endpoint: { mode: 'vip', ports: [], vips } });
     const view = allocated([...without(...inLast), held], lateMs);
@@ -94,10 +94,10 @@ describe('further subnets', () => {
   });
 });
 
-describe('what nodes reach without the overlay', () => {
+describe('subnets that overlap routes of nodes', () => {
   const routed = (id: string, ...hostRoutes: readonly string[]) => node(id, { description: { hostRoutes } });
 
-  it('is stayed clear of by subnets that are chosen freely, unless nothing else is left', () => {
+  it('are avoided when a subnet is selected automatically, unless no other is free', () => {
     const view = allocated([
       smallCluster('10.0.0.0/24'),
       routed('n1', '10.0.0.0/25', '10.0.0.128/28'),
@@ -112,7 +112,7 @@ describe('what nodes reach without the overlay', () => {
     );
   });
 
-  it('is named on a network that was there before, for as long as it is so', () => {
+  it('are reported for existing networks while the routes exist', () => {
     const net = network('net', {}, '10.7.0.0/24');
     const objects = [smallCluster('10.0.0.0/24'), net];
     const routes = ['10.7.0.128/25', '192.168.0.0/16'];
@@ -120,11 +120,11 @@ describe('what nodes reach without the overlay', () => {
     const problem =
       'network net: its subnet 10.7.0.0/24 overlaps the route 10.7.0.128/25 of node n1 and of 1 more';
     assert.equal(view.networks.get('net')?.problem, problem);
-    const gone = changed(view, (one) => (one.kind === 'node' ? routed(one.id, '192.168.0.0/16') : one));
-    assert.equal(problemOf(gone), undefined);
+    const rerouted = changed(view, (one) => (one.kind === 'node' ? routed(one.id, '192.168.0.0/16') : one));
+    assert.equal(problemOf(rerouted), undefined);
   });
 
-  it('counts for IPv6 subnets and for further ones', () => {
+  it('are reported for IPv6 and additional subnets', () => {
     const net = { ...network('net', { ipv6: true }, '10.7.0.0/24'), subnet6: 'fd00:7::/64' };
     const six = allocated([smallCluster('10.0.0.0/24'), routed('n1', 'fd00:7::/32'), net]);
     assert.match(

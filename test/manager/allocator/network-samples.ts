@@ -13,19 +13,18 @@ import { cluster, NOW_MS, network, settle, taskSpec } from '../api/cluster-sampl
 export const POOL_6 = 'fd12:3456:789a::/48';
 export const CLUSTER_6 = cluster({ spec: { ...cluster().spec, defaultAddressPool6: POOL_6 } });
 
-/** A cluster whose pool has room for few subnets of /29. */
+/** Returns a cluster that assigns /29 subnets of the pool. */
 export function smallCluster(pool: string): StoreObject {
   const spec = { ...cluster().spec, defaultAddressPools: [pool], defaultAddressPoolMaskLength: 29 };
   return cluster({ spec: { ...spec, defaultAddressPool6: POOL_6 }, routerSubnet: '10.255.0.0/24' });
 }
 
-/** A network with IPv4 and IPv6. */
 export function network6(id: string, subnet: string, subnet6: string) {
   return { ...network(id, { ipv6: true }, subnet), subnet6 };
 }
 
-export function on(target: string, wish: Partial<NetworkAttachmentSpec> = {}) {
-  return taskSpec({ networks: [{ target, aliases: [], ...wish }] });
+export function on(target: string, fields: Partial<NetworkAttachmentSpec> = {}) {
+  return taskSpec({ networks: [{ target, aliases: [], ...fields }] });
 }
 
 export function attachment(containerId: string, changes: Partial<Attachment> = {}): Attachment {
@@ -45,12 +44,12 @@ export function attachment(containerId: string, changes: Partial<Attachment> = {
   };
 }
 
-/** What the allocator makes of the objects once it decides nothing more. */
+/** Returns the state after the allocator has made all its decisions. */
 export function allocated(objects: readonly StoreObject[], nowMs = NOW_MS): StoreView {
   return settle(decideAllocation, objects, nowMs).view;
 }
 
-/** The objects of a view with some of them replaced or, where the change gives undefined, left out. */
+/** Returns the objects of the view after the change, without those for which it returns undefined. */
 export function changed(
   view: StoreView,
   change: (object: StoreObject) => StoreObject | undefined,
@@ -62,7 +61,7 @@ export function ended(task: Task): Task {
   return { ...task, status: { ...task.status, state: 'FAILED' } };
 }
 
-/** Every address that something alive holds, with its holder. */
+/** Returns each address of services, active tasks and containers with the id of its holder. */
 export function heldAddresses(view: StoreView): readonly (readonly [address: string, holder: string])[] {
   const both = (held: { readonly address: string; readonly address6?: string }) =>
     [held.address, held.address6 ?? ''].filter((text) => text !== '');

@@ -7,8 +7,8 @@ const anySpan = fc
   .tuple(fc.nat(60), fc.nat(20))
   .map(([first, length]): Span => ({ first, last: first + length }));
 
-describe('the first gap between spans', () => {
-  it('is what trying one place after another finds', () => {
+describe('firstGap', () => {
+  it('returns the same gap as a search through all positions', () => {
     const anyPlace = fc.record({ first: fc.nat(30), length: fc.nat(40), size: fc.constantFrom(1, 2, 4, 8) });
     fc.assert(
       fc.property(fc.array(anySpan, { maxLength: 12 }), anyPlace, (all, { first, length, size }) => {

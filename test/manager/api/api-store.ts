@@ -18,7 +18,7 @@ import {
 
 const images = [nodeImage(WEB_1, 'web:1', 'web:latest'), nodeImage(WEB_2, 'web:2')];
 
-/** One manager and two workers with the images web:1 and web:2, the networks every cluster has, and `net`. */
+/** One manager and two workers with the images web:1 and web:2, the default networks, and `net`. */
 export const CLUSTER: readonly StoreObject[] = [
   cluster(),
   network('ingress', { ingress: true }, '10.0.0.0/16'),
@@ -29,14 +29,14 @@ export const CLUSTER: readonly StoreObject[] = [
   node('w2', { description: { images } }),
 ];
 
-/** The same with a manager that knows all that this version does. */
+/** The same cluster with a manager of the current version. */
 export const PRESENT_CLUSTER: readonly StoreObject[] = CLUSTER.map((object) =>
   object.kind === 'node' && object.id === 'm1' && object.description !== undefined
     ? { ...object, description: { ...object.description, logFormat: LOG_FORMAT } }
     : object,
 );
 
-/** The control interface over a real store whose log is committed at once. */
+/** Returns the control API with a store that commits each entry at once. */
 export async function openApi(
   ...objects: readonly StoreObject[]
 ): Promise<{ readonly api: ControlApi; readonly store: ReplicatedStore }> {
@@ -69,12 +69,12 @@ export async function openApi(
   return { api, store };
 }
 
-/** Everything in the store, as bytes. */
+/** Returns a snapshot of the store as text. */
 export function contentOf(store: ReplicatedStore): string {
   return Buffer.concat([...store.snapshot()]).toString('base64');
 }
 
-/** Asserts that the call is refused with the code and a one-line reason, and that the store is as before. */
+/** Asserts that the call fails with the code and a one-line reason, and does not change the store. */
 export async function assertRefused(
   store: ReplicatedStore,
   call: () => Promise<unknown>,
@@ -89,7 +89,7 @@ export async function assertRefused(
   } catch (thrown) {
     refusal = thrown;
   }
-  assert.ok(refusal instanceof SkepError, `it is refused: ${String(refusal)}`);
+  assert.ok(refusal instanceof SkepError, `expected a refusal: ${String(refusal)}`);
   assert.equal(refusal.code, code, refusal.message);
   assert.match(refusal.message, reason);
   assert.doesNotMatch(refusal.message, /\n/);
@@ -98,7 +98,7 @@ export async function assertRefused(
   return refusal;
 }
 
-/** An API with a service `web`. */
+/** Returns an API with a service `web`. */
 export async function withService(...others: readonly StoreObject[]): Promise<{
   readonly api: ControlApi;
   readonly store: Awaited<ReturnType<typeof openApi>>['store'];

@@ -45,7 +45,7 @@ function viewOf(
 const show = (view: StoreView, one: SiteCertificate) => showCertificate(view, one, NOW_MS, 'issuer');
 
 describe('certificates of users', () => {
-  it('are stored under a name, and replaced by the next one of this name', () => {
+  it('are stored under a name, and replaced by later ones with the same name', () => {
     const { changes, result } = addCertificateRule(viewOf([]), CONTEXT, 'shop', GIVEN);
     assert.equal(result.created, true);
     assert.deepEqual(changes, [{ kind: 'put', object: result.certificate }]);
@@ -57,7 +57,7 @@ describe('certificates of users', () => {
     assert.equal(next.result.certificate.chainPem, 'next');
   });
 
-  it('are refused with a name that is none, and while a manager cannot store them', () => {
+  it('are refused with an invalid name, or while a manager cannot store them', () => {
     assert.throws(
       () => addCertificateRule(viewOf([]), CONTEXT, '*.shop', GIVEN),
       refusal('INVALID_ARGUMENT'),
@@ -70,7 +70,7 @@ describe('certificates of users', () => {
     assert.throws(() => addCertificateRule(mixed, CONTEXT, 'shop', GIVEN), isEarlier);
   });
 
-  it('are removed at any time, but those that services need from the cluster are not', () => {
+  it('can always be removed, unlike those that the cluster manages for services', () => {
     const own = certificate({ id: 'c2', source: 'own', name: 'shop' });
     const needed = certificate();
     const view = viewOf([SHOP, own, needed]);
@@ -79,15 +79,15 @@ describe('certificates of users', () => {
     ]);
     assert.throws(
       () => removeCertificateRule(view, 'shop.example.com'),
-      refusal('FAILED_PRECONDITION', /service shop needs the certificate shop\.example\.com/),
+      refusal('FAILED_PRECONDITION', /shop\.example\.com cannot be removed: service shop needs it/),
     );
     const unused = viewOf([certificate({ unusedSinceMs: 1 })]);
     assert.equal(removeCertificateRule(unused, 'shop.example.com').changes.length, 1);
   });
 });
 
-describe('a certificate for users', () => {
-  it('has no key, and names the services and what is wrong', () => {
+describe('the description of a certificate', () => {
+  it('contains its state, error and services, but not its key', () => {
     const order = { server: '', url: '', startedAtMs: 0, keyPem: 'secret key' };
     const problem = { message: 'no address', atMs: 1, attempts: 2 };
     const view = viewOf([SHOP]);
@@ -105,7 +105,7 @@ describe('a certificate for users', () => {
     }
   });
 
-  it('says what an administrator has to do', () => {
+  it('tells administrators how to solve a problem', () => {
     const local = certificate({ source: 'local' });
     const withoutAuthority = viewOfState(stateFromObjects([clusterObject(), SHOP, local], 1));
     assert.match(show(withoutAuthority, local).message, /skep swarm update --acme-server letsencrypt/);
@@ -122,7 +122,7 @@ describe('a certificate for users', () => {
   });
 });
 
-it('a certificate is renewed when a user asks, but not twice within an hour', () => {
+it('a certificate can be renewed by users, but only once an hour', () => {
   const renew = (fields: Partial<SiteCertificate>) =>
     renewCertificateRule(viewOf([SHOP, certificate(fields)]), CONTEXT, 'shop.example.com').result;
   assert.equal(renew({ server: ACME.server, issuedAtMs: NOW_MS - HOUR_MS }).renewAtMs, NOW_MS);

@@ -86,7 +86,7 @@ export function task(id: string, serviceId: string, state: TaskState, changes: P
   };
 }
 
-/** An image that was loaded on the node under these names. */
+/** Returns an image that was loaded on the node with these names. */
 export function nodeImage(imageId: string, ...references: readonly string[]): NodeImage {
   return {
     imageId,
@@ -138,14 +138,14 @@ export function cluster(changes: Partial<Cluster> = {}): Cluster {
   return { ...clusterObject(rootAuthority, joinTokens), id: 'cluster', ...META, ...changes };
 }
 
-/** A view of exactly these objects. */
+/** Returns a view of these objects. */
 export function viewOf(...objects: readonly StoreObject[]): StoreView {
   return viewOfState(stateFromObjects(objects, 1));
 }
 
 /**
- * Runs a controller until it decides nothing more, applying what it decides as the store would. Fails when it
- * does not come to rest.
+ * Runs a controller and applies its changes until it makes no more. Fails if it does not stop
+ * making changes.
  */
 export function settle(
   decide: Decide,
@@ -159,5 +159,5 @@ export function settle(
     if (changes.length === 0) return { view, passes };
     applyTransaction(state, { changes, proposedAtMs: nowMs }, state.index + 1);
   }
-  throw new Error('the controller does not come to rest');
+  throw new Error('the controller does not stop making changes');
 }

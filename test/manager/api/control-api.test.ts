@@ -9,8 +9,8 @@ import { cluster, NOW_MS, network, node, port, service, task, taskSpec } from '.
 const NO_FILTER = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
 const down = { status: { state: 'down', message: '', address: '' } } as const;
 
-describe('a reference', () => {
-  it('is an id, a name, or a unique beginning of an id', async () => {
+describe('a reference to an object', () => {
+  it('is an id, a name, or a unique prefix of an id', async () => {
     const { api } = await openApi(
       service('abc1', { name: 'web' }),
       service('abd2', { name: 'abc1x' }),
@@ -22,7 +22,7 @@ describe('a reference', () => {
     assert.equal((await api.getService({ reference: 'web' })).id, 'web');
   });
 
-  it('that several ids begin with is refused with their number', async () => {
+  it('is refused with the matching ids if it is ambiguous', async () => {
     const { api, store } = await openApi(service('abc1', { name: 'x' }), service('abc2', { name: 'y' }));
     const refusal = await assertRefused(
       store,
@@ -33,7 +33,7 @@ describe('a reference', () => {
     assert.match(refusal.help, /abc1, abc2/);
   });
 
-  it('that several nodes have as hostname is refused with their number', async () => {
+  it('is refused if several nodes have this hostname', async () => {
     const twin = { description: { hostname: 'twin' } };
     const { api, store } = await openApi(node('n1', twin), node('n2', twin));
     await assertRefused(
@@ -44,7 +44,7 @@ describe('a reference', () => {
     );
   });
 
-  it('to a task may be its name', async () => {
+  it('can be the name of a task', async () => {
     const { api, store } = await openApi(task('t1', 'web', 'RUNNING', { slot: 3 }));
     assert.equal((await api.getTask({ reference: 'web.3.t1' })).id, 't1');
     await assertRefused(
@@ -57,8 +57,8 @@ describe('a reference', () => {
   });
 });
 
-describe('the list of services', () => {
-  it('counts a task as running only while its node is not down and it is not to stop', async () => {
+describe('listServices', () => {
+  it('counts running tasks, except those that are to stop or whose node is down', async () => {
     const { api } = await openApi(
       node('n1'),
       node('n2', down),
@@ -84,7 +84,7 @@ describe('the list of services', () => {
   });
 });
 
-describe('the list of tasks', () => {
+describe('listTasks', () => {
   const objects = [
     node('n1'),
     node('n2'),
@@ -96,13 +96,13 @@ describe('the list of tasks', () => {
     task('other', 'api', 'RUNNING', { nodeId: 'n1', slot: 1 }),
   ];
   const cases: readonly (readonly [string, Partial<typeof NO_FILTER>, readonly string[]])[] = [
-    ['everything by service and slot', {}, ['other', 'one', 'old', 'new']],
-    ['one service', { serviceReferences: ['web'] as never[] }, ['one', 'old', 'new']],
-    ['one node', { nodeReferences: ['n1'] as never[] }, ['other', 'one', 'old']],
-    ['what is wanted running', { desiredRunning: true }, ['other', 'one', 'new']],
+    ['all tasks, sorted by service and slot', {}, ['other', 'one', 'old', 'new']],
+    ['the tasks of a service', { serviceReferences: ['web'] as never[] }, ['one', 'old', 'new']],
+    ['the tasks of a node', { nodeReferences: ['n1'] as never[] }, ['other', 'one', 'old']],
+    ['the tasks that should run', { desiredRunning: true }, ['other', 'one', 'new']],
   ];
   for (const [title, filter, expected] of cases) {
-    it(`shows ${title}`, async () => {
+    it(`returns ${title}`, async () => {
       const { api } = await openApi(...objects);
       const { tasks } = await api.listTasks({ ...NO_FILTER, ...filter });
       assert.deepEqual(tasks.map(({ id }) => id).sort(), [...expected].sort());
@@ -110,7 +110,7 @@ describe('the list of tasks', () => {
     });
   }
 
-  it('judges the progress of an update, and tells of services how many of their tasks are replaced', async () => {
+  it('also returns the progress of an update, and listServices the number of outdated tasks', async () => {
     const before = service('web');
     const spec = { ...before.spec, task: { ...before.spec.task, forceUpdate: 1 } };
     const web = { ...before, spec, specVersion: before.specVersion + 1 };
@@ -127,7 +127,7 @@ describe('the list of tasks', () => {
     ]);
   });
 
-  it('is refused for a service that does not exist', async () => {
+  it('refuses a service that does not exist', async () => {
     const { api, store } = await openApi(...objects);
     const filter = { ...NO_FILTER, serviceReferences: ['nope'] };
     await assertRefused(store, () => api.listTasks(filter), 'NOT_FOUND', /No such service: nope/);
@@ -142,7 +142,7 @@ describe('a node', () => {
     spec: spec(changes),
   });
 
-  it('is given an availability and labels', async () => {
+  it('can get an availability and labels', async () => {
     const { api } = await openApi(...CLUSTER);
     const changed = await api.updateNode(request('w1', { availability: 'drain', labels: { disk: 'ssd' } }));
     assert.equal(changed.spec.availability, 'drain');
@@ -153,7 +153,7 @@ describe('a node', () => {
     );
   });
 
-  it('that is drained has a moment by which it is empty, counted from when that was asked for', async () => {
+  it('gets a drain deadline, counted from the request', async () => {
     const { api } = await openApi(
       node('m1', { spec: { role: 'manager' }, description: { logFormat: LOG_FORMAT } }),
     );
@@ -164,7 +164,7 @@ describe('a node', () => {
     assert.equal(open.drainUntilMs, undefined);
   });
 
-  it('that is down can be removed, and a living worker by force', async () => {
+  it('can be removed if it is down, and a worker that is up with force', async () => {
     const { api, store } = await openApi(
       ...CLUSTER,
       node('w3', down),
@@ -194,7 +194,7 @@ describe('a node', () => {
       /a drain deadline needs availability drain, not active/,
     ],
     [
-      'a deadline that a manager of the first version would not keep to',
+      'a deadline that a manager of the first version does not support',
       'w1',
       { availability: 'drain', drainDeadlineMs: 1 },
       0,
@@ -212,7 +212,7 @@ describe('a node', () => {
     });
   }
 
-  it('that is up is not removed without force, and the last manager never', async () => {
+  it('that is up is not removed without force, and the last manager not at all', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const refusal = await assertRefused(
       store,
@@ -233,7 +233,7 @@ describe('a node', () => {
 describe('a network', () => {
   const spec = (name: string, changes: Partial<NetworkSpec> = {}) => network(name, changes).spec;
 
-  it('is stored without a subnet, which the allocator gives', async () => {
+  it('is stored without a subnet, which the allocator assigns later', async () => {
     const { api } = await openApi(...CLUSTER);
     const created = await api.createNetwork({ spec: spec('front', { subnet: '10.1.7.0/24' }) });
     assert.equal(created.subnet, '');
@@ -247,18 +247,18 @@ describe('a network', () => {
   });
 
   const refused: readonly (readonly [string, NetworkSpec, ErrorCode, RegExp])[] = [
-    ['a name that is taken', spec('net'), 'ALREADY_EXISTS', /network named "net" already exists/],
-    ['a name that is taken in another spelling', spec('Net'), 'ALREADY_EXISTS', /named "net" already exists/],
-    ['a name that is no label', spec('a.b'), 'INVALID_ARGUMENT', /the name "a\.b" is not a valid DNS label/],
+    ['a name that is in use', spec('net'), 'ALREADY_EXISTS', /network named "net" already exists/],
+    ['a name that differs only in case', spec('Net'), 'ALREADY_EXISTS', /named "net" already exists/],
+    ['an invalid name', spec('a.b'), 'INVALID_ARGUMENT', /the name "a\.b" is not a valid DNS label/],
     ['driver host', spec('mine', { driver: 'host' }), 'INVALID_ARGUMENT', /driver host cannot be created/],
     [
-      'a second ingress',
+      'a second ingress network',
       spec('in2', { ingress: true }),
       'ALREADY_EXISTS',
       /ingress network already exists: "ingress"/,
     ],
     [
-      'a subnet of another',
+      'the subnet of another network',
       spec('b', { subnet: '10.1.0.128/25' }),
       'FAILED_PRECONDITION',
       /overlaps network "net" \(10\.1\.0\.0\/24\)/,
@@ -283,7 +283,7 @@ describe('a network', () => {
     });
   }
 
-  it('is not removed while a service, or a task that still lives, uses it', async () => {
+  it('is not removed while a service or an active task uses it', async () => {
     const { api, store } = await openApi(
       ...CLUSTER,
       service('web', { task: taskSpec({ networks: [{ target: 'net', aliases: [] }] }) }),
@@ -325,14 +325,14 @@ describe('the cluster', () => {
     rotateUnlockKey: false,
   });
 
-  it('is shown without its private key', async () => {
+  it('is returned without its private key', async () => {
     const { api } = await openApi(...CLUSTER);
     const shown = await api.getCluster();
     assert.equal(shown.rootCertificatePem, 'certificate');
     assert.doesNotMatch(JSON.stringify(shown), /private key/);
   });
 
-  it('changes its settings, and one token at a time', async () => {
+  it('updates settings, and replaces only the requested join token', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const shown = await api.updateCluster({ ...update({ taskHistoryLimit: 2 }), rotateWorkerToken: true });
     assert.equal(shown.spec.taskHistoryLimit, 2);
@@ -370,7 +370,7 @@ describe('the cluster', () => {
     });
   }
 
-  it('that was not made yet is said so', async () => {
+  it('is reported as unavailable before it is created', async () => {
     const { api, store } = await openApi();
     await assertRefused(
       store,

@@ -11,7 +11,7 @@ function dependent(name: string, ...items: readonly Dependency[]): ServiceSpec {
 const on = (service: string, condition: string = 'started') => ({ service, condition }) as Dependency;
 
 describe('services that depend on others', () => {
-  it('are stored though the others come later, with a word about it', async () => {
+  it('are accepted before the other service exists, with a warning', async () => {
     const { api } = await openApi(...PRESENT_CLUSTER);
     const { service, warnings } = await api.createService(dependent('web', on('db', 'healthy')));
     assert.deepEqual(service.spec.dependsOn, { items: [on('db', 'healthy')] });
@@ -20,7 +20,7 @@ describe('services that depend on others', () => {
     ]);
   });
 
-  it('are refused when they would wait for themselves, with the way', async () => {
+  it('are refused with circular dependencies, which the error lists', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createService(dependent('web', on('api')));
     await api.createService(dependent('api', on('db')));
@@ -33,7 +33,7 @@ describe('services that depend on others', () => {
     );
   });
 
-  it('are refused with conditions that there are not, and with one service twice', async () => {
+  it('are refused with unknown conditions, duplicates or invalid names', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     for (const [items, reason] of [
       [[on('db', 'happy')], /condition of "db"/],
@@ -45,7 +45,7 @@ describe('services that depend on others', () => {
     }
   });
 
-  it('are refused while a manager would forget what they wait for', async () => {
+  it('are refused while a manager does not support dependencies', async () => {
     const manager = {
       raftId: 2,
       address: '',
@@ -61,7 +61,7 @@ describe('services that depend on others', () => {
     await assertRefused(store, create, 'FAILED_PRECONDITION', /manager "old" runs an earlier version/);
   });
 
-  it('say in the list of their tasks what these wait for', async () => {
+  it('have tasks that show what they wait for', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     const { service } = await api.createService(dependent('web', on('db')));
     const held = task('t1', service.id, 'READY', { desiredState: 'READY' });

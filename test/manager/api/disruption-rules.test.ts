@@ -6,39 +6,39 @@ import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { assertRefused, CLUSTER, openApi } from './api-store.ts';
 import { node, service, serviceSpec } from './cluster-samples.ts';
 
-const [root, ...others] = CLUSTER.filter(({ id }) => id !== 'm1');
+const [base, ...others] = CLUSTER.filter(({ id }) => id !== 'm1');
 const MANAGER = node('m1', { spec: { role: 'manager' }, description: { logFormat: LOG_FORMAT } });
-const current = () => openApi(...(root === undefined ? [] : [root]), ...others, MANAGER);
+const openCurrent = () => openApi(...(base === undefined ? [] : [base]), ...others, MANAGER);
 
 const START_FIRST = { ...DEFAULT_UPDATE_POLICY, order: 'start-first' } as const;
 
 describe('a service with a disruption budget', () => {
   const warned: readonly [string, Partial<ServiceSpec>, RegExp | undefined][] = [
-    ['that leaves one task to be stopped', { minAvailable: '1' }, undefined],
+    ['that allows one task to stop', { minAvailable: '1' }, undefined],
     [
-      'that lets none stop',
+      'that allows no task to stop',
       { minAvailable: '100%' },
       /requires all 2 tasks to be ready .* updates and drains wait: add --update-order start-first --rollback-order/,
     ],
     [
-      'that lets the only one not stop',
+      'that does not allow the only task to stop',
       { minAvailable: '1', mode: { kind: 'replicated', replicas: 1 } },
       /the only task/,
     ],
     [
-      'that lets none stop but in a rollback',
+      'that only blocks a rollback',
       { minAvailable: '9', update: START_FIRST },
       /a rollback waits: add --rollback-order start-first/,
     ],
     [
-      'that is kept by new tasks',
+      'that start-first updates can keep',
       { minAvailable: '2', update: START_FIRST, rollback: START_FIRST },
       undefined,
     ],
   ];
   for (const [what, spec, warning] of warned) {
-    it(`${what} is stored ${warning === undefined ? 'as it is' : 'with a warning that tells what would help'}`, async () => {
-      const { api } = await current();
+    it(`${what} is accepted ${warning === undefined ? 'without a warning' : 'with a warning and a solution'}`, async () => {
+      const { api } = await openCurrent();
       const { warnings } = await api.createService(serviceSpec(spec));
       if (warning === undefined) assert.deepEqual(warnings, []);
       else assert.match(warnings.join(), warning);
@@ -46,31 +46,31 @@ describe('a service with a disruption budget', () => {
   }
 
   const refused: readonly [string, Partial<ServiceSpec>, RegExp][] = [
-    ['no number', { minAvailable: 'most' }, /invalid min-available "most"/],
+    ['an invalid number', { minAvailable: 'most' }, /invalid min-available "most"/],
     [
       'a job',
       { minAvailable: '1', mode: { kind: 'replicated-job', replicas: 1 } },
       /min-available cannot be used with jobs/,
     ],
     [
-      'a global service to rebalance',
+      'rebalancing of a global service',
       { rebalance: 'auto', mode: { kind: 'global' } },
       /rebalance can only be used with replicated services: a global service/,
     ],
     [
-      'no duration to wait for',
+      'a partition policy without its duration',
       { onPartition: { action: 'wait' } },
       /duration of on-partition wait is missing/,
     ],
   ];
   for (const [what, spec, reason] of refused) {
     it(`is refused with ${what}`, async () => {
-      const { api, store } = await current();
+      const { api, store } = await openCurrent();
       await assertRefused(store, () => api.createService(serviceSpec(spec)), 'INVALID_ARGUMENT', reason);
     });
   }
 
-  it('is refused while a manager would forget it', async () => {
+  it('is refused while a manager does not support its settings', async () => {
     const { api, store } = await openApi(...CLUSTER);
     for (const [spec, flag] of [
       [{ minAvailable: '1' }, 'min-available'],
@@ -83,11 +83,11 @@ describe('a service with a disruption budget', () => {
   });
 });
 
-describe('asking for a service to be rebalanced', () => {
-  it('is refused for one whose tasks have no other place, or whose update is paused', async () => {
+describe('a request to rebalance a service', () => {
+  it('is refused for a global service, and while an update is paused', async () => {
     const updateStatus = { state: 'paused', startedAtMs: 0, message: '' } as const;
     const { api, store } = await openApi(
-      ...(root === undefined ? [] : [root]),
+      ...(base === undefined ? [] : [base]),
       MANAGER,
       service('all', { mode: { kind: 'global' } }),
       service('halted', {}, { updateStatus }),

@@ -4,8 +4,9 @@ import { createNetworkRule, encryptionWarnings } from '../../../manager/api/core
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { network, node, service, serviceSpec, settle, task, taskSpec } from './cluster-samples.ts';
 
-const able = (id: string) => node(id, { description: { encryptionKeys: [{ publicKey: 'k', port: 4790 }] } });
-const unable = (id: string) => node(id);
+const secure = (id: string) =>
+  node(id, { description: { encryptionKeys: [{ publicKey: 'k', port: 4790 }] } });
+const insecure = (id: string) => node(id);
 const nothing = () => ({ changes: [] });
 const SECRET = network('secret', { encrypted: true }, '10.1.0.0/24');
 const onSecret = taskSpec({ networks: [{ target: 'secret', aliases: [] }] });
@@ -17,47 +18,52 @@ describe('an encrypted network', () => {
       ...network('other', { encrypted: true, ...changes }).spec,
     });
 
-  it('is made where a node has WireGuard, and refused by name where none has', () => {
-    assert.equal(create([able('n1'), unable('n2')]).result.spec.encrypted, true);
-    assert.throws(() => create([unable('n1'), unable('n2')]), {
+  it('is created if a node has WireGuard, and otherwise refused with the names of the nodes', () => {
+    assert.equal(create([secure('n1'), insecure('n2')]).result.spec.encrypted, true);
+    assert.throws(() => create([insecure('n1'), insecure('n2')]), {
       code: 'FAILED_PRECONDITION',
       message: /no node supports encryption: "\S*n1\S*", "\S*n2\S*" have no WireGuard/,
     });
-    create([unable('n1')], { encrypted: false });
+    assert.throws(() => create([insecure('n1')]), { message: /: "\S*n1\S*" has no WireGuard/ });
+    create([insecure('n1')], { encrypted: false });
   });
 
-  it('is an overlay, and not the one that strangers come in through', () => {
-    assert.throws(() => create([able('n1')], { ingress: true }), { code: 'INVALID_ARGUMENT' });
-    assert.throws(() => create([able('n1')], { driver: 'bridge' }), { code: 'INVALID_ARGUMENT' });
+  it('cannot be an ingress or bridge network', () => {
+    assert.throws(() => create([secure('n1')], { ingress: true }), { code: 'INVALID_ARGUMENT' });
+    assert.throws(() => create([secure('n1')], { driver: 'bridge' }), { code: 'INVALID_ARGUMENT' });
   });
 
-  it('warns of the nodes that get none of its tasks', () => {
+  it('causes a warning that lists the nodes without WireGuard', () => {
     const spec = serviceSpec({ task: onSecret });
     const warnings = (...objects: Parameters<typeof settle>[1]) =>
       encryptionWarnings(settle(nothing, [SECRET, ...objects]).view, spec);
-    assert.deepEqual(warnings(able('n1')), []);
+    assert.deepEqual(warnings(secure('n1')), []);
     assert.match(
-      warnings(able('n1'), unable('n2'))[0] ?? '',
-      /1 node without WireGuard get no tasks: "\S*n2/,
+      warnings(secure('n1'), insecure('n2'))[0] ?? '',
+      /1 node without WireGuard gets no tasks: "\S*n2/,
     );
-    const plain = encryptionWarnings(settle(nothing, [SECRET, unable('n1')]).view, serviceSpec());
+    assert.match(
+      warnings(insecure('n1'), insecure('n2'))[0] ?? '',
+      /2 nodes without WireGuard get no tasks: /,
+    );
+    const plain = encryptionWarnings(settle(nothing, [SECRET, insecure('n1')]).view, serviceSpec());
     assert.deepEqual(plain, []);
   });
 
-  it('has tasks only on nodes with WireGuard, and its tasks say why they wait', () => {
-    const wish = task('t1', 'web', 'PENDING', { spec: onSecret });
+  it('only has tasks on nodes with WireGuard, and waiting tasks show the reason', () => {
+    const pending = task('t1', 'web', 'PENDING', { spec: onSecret });
     const place = (...objects: Parameters<typeof settle>[1]) =>
-      settle(decideScheduling, [SECRET, service('web'), wish, ...objects]).view.tasks.get('t1');
-    assert.equal(place(unable('n1'), able('n2'))?.nodeId, 'n2');
+      settle(decideScheduling, [SECRET, service('web'), pending, ...objects]).view.tasks.get('t1');
+    assert.equal(place(insecure('n1'), secure('n2'))?.nodeId, 'n2');
     assert.equal(
-      place(unable('n1'), unable('n2'))?.status.message,
+      place(insecure('n1'), insecure('n2'))?.status.message,
       'no suitable node (2 nodes without WireGuard)',
     );
     const elsewhere = settle(decideScheduling, [
       SECRET,
       service('web'),
       task('t1', 'web', 'PENDING'),
-      unable('n1'),
+      insecure('n1'),
     ]);
     assert.equal(elsewhere.view.tasks.get('t1')?.nodeId, 'n1');
   });

@@ -30,7 +30,7 @@ function specWith(secrets: readonly FileReference[], configs: readonly FileRefer
 }
 
 describe('secrets and configs', () => {
-  it('are stored with their contents, which no answer has but that about one config', async () => {
+  it('are stored with their content, which only getFile for a config returns', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     for (const kind of KINDS) {
       const made = await api.createFile(request(kind));
@@ -48,7 +48,7 @@ describe('secrets and configs', () => {
     );
   });
 
-  it('fit a log entry at their largest', async () => {
+  it('of the maximum size fit a log entry', async () => {
     const { api } = await openApi(...PRESENT_CLUSTER);
     const labels = { note: 'x'.repeat(10_000) };
     await api.createFile({
@@ -62,11 +62,11 @@ describe('secrets and configs', () => {
   const refused: readonly (readonly [string, CreateFileRequest, RegExp])[] = [
     ['no content', request('secret', 'a', { data: Buffer.alloc(0) }), /^secret "a": the content is empty$/],
     [
-      'too much',
+      'too much data',
       request('secret', 'a', { data: Buffer.alloc(512_001) }),
       /the content has 512001 bytes; a secret can have at most 512000/,
     ],
-    ['too much', request('config', 'a', { data: Buffer.alloc(1_024_001) }), /can have at most 1024000$/],
+    ['too much data', request('config', 'a', { data: Buffer.alloc(1_024_001) }), /can have at most 1024000$/],
     ['a name with a slash', request('config', 'a/b'), /invalid name "a\/b"/],
     [
       'a secret as a template',
@@ -74,7 +74,7 @@ describe('secrets and configs', () => {
       /^secret "a": only configs can be templates$/,
     ],
     [
-      'a template that means nothing',
+      'an invalid template',
       request('config', 'a', {
         spec: { name: 'a', labels: {}, templateDriver: 'golang' },
         data: Buffer.from('{{.Task.Nme}}'),
@@ -89,7 +89,7 @@ describe('secrets and configs', () => {
     });
   }
 
-  it('have names of their own for each kind, whatever their spelling', async () => {
+  it('have unique names for each kind, regardless of case', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(request('secret'));
     await api.createFile(request('config'));
@@ -97,7 +97,7 @@ describe('secrets and configs', () => {
     await assertRefused(store, again, 'ALREADY_EXISTS', /^a secret named "pass" already exists/);
   });
 
-  it('wait for managers that know them', async () => {
+  it('are refused while a manager does not support them', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const create = () => api.createFile(request('secret'));
     await assertRefused(
@@ -109,10 +109,10 @@ describe('secrets and configs', () => {
   });
 });
 
-describe('another content', () => {
+describe('an update of a secret or config', () => {
   const change = { reference: 'pass', addLabels: {}, removeLabels: [] };
 
-  it('comes to a service between two requests of a client, and is no change that the client has to read', async () => {
+  it('adds the new version to a service without a conflict for clients that read the service earlier', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(request('secret'));
     const { service: read } = await api.createService(specWith([reference('pass')]));
@@ -133,7 +133,7 @@ describe('another content', () => {
     await assertRefused(store, () => update({ a: '2' }), 'CONFLICT', /update out of sequence/);
   });
 
-  it('has the limits of the first, and a template stays one', async () => {
+  it('has the same size limits, and a template remains a template', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(
       request('config', 'pass', { spec: { name: 'pass', labels: {}, templateDriver: 'golang' } }),
@@ -151,7 +151,7 @@ describe('another content', () => {
     assert.deepEqual([file.spec.templateDriver, file.number], ['golang', 2]);
   });
 
-  it('is not needed for other labels', async () => {
+  it('can change only the labels', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(request('secret'));
     const labels = { addLabels: { a: 'b' }, removeLabels: ['tier', 'nothing'] };
@@ -159,7 +159,7 @@ describe('another content', () => {
     assert.deepEqual([file.spec.labels, isNewContent, store.view().secrets.size], [{ a: 'b' }, false, 1]);
   });
 
-  it('is kept from a service that names a version which is not there', async () => {
+  it('is needed before a service can use the new version number', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(request('secret'));
     const create = () => api.createService(specWith([reference('pass', { version: 2, fixed: true })]));
@@ -168,7 +168,7 @@ describe('another content', () => {
 });
 
 describe('a secret or config of a stack', () => {
-  it('is created once, takes other labels, and gets a version for another content', async () => {
+  it('is created once, and updated only if its labels or content change', async () => {
     const { store } = await openApi(...PRESENT_CLUSTER);
     const deploy = async (changes: Partial<CreateFileRequest> = {}) => {
       let count = 0;
@@ -198,7 +198,7 @@ describe('a secret or config of a stack', () => {
 });
 
 describe('a service with secrets and configs', () => {
-  it('keeps their ids, and keeps them from removal by its name', async () => {
+  it('stores their ids, and prevents their removal', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     const { id } = await api.createFile(request('secret'));
     await api.createFile(request('config'));
@@ -214,7 +214,7 @@ describe('a service with secrets and configs', () => {
     assert.equal(store.view().secrets.size, 0);
   });
 
-  it('keeps what its tasks had while its update goes on, and does not go back to what was removed', async () => {
+  it('prevents the removal of previous secrets during an update, and cannot roll back to removed ones', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     await api.createFile(request('secret'));
     const { service } = await api.createService(specWith([reference('pass')]));
@@ -235,26 +235,26 @@ describe('a service with secrets and configs', () => {
 
   const refused: readonly (readonly [string, readonly FileReference[], readonly FileReference[], RegExp])[] =
     [
-      ['one that is not there', [reference('other')], [], /^service "web": No such secret: other$/],
+      ['an unknown secret', [reference('other')], [], /^service "web": No such secret: other$/],
       [
-        'two at one place',
+        'two files with the same target',
         [reference('pass', { target: '/pass' })],
         [reference('pass')],
         /the config "pass" and the secret "pass" have the same target "\/pass"/,
       ],
       [
-        'a place outside',
+        'a target outside of the folder',
         [reference('pass', { target: '../x' })],
         [],
         /invalid target "\.\.\/x" of the secret "pass"/,
       ],
       [
-        'a place in /proc',
+        'a target in /proc',
         [],
         [reference('pass', { target: '/proc/x' })],
         /the config "pass" cannot be mounted at "\/proc\/x"/,
       ],
-      ['a user by name', [reference('pass', { uid: 'www' })], [], /the uid of .* must be a number/],
+      ['a user name', [reference('pass', { uid: 'www' })], [], /the uid of .* must be a number/],
     ];
   for (const [what, secrets, configs, reason] of refused) {
     it(`is refused with ${what}`, async () => {
@@ -267,7 +267,7 @@ describe('a service with secrets and configs', () => {
 });
 
 describe('the content of a secret', () => {
-  it('is given to the node of a task that names it, while that runs, and to nobody else', async () => {
+  it('is only available to the node of an active task that uses it', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     const { id } = await api.createFile(request('secret'));
     const other = await api.createFile(request('secret', 'other'));

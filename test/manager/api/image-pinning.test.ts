@@ -7,7 +7,7 @@ import {
   type PinningFacts,
   pinContainer,
   type RegistryAnswer,
-  registryQuestion,
+  referenceToResolve,
 } from '../../../manager/api/core/image-pinning.ts';
 import { openApi } from './api-store.ts';
 import { node, nodeImage, taskSpec, WEB_1, WEB_2 } from './cluster-samples.ts';
@@ -36,7 +36,7 @@ interface Row {
   readonly title: string;
   readonly asked: ContainerSpec;
   readonly facts?: PinningFacts;
-  /** What a registry is asked about. */
+  /** The reference for which the manager asks a registry. */
   readonly question: string | null;
   readonly image: string;
   readonly imageId?: string;
@@ -50,13 +50,13 @@ const OPEN = container('app:1');
 
 const ROWS: readonly Row[] = [
   {
-    title: 'a digest that the user gave stays',
+    title: 'keeps a digest that the user specified',
     asked: container(`web:1@${OTHER}`),
     question: null,
     image: `web:1@${OTHER}`,
   },
   {
-    title: 'an id beside the name counts, whatever most nodes call so',
+    title: 'uses a specified image id, even if the name belongs to another image',
     asked: container('web:1', { imageId: WEB_2 }),
     facts: { before: container('web:1', { imageId: WEB_1 }) },
     question: null,
@@ -64,7 +64,7 @@ const ROWS: readonly Row[] = [
     imageId: WEB_2,
   },
   {
-    title: 'an id that came along with another name says nothing of that',
+    title: 'ignores an image id that belongs to the previous name',
     asked: container('web:1', { imageId: WEB_2 }),
     facts: { before: container('db:5', { imageId: WEB_2 }) },
     question: null,
@@ -72,28 +72,28 @@ const ROWS: readonly Row[] = [
     imageId: WEB_1,
   },
   {
-    title: 'a name that a user of the cluster gave to an image is pinned by id',
+    title: 'pins an image by id if a user named it on a node',
     asked: container('web:1'),
     question: null,
     image: 'web:1',
     imageId: WEB_1,
   },
   {
-    title: 'an id that a node has is pinned',
+    title: 'accepts the id of an image on a node',
     asked: container(WEB_1),
     question: null,
     image: WEB_1,
     imageId: WEB_1,
   },
   {
-    title: 'a name that came from a registry is looked up there, though a node has it',
+    title: 'asks the registry for an image that a node pulled',
     asked: container('db:5'),
     facts: { answer: found('db:5') },
     question: 'db:5',
     image: `db:5@${DIGEST}`,
   },
   {
-    title: 'without the registry, the digest that a node pulled is taken',
+    title: 'uses the digest that a node pulled if the registry does not respond',
     asked: container('db:5'),
     facts: { answer: failed('db:5') },
     question: 'db:5',
@@ -101,7 +101,7 @@ const ROWS: readonly Row[] = [
     warnings: [/db:5 could not be accessed.*it is away\. Using the image that 1 node pulled earlier/],
   },
   {
-    title: 'without the registry and with no node that has it, each node asks for itself',
+    title: 'does not pin an image if no registry responds and no node has it',
     asked: OPEN,
     facts: { answer: failed('app:1') },
     question: 'app:1',
@@ -109,7 +109,7 @@ const ROWS: readonly Row[] = [
     warnings: [WARNING],
   },
   {
-    title: 'with other tags on the nodes, the warning names them',
+    title: 'lists other tags on the nodes in the warning',
     asked: container('web:9'),
     facts: { answer: failed('web:9') },
     question: 'web:9',
@@ -117,27 +117,27 @@ const ROWS: readonly Row[] = [
     warnings: [/the nodes have web:1\. /],
   },
   {
-    title: 'when nobody was asked, the reference stays as it is',
+    title: 'does not change the reference before the registry is asked',
     asked: OPEN,
     question: 'app:1',
     image: 'app:1',
   },
   {
-    title: 'an answer about another image counts for nothing',
+    title: 'ignores a response for another image',
     asked: OPEN,
     facts: { answer: found('app:2') },
     question: 'app:1',
     image: 'app:1',
   },
   {
-    title: 'what was pinned by digest before stays so',
+    title: 'keeps an existing digest',
     asked: PINNED,
     facts: { before: PINNED },
     question: null,
     image: PINNED.image,
   },
   {
-    title: 'what was pinned by id before stays so, though the name stands for another image now',
+    title: 'keeps an existing image id, even if the name now belongs to another image',
     asked: container('web:1', { imageId: WEB_2 }),
     facts: { before: container('web:1', { imageId: WEB_2 }) },
     question: null,
@@ -145,7 +145,7 @@ const ROWS: readonly Row[] = [
     imageId: WEB_2,
   },
   {
-    title: 'what was pinned by id is looked up again when every task is replaced',
+    title: 'replaces an existing image id in a forced update',
     asked: container('web:1', { imageId: WEB_2 }),
     facts: { before: container('web:1', { imageId: WEB_2 }), isForced: true },
     question: null,
@@ -153,56 +153,56 @@ const ROWS: readonly Row[] = [
     imageId: WEB_1,
   },
   {
-    title: 'an image given anew is looked up again',
+    title: 'asks the registry again if the user specifies the tag without its digest',
     asked: container('web:2'),
     facts: { before: PINNED, answer: found('web:2') },
     question: 'web:2',
     image: `web:2@${DIGEST}`,
   },
   {
-    title: 'a reference left open before stays open',
+    title: 'does not pin an unchanged reference that was not pinned before',
     asked: OPEN,
     facts: { before: OPEN },
     question: null,
     image: 'app:1',
   },
   {
-    title: 'a reference left open before is looked up when every task is replaced',
+    title: 'pins such a reference in a forced update',
     asked: OPEN,
     facts: { before: OPEN, isForced: true, answer: found('app:1') },
     question: 'app:1',
     image: `app:1@${DIGEST}`,
   },
   {
-    title: 'a pinned one is not looked up when every task is replaced',
+    title: 'keeps an existing digest in a forced update',
     asked: PINNED,
     facts: { before: PINNED, isForced: true },
     question: null,
     image: PINNED.image,
   },
   {
-    title: 'one that every start asks for has no digest',
+    title: 'removes the digest with policy "always"',
     asked: container(`web:2@${DIGEST}`, { imagePolicy: 'always' }),
     facts: { before: PINNED },
     question: null,
     image: 'web:2',
   },
   {
-    title: 'one that is not asked for at every start any more is looked up',
+    title: 'pins the image when policy "always" is removed',
     asked: OPEN,
     facts: { before: { ...OPEN, imagePolicy: 'always' }, answer: found('app:1') },
     question: 'app:1',
     image: `app:1@${DIGEST}`,
   },
   {
-    title: 'one to be tracked comes from a registry, though users have one of that name',
+    title: 'asks the registry with policy "track", even if a user named an image so',
     asked: container('web:1', { imageId: WEB_1, imagePolicy: 'track' }),
     facts: { before: container('web:1', { imageId: WEB_1 }), answer: found('web:1') },
     question: 'web:1',
     image: `web:1@${DIGEST}`,
   },
   {
-    title: 'one to be tracked falls back to that of the nodes while the registry is away',
+    title: 'uses the image on the nodes with policy "track" if the registry does not respond',
     asked: container('web:1', { imagePolicy: 'track' }),
     facts: { answer: failed('web:1') },
     question: 'web:1',
@@ -212,11 +212,11 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-describe('pinning the image of a service', () => {
+describe('pinContainer', () => {
   for (const { title, asked, facts = {}, question, image, imageId, warnings = [] } of ROWS) {
     it(`${title}`, async () => {
       const view = (await openApi(...NODES)).store.view();
-      assert.equal(registryQuestion(view, asked, facts), question);
+      assert.equal(referenceToResolve(view, asked, facts), question);
       const pinned = pinContainer(view, asked, facts);
       assert.equal(pinned.container.image, image);
       assert.equal(pinned.container.imageId, imageId);
@@ -225,7 +225,7 @@ describe('pinning the image of a service', () => {
     });
   }
 
-  it('takes the image that was given the name last, whatever most nodes have', async () => {
+  it('selects the image that got the name last, even if most nodes have another one', async () => {
     const named = (imageId: string, namedAtMs: number) =>
       node(`n${imageId}${namedAtMs}`, {
         description: { images: [{ ...nodeImage(imageId, 'web:1'), localNamedAtMs: [namedAtMs] }] },
@@ -247,7 +247,7 @@ describe('pinning the image of a service', () => {
     ]);
   });
 
-  it('refuses a policy that needs a tag where there is none', async () => {
+  it('refuses policies that need a tag for a reference without a tag', async () => {
     const view = (await openApi(...NODES)).store.view();
     for (const imagePolicy of ['track', 'always'] as const) {
       assert.throws(

@@ -10,7 +10,7 @@ import { node, port, service, serviceSpec } from './cluster-samples.ts';
 /** A node with a web server. */
 const EDGE = node('edge', { description: { webServer: 'HAProxy 2.6.12' } });
 
-/** A cluster whose managers know all that this version does, with a web server. */
+/** Returns an API whose cluster has a manager of the current version and a node with a web server. */
 async function openReady(...objects: readonly StoreObject[]) {
   const opened = await openApi(...PRESENT_CLUSTER, ...objects);
   await opened.store.update(() => [{ kind: 'put', object: EDGE }]);
@@ -25,7 +25,7 @@ function serving(name: string, domains: readonly string[], changes: Partial<Serv
   return serviceSpec({ name, ingress: ingress(domains), ...changes });
 }
 
-const labelled = (name: string, host: string): ServiceSpec =>
+const withLabels = (name: string, host: string): ServiceSpec =>
   serviceSpec({
     name,
     labels: {
@@ -34,7 +34,7 @@ const labelled = (name: string, host: string): ServiceSpec =>
     },
   });
 
-const publishing = (name: string, ...ports: readonly number[]): ServiceSpec =>
+const withPorts = (name: string, ...ports: readonly number[]): ServiceSpec =>
   serviceSpec({ name, endpoint: { mode: 'vip', ports: ports.map((number) => port(number)) } });
 
 const onHost = (spec: ServiceSpec): ServiceSpec => ({
@@ -43,13 +43,13 @@ const onHost = (spec: ServiceSpec): ServiceSpec => ({
 });
 
 describe('a domain of a service', () => {
-  it('belongs to one service, with its path', async () => {
+  it('belongs, with its path, to only one service', async () => {
     const { api, store } = await openReady();
     await api.createService(serving('shop', ['a.test', 'a.test/api:81']));
     const { warnings } = await api.createService(serving('docs', ['a.test/docs', 'b.test']));
     assert.deepEqual(warnings, []);
     const reason = /service "other": a\.test\/api is already a domain of service "shop"/;
-    for (const spec of [serving('other', ['a.test/api']), labelled('labelled', 'b.test')]) {
+    for (const spec of [serving('other', ['a.test/api']), withLabels('labelled', 'b.test')]) {
       const why = spec.name === 'other' ? reason : /b\.test is already a domain of service "docs"/;
       await assertRefused(store, () => api.createService(spec), 'FAILED_PRECONDITION', why);
     }
@@ -65,8 +65,8 @@ describe('a domain of a service', () => {
     );
   });
 
-  it('stays with services that shared it before, so that they can be updated', async () => {
-    const both = ['one', 'two'].map((id) => service(id, labelled(id, 'a.test')));
+  it('can remain with services that shared it before, so that they can be updated', async () => {
+    const both = ['one', 'two'].map((id) => service(id, withLabels(id, 'a.test')));
     const { api } = await openReady(...both);
     const [one] = both;
     assert.ok(one);
@@ -79,27 +79,27 @@ describe('a domain of a service', () => {
     ['given twice', serving('web', ['a.test', 'a.test:81']), /the domain a\.test is given twice/],
     ['of a job', serving('web', ['a.test'], { mode: { kind: 'global-job' } }), /a job cannot have domains/],
     [
-      'not written as browsers send it',
+      'not in lower case',
       serviceSpec({ ingress: { routes: [{ host: 'A.test', path: '', port: 80 }], redirects: [] } }),
       /the domain "A\.test" must be written as a\.test/,
     ],
     [
-      'missing beside other settings',
+      'missing although there are other settings',
       serviceSpec({ ingress: ingress([], { rateLimit: 5 }) }),
       /the service has no domain/,
     ],
     [
       'served and redirected',
       serviceSpec({ ingress: ingress(['a.test'], { redirects: ['a.test'] }) }),
-      /a\.test cannot be served and redirected/,
+      /a\.test cannot be both served and redirected/,
     ],
     [
-      'with a password as text',
+      'used with a password that has no hash',
       serviceSpec({ ingress: ingress(['a.test'], { users: [{ name: 'ann', passwordHash: 'secret' }] }) }),
-      /"ann": the password has no hash/,
+      /"ann": the password is not a hash/,
     ],
     [
-      'with a header that ends its line',
+      'used with a header that contains a line break',
       serviceSpec({ ingress: ingress(['a.test'], { headers: [{ name: 'X-A', value: 'b\r\nX-C: d' }] }) }),
       /invalid value of the header X-A/,
     ],
@@ -111,25 +111,25 @@ describe('a domain of a service', () => {
     });
   }
 
-  it('is refused while a manager would forget it', async () => {
+  it('is refused while a manager does not support domains', async () => {
     const { api, store } = await openApi(...CLUSTER, EDGE, node('old', { spec: { role: 'manager' } }));
     const create = () => api.createService(serving('web', ['a.test']));
     await assertRefused(store, create, 'FAILED_PRECONDITION', /without support for domains/);
   });
 
-  it('comes with a warning when no node has a web server', async () => {
+  it('causes a warning if no node has a web server', async () => {
     const { api } = await openApi(...PRESENT_CLUSTER);
-    for (const spec of [serving('own', ['a.test']), labelled('labelled', 'b.test')]) {
+    for (const spec of [serving('own', ['a.test']), withLabels('labelled', 'b.test')]) {
       const { warnings } = await api.createService(spec);
       assert.match(warnings.join(), /^no node can serve domains yet: .*apt-get install haproxy$/);
     }
   });
 });
 
-describe('labels on the host network', () => {
-  it('are stored with a warning, as Traefik may serve them', async () => {
+describe('Traefik labels of a service on the host network', () => {
+  it('are accepted with a warning that they have no effect', async () => {
     const { api } = await openReady();
-    const { warnings } = await api.createService(onHost(labelled('web', 'a.test')));
+    const { warnings } = await api.createService(onHost(withLabels('web', 'a.test')));
     assert.deepEqual(warnings, [
       'its Traefik labels make no route: tasks on the network "host" have no addresses',
     ]);
@@ -137,11 +137,11 @@ describe('labels on the host network', () => {
 });
 
 describe('ports 80 and 443', () => {
-  it('cannot be taken from the domains of others', async () => {
+  it('cannot be published while another service has domains', async () => {
     const { api, store } = await openReady();
     await api.createService(serving('shop', ['a.test']));
     for (const number of [80, 443]) {
-      const create = () => api.createService(publishing('proxy', number));
+      const create = () => api.createService(withPorts('proxy', number));
       await assertRefused(
         store,
         create,
@@ -149,13 +149,13 @@ describe('ports 80 and 443', () => {
         /it would take the requests .* of service "shop"/,
       );
     }
-    await api.createService(publishing('proxy', 8080));
+    await api.createService(withPorts('proxy', 8080));
   });
 
-  it('stay with a service that had them first, which moves without a gap', async () => {
+  it('remain with a service that published them before, until it releases them', async () => {
     const { api } = await openApi(...PRESENT_CLUSTER);
-    const { service: traefik } = await api.createService(publishing('traefik', 80, 443));
-    assert.deepEqual((await api.createService(labelled('blog', 'b.test'))).warnings, []);
+    const { service: traefik } = await api.createService(withPorts('traefik', 80, 443));
+    assert.deepEqual((await api.createService(withLabels('blog', 'b.test'))).warnings, []);
     const { warnings } = await api.createService(serving('shop', ['a.test']));
     assert.match(warnings[0] ?? '', /service "traefik" publishes port 80 and gets all requests there/);
     const update = (spec: ServiceSpec) =>
@@ -179,10 +179,10 @@ describe('the domains of an existing service', () => {
     return { spec: next.spec, hasNewTasks: next.specVersion !== first.specVersion };
   };
 
-  it('change without new tasks, except the first one of a service without ports', async () => {
+  it('change without new tasks, except for the first domain of a service without ports', async () => {
     const first = (spec: ServiceSpec) => ({ ...spec, ingress: ingress(['a.test']) });
     assert.equal((await change(first, serviceSpec())).hasNewTasks, true);
-    assert.equal((await change(first, publishing('web', 8080))).hasNewTasks, false);
+    assert.equal((await change(first, withPorts('web', 8080))).hasNewTasks, false);
     const other = (spec: ServiceSpec) => ({
       ...spec,
       ingress: ingress(['b.test:81'], { maintenance: true }),
@@ -192,23 +192,23 @@ describe('the domains of an existing service', () => {
     assert.equal((await change(none, serving('web', ['a.test']))).hasNewTasks, false);
   });
 
-  it('take their settings along when the last one goes', async () => {
+  it('lose their settings when the last domain is removed', async () => {
     const before = serviceSpec({ ingress: ingress(['a.test'], { rateLimit: 5 }) });
     const { spec } = await change((now) => ({ ...now, ingress: ingress([], { rateLimit: 5 }) }), before);
     assert.equal(spec.ingress, undefined);
   });
 
-  it('can rest when they are those of labels', async () => {
-    const resting = (spec: ServiceSpec) => ({ ...spec, ingress: ingress([], { maintenance: true }) });
-    const { spec, hasNewTasks } = await change(resting, labelled('web', 'a.test'));
+  it('can be in maintenance if they come from labels', async () => {
+    const inMaintenance = (spec: ServiceSpec) => ({ ...spec, ingress: ingress([], { maintenance: true }) });
+    const { spec, hasNewTasks } = await change(inMaintenance, withLabels('web', 'a.test'));
     assert.deepEqual([spec.ingress, hasNewTasks], [{ ...BLANK_INGRESS, maintenance: true }, false]);
-    const awake = (now: ServiceSpec) => ({ ...now, ingress: ingress([], { maintenance: false }) });
-    assert.equal((await change(awake, labelled('web', 'a.test'))).spec.ingress, undefined);
+    const available = (now: ServiceSpec) => ({ ...now, ingress: ingress([], { maintenance: false }) });
+    assert.equal((await change(available, withLabels('web', 'a.test'))).spec.ingress, undefined);
   });
 });
 
 describe('the maintenance page', () => {
-  it('stays through a rollback, which returns to the version before', async () => {
+  it('remains after a rollback to the previous version', async () => {
     const { api } = await openReady();
     const update = async (changes: Partial<ServiceSpec>) => {
       const { spec, version } = await api.getService({ reference: 'web' });
@@ -244,7 +244,7 @@ describe('the domains of a stack', () => {
     return { store, deploy, domainOf };
   };
 
-  it('move from one service to another, in any order', async () => {
+  it('can be exchanged between services, in any order', async () => {
     const before = [serving('one', ['a.test']), serving('two', ['b.test'])];
     const after = [serving('one', ['b.test']), serving('two', ['a.test'])];
     for (const order of [after, after.toReversed()]) {
@@ -255,7 +255,7 @@ describe('the domains of a stack', () => {
     }
   });
 
-  it('go to a new service when the old one gives them up, and not otherwise', async () => {
+  it('can move to a new service only if the old one releases them', async () => {
     for (const isReversed of [false, true]) {
       const inOrder = (...specs: readonly ServiceSpec[]) => (isReversed ? specs.toReversed() : specs);
       const { store, deploy, domainOf } = await open();
@@ -272,26 +272,26 @@ describe('the domains of a stack', () => {
     }
   });
 
-  it('do not share ports 80 and 443 with a new service, in any order', async () => {
-    const services = [publishing('proxy', 80), serving('web', ['a.test'])];
+  it('prevent a new service from publishing ports 80 and 443, in any order', async () => {
+    const services = [withPorts('proxy', 80), serving('web', ['a.test'])];
     for (const order of [services, services.toReversed()]) {
       const { store, deploy } = await open();
       await assertRefused(store, () => deploy(...order), 'FAILED_PRECONDITION', /"proxy": port 80 cannot be/);
     }
   });
 
-  it('keep the maintenance page, unless the file says otherwise', async () => {
+  it('keep the maintenance page unless the file changes it', async () => {
     const { store, deploy } = await open();
     const web = (maintenance?: boolean) =>
       serviceSpec({
         name: 'web',
         ingress: ingress(['a.test'], maintenance === undefined ? {} : { maintenance }),
       });
-    const isResting = () => [...store.view().services.values()][0]?.spec.ingress?.maintenance;
+    const isInMaintenance = () => [...store.view().services.values()][0]?.spec.ingress?.maintenance;
     const seen = [];
     for (const wanted of [undefined, true, undefined, false, undefined]) {
       await deploy(web(wanted));
-      seen.push(isResting());
+      seen.push(isInMaintenance());
     }
     assert.deepEqual(seen, [undefined, true, true, undefined, undefined]);
   });

@@ -31,7 +31,7 @@ function toRole(reference: string, role: NodeRole) {
 const KEPT = ['FAILED_PRECONDITION', /"m3" is a manager and cannot be removed/] as const;
 
 describe('a worker', () => {
-  it('is made a manager', async () => {
+  it('can be promoted to a manager', async () => {
     const { api } = await openApi(cluster(), LEADER, node('w1'));
     assert.equal((await api.updateNode(toRole('w1', 'manager'))).spec.role, 'manager');
     assert.equal((await api.updateNode(toRole('w1', 'worker'))).spec.role, 'worker');
@@ -39,14 +39,14 @@ describe('a worker', () => {
 });
 
 describe('a manager', () => {
-  it('is made a worker when the others have a quorum, the leader too', async () => {
+  it('can be demoted if the others have a quorum, even if it is the leader', async () => {
     const { api } = await openApi(cluster(), LEADER, manager('m2'), manager('m3'));
     const changed = await api.updateNode(toRole('m1', 'worker'));
     assert.equal(changed.spec.role, 'worker');
-    assert.equal(changed.manager?.leader, true, 'the quorum follows later');
+    assert.equal(changed.manager?.leader, true, 'it leaves the quorum later');
   });
 
-  it('is not made a worker when the others would have none', async () => {
+  it('cannot be demoted if the others would have no quorum', async () => {
     const { api, store } = await openApi(cluster(), LEADER, manager('m2'), GONE);
     await assertRefused(
       store,
@@ -58,12 +58,12 @@ describe('a manager', () => {
     await api.updateNode(toRole('m2', 'worker'));
   });
 
-  it('is made a worker whoever answers where etcd keeps the state', async () => {
+  it('can always be demoted if etcd stores the state', async () => {
     const { api } = await openApi(cluster({ storeAddress: 'etcd://e:2379' }), LEADER, manager('m2'), GONE);
     await api.updateNode(toRole('m2', 'worker'));
   });
 
-  it('that does not answer is removed by force', async () => {
+  it('can be removed with force if it is unreachable', async () => {
     const { api, store } = await openApi(cluster(), LEADER, manager('m2'), GONE);
     const refusal = await assertRefused(
       store,
@@ -76,10 +76,10 @@ describe('a manager', () => {
   });
 
   const kept: readonly (readonly [string, Node])[] = [
-    ['that answers', manager('m3')],
-    ['that answers although its agent is down', manager('m3', {}, DOWN)],
-    ['that was not heard of yet', manager('m3', { reachability: 'unknown' })],
-    ['that leads', manager('m3', { leader: true, reachability: 'unknown' }, DOWN)],
+    ['that is reachable', manager('m3')],
+    ['that is reachable although its agent is down', manager('m3', {}, DOWN)],
+    ['with an unknown state', manager('m3', { reachability: 'unknown' })],
+    ['that is the leader', manager('m3', { leader: true, reachability: 'unknown' }, DOWN)],
     ['that is about to join', node('m3', { spec: { role: 'manager' } })],
   ];
   for (const [title, value] of kept) {
@@ -94,7 +94,7 @@ describe('a manager', () => {
     });
   }
 
-  it('is not removed, even by force, when the others would have no quorum', async () => {
+  it('cannot be removed with force if the others would have no quorum', async () => {
     const { api, store } = await openApi(
       cluster(),
       LEADER,
@@ -109,7 +109,7 @@ describe('a manager', () => {
     );
   });
 
-  it('that was demoted is removed once it left the quorum', async () => {
+  it('that was demoted can be removed after it has left the quorum', async () => {
     const worker = { ...LEADER.spec, role: 'worker' } as const;
     const leaving = { ...manager('m3', {}, DOWN), spec: worker };
     const { api, store } = await openApi(cluster(), LEADER, manager('m2'), leaving);
@@ -134,7 +134,7 @@ describe('the unlock key', () => {
     rotateUnlockKey,
   });
 
-  it('is made when managers are locked, kept, rotated, and gone when they are not', async () => {
+  it('is created by autolock, kept, rotated on request, and removed without autolock', async () => {
     const { api } = await openApi(cluster());
     const key = async () => (await api.getUnlockKey()).unlockKey;
     assert.equal(await key(), '');
@@ -151,7 +151,7 @@ describe('the unlock key', () => {
     assert.equal(await key(), '');
   });
 
-  it('is not rotated while managers are not locked', async () => {
+  it('cannot be rotated without autolock', async () => {
     const { api, store } = await openApi(cluster());
     await assertRefused(
       store,
@@ -161,14 +161,14 @@ describe('the unlock key', () => {
     );
   });
 
-  it('is not shown with the cluster', async () => {
+  it('is not returned with the cluster', async () => {
     const { api } = await openApi(cluster());
     const shown = JSON.stringify([await api.updateCluster(request(true)), await api.getCluster()]);
     assert.ok(!shown.includes((await api.getUnlockKey()).unlockKey));
     assert.doesNotMatch(shown, /private key|SWMKEY/);
   });
 
-  it('is asked for with a clear answer: autolock is a yes or no', async () => {
+  it('is not created if autolock is not a boolean', async () => {
     const { api, store } = await openApi(cluster());
     await assertRefused(
       store,

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { NetworkSpec, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { attachRule, detachRule, keepAttachmentsRule } from '../../../manager/api/core/fixed-addresses.ts';
-import { isBeingLeft } from '../../../manager/store/network-users.ts';
+import { isSoonUnused } from '../../../manager/store/network-users.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { attachment, CLUSTER_6, network6, on } from '../allocator/network-samples.ts';
 import { assertRefused, CLUSTER, openApi } from './api-store.ts';
@@ -25,12 +25,12 @@ describe('the subnets of a new network', () => {
   const refused: readonly (readonly [string, Partial<NetworkSpec>, RegExp])[] = [
     ['a route of a node', { subnet: '172.17.4.0/24' }, /overlaps the route 172\.17\.0\.0\/16 of node "web3"/],
     ['an IPv6 route', { ipv6: true, subnet6: 'fd09:0:0:4::/64' }, /the route fd09::\/48 of node "web3"/],
-    ['what a network grew by', { subnet: '10.20.8.0/23' }, /network "grown" \(10\.20\.9\.0\/24\)/],
+    ['an additional subnet of a network', { subnet: '10.20.8.0/23' }, /network "grown" \(10\.20\.9\.0\/24\)/],
     ['an IPv6 subnet', { ipv6: true, subnet6: 'fd12:3456::/32' }, /network "six" \(fd12:3456:789a::\/64\)/],
     ['the address of a node', { subnet: '192.168.5.0/24' }, /the address 192\.168\.5\.1 of node "m1"/],
   ];
   for (const [title, change, reason] of refused) {
-    it(`may not overlap ${title}`, async () => {
+    it(`must not overlap ${title}`, async () => {
       const { api, store } = await openApi(...CLUSTER, SIX, grown, routed);
       await assertRefused(
         store,
@@ -40,7 +40,7 @@ describe('the subnets of a new network', () => {
       );
     });
   }
-  it('need a pool when IPv6 is asked for without a subnet', async () => {
+  it('need an address pool if IPv6 has no explicit subnet', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const create = () => api.createNetwork({ spec: spec({ ipv6: true }) });
     await assertRefused(store, create, 'FAILED_PRECONDITION', /has no IPv6 address pool/);
@@ -50,7 +50,7 @@ describe('the subnets of a new network', () => {
 });
 
 describe('a network in use by containers', () => {
-  it('is not removed, and they are named with their nodes', async () => {
+  it('cannot be removed, and the error names the containers and their nodes', async () => {
     const { api, store } = await openApi(...CLUSTER, ATTACHABLE);
     const box = attachment('box', { networkId: 'open', nodeId: 'w1', address: '10.7.0.2' });
     await store.update(() => [{ kind: 'put', object: box }]);
@@ -61,28 +61,28 @@ describe('a network in use by containers', () => {
   });
 });
 
-describe('a network whose last tasks are ending', () => {
-  it('is being left, and no other one is', async () => {
-    const inNet = (id: string, changes: Partial<Task>) =>
+describe('isSoonUnused', () => {
+  it('returns whether all remaining users of a network are tasks that end', async () => {
+    const inNetwork = (id: string, changes: Partial<Task>) =>
       task(id, 'web', 'RUNNING', {
         attachments: [{ networkId: 'open', address: '10.7.0.3', aliases: [] }],
         ...changes,
       });
     const isLeft = async (...objects: readonly StoreObject[]) => {
       const { store } = await openApi(...CLUSTER, ATTACHABLE, ...objects);
-      return isBeingLeft(store.view(), store.view().networks.get('open') ?? assert.fail());
+      return isSoonUnused(store.view(), store.view().networks.get('open') ?? assert.fail());
     };
     assert.equal(await isLeft(), false);
-    assert.equal(await isLeft(inNet('t1', {})), true, 'its service was removed');
-    assert.equal(await isLeft(service('web'), inNet('t1', {})), false);
-    assert.equal(await isLeft(service('web'), inNet('t1', { desiredState: 'SHUTDOWN' })), true);
+    assert.equal(await isLeft(inNetwork('t1', {})), true, 'the service was removed');
+    assert.equal(await isLeft(service('web'), inNetwork('t1', {})), false);
+    assert.equal(await isLeft(service('web'), inNetwork('t1', { desiredState: 'SHUTDOWN' })), true);
     assert.equal(
-      await isLeft(service('web', { task: on('open') }), inNet('t1', { desiredState: 'SHUTDOWN' })),
+      await isLeft(service('web', { task: on('open') }), inNetwork('t1', { desiredState: 'SHUTDOWN' })),
       false,
     );
     assert.equal(
       await isLeft(
-        inNet('t1', {}),
+        inNetwork('t1', {}),
         attachment('box', { networkId: 'open', nodeId: 'w1', address: '10.7.0.2' }),
       ),
       false,
@@ -90,8 +90,8 @@ describe('a network whose last tasks are ending', () => {
   });
 });
 
-describe('the use of a network', () => {
-  it('counts addresses by subnet, and names services, tasks and containers', async () => {
+describe('networkUse', () => {
+  it('returns the used addresses of each subnet, and the services, tasks and containers', async () => {
     const net = { ...network6('net', '10.1.0.0/29', 'fd12::/64'), moreSubnets: ['10.2.0.0/29'] };
     const vips = [{ networkId: 'net', address: '10.1.0.2', address6: 'fd12::a01:2' }];
     const web = service('web', { task: on('net') }, { endpoint: { mode: 'vip', ports: [], vips } });
@@ -127,42 +127,42 @@ describe('the use of a network', () => {
 });
 
 describe('the fixed addresses of a new service', () => {
-  const create = async (target: string, wish: object) => {
+  const create = async (target: string, fixed: object) => {
     const { api, store } = await openApi(...CLUSTER, ATTACHABLE, SIX, CLUSTER_6);
     const mode = { kind: 'replicated', replicas: 1 } as const;
-    return { store, call: () => api.createService(serviceSpec({ mode, task: on(target, wish) })) };
+    return { store, call: () => api.createService(serviceSpec({ mode, task: on(target, fixed) })) };
   };
   const refused: readonly (readonly [string, string, object, RegExp])[] = [
-    ['are in its networks', 'open', { address: '10.9.0.1' }, /10\.9\.0\.1 is not in network "open"/],
-    ['are not the gateway’s', 'open', { vip: '10.7.0.1' }, /10\.7\.0\.1 of network "open" is reserved/],
-    ['are addresses', 'open', { address: 'ten' }, /"ten" is not an IPv4 address/],
-    ['are none of the host’s network', 'host', { address: '10.7.0.9' }, /network "host" does not support/],
-    ['are of a family that the network has', 'open', { address6: 'fd00::1' }, /has no IPv6 addresses/],
-    ['of IPv6 are in its networks', 'six', { address6: 'fd99::1' }, /fd99::1 is not in network "six"/],
+    ['match the subnet', 'open', { address: '10.9.0.1' }, /10\.9\.0\.1 is not in network "open"/],
+    ['exclude the gateway', 'open', { vip: '10.7.0.1' }, /10\.7\.0\.1 of network "open" is reserved/],
+    ['are valid', 'open', { address: 'ten' }, /"ten" is not an IPv4 address/],
+    ['are refused on the host network', 'host', { address: '10.7.0.9' }, /network "host" does not support/],
+    ['need IPv6 in the network', 'open', { address6: 'fd00::1' }, /has no IPv6 addresses/],
+    ['for IPv6 match the subnet', 'six', { address6: 'fd99::1' }, /fd99::1 is not in network "six"/],
     [
-      'of IPv6 are no IPv4 address of others',
+      'for IPv6 must not belong to an IPv4 address in use',
       'six',
       { vip6: 'fd12:3456:789a::a08:7' },
-      /the holder of 10\.8\.0\.7/,
+      /is paired with 10\.8\.0\.7, which is in use/,
     ],
-    ['differ', 'open', { address: '10.7.0.9', vip: '10.7.0.9' }, /cannot both be 10\.7\.0\.9/],
+    ['differ from the VIP', 'open', { address: '10.7.0.9', vip: '10.7.0.9' }, /cannot both be 10\.7\.0\.9/],
   ];
-  for (const [title, target, wish, reason] of refused) {
+  for (const [title, target, fixed, reason] of refused) {
     it(title, async () => {
-      const { store, call } = await create(target, wish);
+      const { store, call } = await create(target, fixed);
       await assertRefused(store, call, 'INVALID_ARGUMENT', reason);
     });
   }
-  it('are kept in their one spelling', async () => {
-    const wish = { address: '10.8.0.7', address6: 'FD12:3456:789a:0::0a08:0007', vip6: 'fd12:3456:789A::10' };
-    const { call } = await create('six', wish);
+  it('are stored in canonical form', async () => {
+    const ips = { address: '10.8.0.7', address6: 'FD12:3456:789a:0::0a08:0007', vip6: 'fd12:3456:789A::10' };
+    const { call } = await create('six', ips);
     const { spec } = (await call()).service;
     assert.equal(spec.task.networks[0]?.address6, 'fd12:3456:789a::a08:7');
     assert.equal(spec.task.networks[0]?.vip6, 'fd12:3456:789a::10');
   });
 });
 
-describe('a container that wants to join a network', () => {
+describe('the attachment rules for containers', () => {
   const request = {
     sessionId: 's',
     containerId: 'box',
@@ -174,19 +174,19 @@ describe('a container that wants to join a network', () => {
   const view = (...more: readonly StoreObject[]) =>
     viewOf(CLUSTER_6, ...CLUSTER.slice(1), ATTACHABLE, SIX, SEALED, ...more);
   const refused: readonly (readonly [string, object, RegExp])[] = [
-    ['a network for services only', { network: 'net' }, /network "net": only services may use it/],
+    ['a network that is not attachable', { network: 'net' }, /network "net": only services may use it/],
     ['the ingress network', { network: 'ingress' }, /only services may use it/],
-    ['the host’s network', { network: 'host' }, /its driver is host, not overlay/],
-    ['a network that is not there', { network: 'gone' }, /No such network: gone/],
-    ['an address elsewhere', { address: '10.9.9.9' }, /10\.9\.9\.9 is not in network "open"/],
-    ['an alias that is no name', { aliases: ['a b'] }, /"a b" is not a DNS name/],
-    ['to be nobody', { containerId: '' }, /invalid container ID/],
-    ['an encrypted network on a node that cannot', { network: 'sealed' }, /this node has no WireGuard/],
+    ['the host network', { network: 'host' }, /its driver is host, not overlay/],
+    ['an unknown network', { network: 'gone' }, /No such network: gone/],
+    ['an address outside of the subnet', { address: '10.9.9.9' }, /10\.9\.9\.9 is not in network "open"/],
+    ['an invalid alias', { aliases: ['a b'] }, /"a b" is not a DNS name/],
+    ['an empty container id', { containerId: '' }, /invalid container ID/],
+    ['an encrypted network on a node without WireGuard', { network: 'sealed' }, /this node has no WireGuard/],
     ['the id of a task', { containerId: 't1' }, /its ID t1 is already in use/],
-    ['the id of another node’s container', { containerId: 'theirs' }, /its ID theirs is already in use/],
+    ['the id of a container on another node', { containerId: 'theirs' }, /its ID theirs is already in use/],
   ];
   for (const [title, change, reason] of refused) {
-    it(`is refused ${title}`, () => {
+    it(`refuse ${title}`, () => {
       const present = view(task('t1', 'web', 'RUNNING'), attachment('theirs', { nodeId: 'w2' }));
       assert.throws(
         () => attachRule(present, context(), 'w1', { ...request, ...change }),
@@ -195,7 +195,7 @@ describe('a container that wants to join a network', () => {
     });
   }
 
-  it('keeps its address when it asks again, unless it asks for another', () => {
+  it('keep the current address unless the container requests another one', () => {
     const held = { ...attachment('box', { networkId: 'open', nodeId: 'w1' }), address: '10.7.0.9' };
     const again = attachRule(view(held), context(), 'w1', request).result;
     assert.deepEqual([again.id, again.address, again.aliases], ['a-box', '10.7.0.9', ['db']]);
@@ -203,7 +203,7 @@ describe('a container that wants to join a network', () => {
     assert.deepEqual([other.id, other.address, other.wantedAddress], ['a-box', '', '10.7.0.40']);
   });
 
-  it('leaves one network or all, and only containers of its own node', () => {
+  it('detach containers from one network or all, only on the same node', () => {
     const ids = (outcome: { readonly changes: readonly unknown[] }) =>
       outcome.changes.map((one) => (one as { id: string }).id);
     const present: StoreView = view(

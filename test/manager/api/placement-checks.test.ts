@@ -16,7 +16,7 @@ function specWith(placement: Partial<Placement>, changes: Partial<ServiceSpec> =
   });
 }
 
-describe('affinities that no node can satisfy', () => {
+describe('affinity rules', () => {
   const inZone = (id: string, zone: string) => node(id, { spec: { labels: { zone } } });
   const onlyUs = specWith({ constraints: ['node.labels.zone==us'] });
   const view = viewOfState(
@@ -35,14 +35,14 @@ describe('affinities that no node can satisfy', () => {
     [{ affinity: { rules: ['service=cache,soft'] } }, undefined],
     [
       { affinity: { rules: ['service=db'] }, constraints: ['node.labels.zone==eu'] },
-      /no node can satisfy affinity service=db: by the constraints/,
+      /no node can satisfy affinity service=db: the constraints/,
     ],
     [{ antiAffinity: { rules: ['service=db'] } }, undefined],
     [{ antiAffinity: { rules: ['service=agent'] } }, /no node can satisfy anti-affinity service=agent/],
     [{ antiAffinity: { rules: ['service=web'] } }, /only allows 2 of the 3 replicas/],
   ];
   for (const [placement, expected] of rows) {
-    it(`${expected === undefined ? 'are not' : 'are'} ${JSON.stringify(placement)}`, () => {
+    it(`cause ${expected === undefined ? 'no' : 'a'} warning with ${JSON.stringify(placement)}`, () => {
       const spec = specWith(placement, { mode: { kind: 'replicated', replicas: 3 } });
       const warnings = affinityWarnings(view, spec);
       if (expected === undefined) assert.deepEqual(warnings, []);
@@ -50,13 +50,13 @@ describe('affinities that no node can satisfy', () => {
     });
   }
 
-  it('are refused when they exclude each other', () => {
+  it('are refused if they contradict each other', () => {
     const both = specWith({ affinity: { rules: ['service=db'] }, antiAffinity: { rules: ['service=db'] } });
     assert.throws(() => validateServiceSpec(both), refusal('INVALID_ARGUMENT', /exclude each other/));
   });
 });
 
-describe('rules that a manager of the first version does not know', () => {
+describe('settings that an earlier version does not support', () => {
   const manager = (id: string, logFormat?: number) =>
     node(id, {
       spec: { role: 'manager' },
@@ -65,7 +65,7 @@ describe('rules that a manager of the first version does not know', () => {
   const managers = (...nodes: readonly ReturnType<typeof manager>[]) =>
     viewOfState(stateFromObjects(nodes, 1));
 
-  it('are refused until all managers know them', () => {
+  it('are refused until all managers support them', () => {
     const spec = specWith({ strategy: 'binpack' });
     const mixed = managers(manager('m1', LOG_FORMAT), manager('m2'));
     assert.throws(
@@ -79,7 +79,7 @@ describe('rules that a manager of the first version does not know', () => {
     requireKnownSettings(mixed, specWith({ preferences: { spread: ['node.labels.zone'] } }));
   });
 
-  it('are also what security modules are to hold a container to, which came later', () => {
+  it('include options of security modules', () => {
     const mixed = managers(manager('m1', LOG_FORMAT), manager('m2', 0));
     const bind = {
       kind: 'bind',

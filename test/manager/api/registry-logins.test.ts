@@ -25,8 +25,8 @@ const updating = ({ id, spec }: Service, registryLogin?: RegistryLogin) => ({
   ...(registryLogin === undefined ? {} : { registryLogin }),
 });
 
-describe('the login that comes with a service', () => {
-  it('is stored, and stays when an update brings none', async () => {
+describe('a registry login that is sent with a service', () => {
+  it('is stored, and kept by updates without a login', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const { service: made } = await api.createService(serviceSpec(), { registryLogin: login() });
     assert.deepEqual(loginOf(store, made.id), login());
@@ -37,7 +37,7 @@ describe('the login that comes with a service', () => {
     assert.deepEqual(loginOf(store, made.id), login());
   });
 
-  it('is in no answer to a user', async () => {
+  it('is not part of any response to users', async () => {
     const { api } = await openApi(...CLUSTER, service('other', {}, { registryLogin: login() }));
     const made = await api.createService(serviceSpec(), { registryLogin: login() });
     const { id } = made.service;
@@ -61,7 +61,7 @@ describe('the login that comes with a service', () => {
     assert.equal(Buffer.from(wire).includes(SECRET), false);
   });
 
-  it('replaces that of every service of the same user at the same registry', async () => {
+  it('replaces the login of all services with the same user and registry', async () => {
     const other = (id: string, changes: Partial<RegistryLogin>) =>
       service(id, {}, { registryLogin: login({ password: 'old', ...changes }) });
     const { api, store } = await openApi(
@@ -82,7 +82,7 @@ describe('the login that comes with a service', () => {
     assert.equal(loginOf(store, 'same')?.password, 'new');
   });
 
-  it('replaces it in more services than fit one entry of the log', async () => {
+  it('is replaced in more services than fit in one log entry', async () => {
     const big = { ...serviceSpec(), labels: { text: 'x'.repeat(100_000) } };
     const others = Array.from({ length: 20 }, (_, at) =>
       service(`s${at}`, { labels: big.labels }, { registryLogin: login({ password: 'old' }) }),
@@ -94,7 +94,7 @@ describe('the login that comes with a service', () => {
     for (const { id } of others) assert.equal(loginOf(store, id)?.password, SECRET);
   });
 
-  it('changes nothing when it is known already', async () => {
+  it('changes nothing if it is already stored', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const { service: made } = await api.createService(serviceSpec(), { registryLogin: login() });
     const { index } = store.view();
@@ -102,10 +102,10 @@ describe('the login that comes with a service', () => {
     assert.equal(store.view().index, index);
   });
 
-  it('is refused when it proves nothing or is no login at all', async () => {
+  it('is refused without a registry or password, or if it is too long', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const rows: readonly (readonly [Partial<RegistryLogin>, RegExp])[] = [
-      [{ server: '' }, /names no registry/],
+      [{ server: '' }, /no address of the registry/],
       [{ password: '' }, /neither a password nor a token/],
       [{ password: 'x'.repeat(20_000) }, /a secret of more than 16384/],
       [{ username: 'x'.repeat(2_000) }, /a name of more than 1024/],
@@ -116,7 +116,7 @@ describe('the login that comes with a service', () => {
     }
   });
 
-  it('survives the store’s form, as what was found out of the image does', () => {
+  it('is encoded and decoded without a change, like the state of image tracking', () => {
     const tracking = { lookedAtMs: 5, digest: 'sha256:ab', error: 'away' };
     const stored = service('web', {}, { registryLogin: login(), imageTracking: tracking });
     const back = getService.response.decode(getService.response.encode(stored));

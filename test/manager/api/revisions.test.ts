@@ -11,7 +11,7 @@ import { NOW_MS, node, service, serviceSpec, task, taskSpec } from './cluster-sa
 const upgraded = (logFormat = LOG_FORMAT) =>
   node('m1', { spec: { role: 'manager' }, description: { logFormat } });
 
-/** The cluster with a manager that reads revisions. */
+/** Returns an API whose cluster has a manager that supports revisions. */
 const openUpgraded = (...objects: readonly StoreObject[]) => openApi(...CLUSTER, upgraded(), ...objects);
 
 const withArgs = (...args: readonly string[]): ServiceSpec => {
@@ -22,7 +22,7 @@ const withArgs = (...args: readonly string[]): ServiceSpec => {
 const change = (api: ControlApi, spec: ServiceSpec, author = 'm1') =>
   api.updateService({ reference: 'web', version: 0, spec, rollback: false }, undefined, author);
 
-/** Arguments that are nearly as much as a specification may have, of letters that cannot be told in much less. */
+/** Returns arguments that are hard to compress and have almost the maximum size. */
 function noise(seed: number): readonly string[] {
   let state = seed;
   const letters = Array.from({ length: 160_000 }, () => {
@@ -32,7 +32,7 @@ function noise(seed: number): readonly string[] {
   return [letters.slice(0, 80_000).join(''), letters.slice(80_000).join('')];
 }
 
-/** A service with so many revisions, told apart by their arguments: v1, v2, … */
+/** Returns an API with a service with this number of revisions, with the arguments v1, v2, … */
 async function openWith(count: number) {
   const opened = await openUpgraded();
   await opened.api.createService(withArgs('v1'), { author: 'm1' });
@@ -47,10 +47,10 @@ async function summaryOf(api: ControlApi): Promise<readonly string[]> {
   );
 }
 
-const presentArgs = async (api: ControlApi) =>
+const currentArgs = async (api: ControlApi) =>
   (await api.getService({ reference: 'web' })).spec.task.container.args;
 
-/** Reports that a task of the present specification is in that state. */
+/** Reports a task of the current specification in the given state. */
 async function report(store: ReplicatedStore, state: 'RUNNING' | 'FAILED'): Promise<void> {
   const [web] = store.view().services.values();
   assert.ok(web !== undefined);
@@ -62,7 +62,7 @@ async function report(store: ReplicatedStore, state: 'RUNNING' | 'FAILED'): Prom
 }
 
 describe('the revisions of a service', () => {
-  it('tell who asked for each, when, and what became of it', async () => {
+  it('show author, time and outcome', async () => {
     const { api, store } = await openWith(1);
     assert.deepEqual(await summaryOf(api), ['1 pending m1 current']);
     await report(store, 'RUNNING');
@@ -80,12 +80,12 @@ describe('the revisions of a service', () => {
     assert.ok(revisions.every(({ askedAtMs, spec }) => askedAtMs === NOW_MS && spec === undefined));
   });
 
-  it('are the last ten, under numbers that stay, and are written with the change itself', async () => {
+  it('are limited to the last ones, keep their numbers, and are written in the transaction of the update', async () => {
     const { api, store } = await openWith(MAX_REVISIONS + 3);
     const entries: number[] = [];
     store.watch((changes) => entries.push(changes.length));
     await change(api, withArgs('last'));
-    // The service, its new revision, and the oldest that goes.
+    // The service, its new revision, and the removal of the oldest one.
     assert.deepEqual(entries, [3]);
     const { revisions } = await api.listRevisions({ reference: 'web' });
     assert.deepEqual(
@@ -96,13 +96,13 @@ describe('the revisions of a service', () => {
     assert.deepEqual(spec?.task.container.args, ['v7']);
   });
 
-  it('do not grow by an update that changes nothing', async () => {
+  it('are not created by an update that changes nothing', async () => {
     const { api, store } = await openWith(2);
     await change(api, (await api.getService({ reference: 'web' })).spec);
     assert.equal(store.view().revisions.size, 2);
   });
 
-  it('hold nothing of a login, and come with no list of services', async () => {
+  it('contain no registry login, and are not part of the list of services', async () => {
     const { api, store } = await openUpgraded();
     const registryLogin = { server: 'docker.io', username: 'u', password: 'hidden-word', identityToken: '' };
     await api.createService(withArgs('v1'), { registryLogin });
@@ -119,33 +119,33 @@ describe('the revisions of a service', () => {
     assert.doesNotMatch(JSON.stringify(await api.listServices()), /packedSpec/);
   });
 
-  it('fit the entry of their change, however large the specifications are', async () => {
+  it('fit into one log entry with the update, even with the largest specifications', async () => {
     const { api, store } = await openUpgraded(service('web', withArgs(...noise(1))));
     await change(api, withArgs(...noise(2)));
     assert.equal(store.view().revisions.size, 2);
   });
 });
 
-describe('a return to a revision', () => {
-  it('is a further revision with the same specification', async () => {
+describe('a rollback to a revision', () => {
+  it('creates another revision with the same specification', async () => {
     const { api } = await openWith(3);
     const { service: back } = await api.rollBackService({ reference: 'web', version: 0, number: 1 }, 'm2');
     assert.equal(back.updateStatus?.state, 'rollback_started');
-    assert.deepEqual(await presentArgs(api), ['v1']);
+    assert.deepEqual(await currentArgs(api), ['v1']);
     assert.deepEqual((await summaryOf(api)).slice(-2), ['3 untried m1', '4 pending m2 current']);
   });
 
-  it('leaves a plain rollback the last specification that ran', async () => {
+  it('does not change to which specification a plain rollback returns', async () => {
     const { api, store } = await openWith(1);
     await report(store, 'RUNNING');
     await change(api, withArgs('v2'));
     await change(api, withArgs('v3'));
     await api.rollBackService({ reference: 'web', version: 0, number: 2 }, 'm1');
     await api.updateService({ reference: 'web', version: 0, rollback: true });
-    assert.deepEqual(await presentArgs(api), ['v1']);
+    assert.deepEqual(await currentArgs(api), ['v1']);
   });
 
-  it('from a failed specification leaves a plain rollback what ran before that', async () => {
+  it('from a failed specification lets a plain rollback return to the one that ran before', async () => {
     const { api, store } = await openWith(1);
     await report(store, 'RUNNING');
     await change(api, withArgs('v2'));
@@ -157,12 +157,12 @@ describe('a return to a revision', () => {
     await report(store, 'FAILED');
     await api.rollBackService({ reference: 'web', version: 0, number: 1 }, 'm1');
     await api.updateService({ reference: 'web', version: 0, rollback: true });
-    assert.deepEqual(await presentArgs(api), ['v2']);
+    assert.deepEqual(await currentArgs(api), ['v2']);
   });
 
   const refused: [string, number, 'NOT_FOUND' | 'FAILED_PRECONDITION', RegExp][] = [
-    ['that never was', 9, 'NOT_FOUND', /no revision 9: 1 to 3 exist/],
-    ['that is in force', 3, 'FAILED_PRECONDITION', /already matches revision 3/],
+    ['that does not exist', 9, 'NOT_FOUND', /no revision 9: 1 to 3 exist/],
+    ['that is the current one', 3, 'FAILED_PRECONDITION', /already matches revision 3/],
   ];
   for (const [title, number, code, reason] of refused) {
     it(`${title} is refused`, async () => {
@@ -176,7 +176,7 @@ describe('a return to a revision', () => {
 describe('a service of an earlier version of Skep', () => {
   const old = service('web', withArgs('v2'), { specVersion: 2, previousSpec: withArgs('v1') });
 
-  it('shows its specification as a revision, which is written with the next one', async () => {
+  it('shows its specification as the first revision, which the next update stores', async () => {
     const { api, store } = await openUpgraded(old);
     assert.deepEqual(await summaryOf(api), ['1 ran  current']);
     assert.equal(store.view().revisions.size, 0);
@@ -186,10 +186,10 @@ describe('a service of an earlier version of Skep', () => {
     assert.deepEqual([askedAtMs, spec?.task.container.args], [0, ['v2']]);
   });
 
-  it('is changed as ever while a manager runs that version, without revisions, and asking for them says why', async () => {
+  it('can be updated while a manager runs that version, but requests for revisions are refused', async () => {
     const { api, store } = await openApi(...CLUSTER, old);
     await change(api, withArgs('v3'));
-    assert.deepEqual([await presentArgs(api), store.view().revisions.size], [['v3'], 0]);
+    assert.deepEqual([await currentArgs(api), store.view().revisions.size], [['v3'], 0]);
     const reason = /manager "m1" runs an earlier version of Skep without support for service revisions/;
     await assertRefused(store, () => api.listRevisions({ reference: 'web' }), 'FAILED_PRECONDITION', reason);
     const rollBack = () => api.rollBackService({ reference: 'web', version: 0, number: 1 }, 'm1');

@@ -26,14 +26,14 @@ function observation(service: Service, fields: Fields = {}): Observation {
   };
 }
 
-/** THREE after a change of its task: what ran before is out of date. */
+/** THREE after a change of its task, so that its existing tasks are outdated. */
 const CHANGED: Service = {
   ...THREE,
   specVersion: 2,
   spec: { ...THREE.spec, task: { ...THREE.spec.task, forceUpdate: 1 } },
 };
 
-/** A task that ended; its service's restart policy says whether another one follows. */
+/** Returns a task that has ended. The restart policy of the service determines whether it is replaced. */
 function endedTask(service: Service, slot: number, state: TaskState, fields: Partial<Task> = {}): Task {
   const status = { state, message: 'ended', ...(state === 'COMPLETE' ? {} : { error: 'exit status 3' }) };
   return sampleTask(service, slot, { desiredState: 'SHUTDOWN', ...fields, status });
@@ -57,10 +57,10 @@ const PICKY: Service = {
   },
 };
 
-describe('progress of a service', () => {
+describe('assessProgress', () => {
   const rows: readonly (readonly [what: string, observation: Observation, outcome: string])[] = [
-    ['waits without tasks', observation(THREE, { tasks: [] }), 'waiting 0/3'],
-    ['settles when every replica runs', observation(THREE), 'settled 3/3'],
+    ['waits if there are no tasks', observation(THREE, { tasks: [] }), 'waiting 0/3'],
+    ['succeeds when all replicas run', observation(THREE), 'settled 3/3'],
     [
       'waits for a replica that is starting',
       observation(THREE, {
@@ -71,12 +71,12 @@ describe('progress of a service', () => {
       'waiting 2/3',
     ],
     [
-      'waits while more replicas are wanted running than were asked for',
+      'waits while more replicas run than requested',
       observation(THREE, { tasks: [1, 2, 3, 4].map((slot) => sampleTask(THREE, slot)) }),
       'waiting 3/3',
     ],
     [
-      'does not count what is on its way out',
+      'does not count tasks that are to stop',
       observation(THREE, {
         tasks: [1, 2, 3, 4].map((slot) =>
           sampleTask(THREE, slot, slot === 4 ? { desiredState: 'SHUTDOWN' } : {}),
@@ -85,27 +85,27 @@ describe('progress of a service', () => {
       'settled 3/3',
     ],
     [
-      'settles with slots that have gaps between their numbers',
+      'accepts gaps between slot numbers',
       observation(THREE, { tasks: [2, 5, 9].map((slot) => sampleTask(THREE, slot)) }),
       'settled 3/3',
     ],
     [
-      'settles at zero replicas when none is wanted',
+      'succeeds immediately with zero replicas',
       observation(sampleService({ replicas: '0' }), { tasks: [] }),
       'settled 0/0',
     ],
     [
-      'does not count replicas of the specification before',
+      'does not count tasks of the previous specification',
       observation(CHANGED, { tasks: [1, 2, 3].map((slot) => sampleTask(THREE, slot)), operation: 'update' }),
       'waiting 0/3',
     ],
     [
-      'counts replicas of an older version whose specification is the same',
+      'counts tasks of an older version with the same specification',
       observation({ ...THREE, specVersion: 5 }, { tasks: [1, 2, 3].map((slot) => sampleTask(THREE, slot)) }),
       'settled 3/3',
     ],
     [
-      'takes no notice of how an earlier update ended',
+      'ignores the result of an earlier update',
       observation(
         { ...THREE, updateStatus: updateStatus('paused') },
         { operation: 'update', earlierStatus: updateStatus('paused') },
@@ -113,7 +113,7 @@ describe('progress of a service', () => {
       'settled 3/3',
     ],
     [
-      'tells a new pause from an earlier one',
+      'distinguishes a new pause from an earlier one',
       observation(
         { ...THREE, updateStatus: updateStatus('paused', THEN_MS + 1) },
         { operation: 'update', earlierStatus: updateStatus('paused') },
@@ -121,7 +121,7 @@ describe('progress of a service', () => {
       'failed 3/3',
     ],
     [
-      'fails as the paused update did while its task fails again',
+      'reports the earlier pause if the task fails again',
       observation(
         { ...SINGLE, updateStatus: updateStatus('paused') },
         {
@@ -135,34 +135,34 @@ describe('progress of a service', () => {
       ),
       'failed 0/1',
     ],
-    ['waits for a global service that has no task yet', observation(GLOBAL, { tasks: [] }), 'waiting 0/0'],
+    ['waits for the first task of a global service', observation(GLOBAL, { tasks: [] }), 'waiting 0/0'],
     [
-      'settles when a global service runs on every node it has a task for',
+      'succeeds when all tasks of a global service run',
       observation(GLOBAL, { tasks: ['node1', 'node2'].map((nodeId) => sampleTask(GLOBAL, 0, { nodeId })) }),
       'settled 2/2',
     ],
     [
-      'settles when every task has done its work and none will follow',
+      'succeeds when all tasks are complete and will not be restarted',
       observation(ONCE, { tasks: [1, 2].map((slot) => endedTask(ONCE, slot, 'COMPLETE')) }),
       'settled 2/2',
     ],
     [
-      'settles when some have done their work and the others run',
+      'succeeds when some tasks are complete and the others run',
       observation(ONCE, { tasks: [endedTask(ONCE, 1, 'COMPLETE'), sampleTask(ONCE, 2)] }),
       'settled 2/2',
     ],
     [
-      'settles when a policy for failures has none to deal with',
+      'succeeds when all tasks are complete with restart condition on-failure',
       observation(UNTIL_DONE, { tasks: [1, 2].map((slot) => endedTask(UNTIL_DONE, slot, 'COMPLETE')) }),
       'settled 2/2',
     ],
     [
-      'waits for the restart that a policy still allows',
+      'waits for a restart that the policy allows',
       observation(UNTIL_DONE, { tasks: [endedTask(UNTIL_DONE, 1, 'FAILED'), sampleTask(UNTIL_DONE, 2)] }),
       'waiting 1/2',
     ],
     [
-      'fails when the attempts are used up',
+      'fails when no restart attempts are left',
       observation(UNTIL_DONE, {
         tasks: [
           sampleTask(UNTIL_DONE, 2),
@@ -172,19 +172,19 @@ describe('progress of a service', () => {
       'failed 1/2',
     ],
     [
-      'fails when a task that none will follow was refused by its node',
+      'fails if a node rejected a task that will not be restarted',
       observation(ONCE, { tasks: [endedTask(ONCE, 1, 'REJECTED'), sampleTask(ONCE, 2)] }),
       'failed 1/2',
     ],
     [
-      'fails as soon as the end of the last task is known, before the managers have dealt with it',
+      'fails when the last task has failed, before the orchestrator handles the failure',
       observation(ONCE, {
         tasks: [endedTask(ONCE, 1, 'FAILED', { desiredState: 'RUNNING' }), sampleTask(ONCE, 2)],
       }),
       'failed 1/2',
     ],
     [
-      'waits for the update of tasks that ended under the specification before',
+      'waits for the update of ended tasks of the previous specification',
       observation(ONCE_CHANGED, {
         tasks: [endedTask(ONCE, 1, 'FAILED'), endedTask(ONCE, 2, 'COMPLETE')],
         operation: 'update',
@@ -192,7 +192,7 @@ describe('progress of a service', () => {
       'waiting 0/2',
     ],
     [
-      'leaves the judgement of a failed task to the update that is under way',
+      'waits for a running update to handle a failed task',
       observation(
         { ...ONCE, updateStatus: updateStatus('updating') },
         { tasks: [endedTask(ONCE, 1, 'FAILED'), sampleTask(ONCE, 2)], operation: 'update' },
@@ -200,7 +200,7 @@ describe('progress of a service', () => {
       'waiting 1/2',
     ],
     [
-      'forgets the tasks of a slot that is given up',
+      'ignores tasks of a removed slot',
       observation(ONCE, {
         tasks: [
           ...[1, 2].map((slot) => sampleTask(ONCE, slot)),
@@ -210,14 +210,14 @@ describe('progress of a service', () => {
       'settled 2/2',
     ],
     [
-      'settles when a global service has done its work on every node',
+      'succeeds when a global service is complete on every node',
       observation(ONCE_PER_NODE, {
         tasks: ['node1', 'node2'].map((nodeId) => endedTask(ONCE_PER_NODE, 0, 'COMPLETE', { nodeId })),
       }),
       'settled 2/2',
     ],
     [
-      'fails when a global service failed for good on one node',
+      'fails if a global service failed without a restart on one node',
       observation(ONCE_PER_NODE, {
         tasks: [
           endedTask(ONCE_PER_NODE, 0, 'FAILED', { nodeId: 'node1' }),
@@ -227,12 +227,12 @@ describe('progress of a service', () => {
       'failed 1/2',
     ],
     [
-      'settles when only constraints differ',
+      'succeeds if only placement constraints differ',
       observation(PICKY, { tasks: [1, 2, 3].map((slot) => sampleTask(THREE, slot)), operation: 'update' }),
       'settled 3/3',
     ],
     [
-      'waits for a task that the managers call out of date',
+      'waits for tasks that the managers consider outdated',
       observation(PICKY, {
         tasks: [1, 2, 3].map((slot) => sampleTask(THREE, slot)),
         isOutdated: ({ slot }) => slot === 3,
@@ -247,18 +247,13 @@ describe('progress of a service', () => {
     Observation['question']['operation'],
     outcome: string,
   ])[] = [
-    ['waits while the update watches its last replicas', 'updating', 'update', 'waiting 3/3'],
-    ['settles when the update is complete', 'completed', 'update', 'settled 3/3'],
-    ['fails when the update was paused', 'paused', 'update', 'failed 3/3'],
-    ['fails when the update was rolled back', 'rollback_completed', 'update', 'failed 3/3'],
-    ['waits while an update is rolled back', 'rollback_started', 'update', 'waiting 3/3'],
-    [
-      'settles when a rollback that was asked for is complete',
-      'rollback_completed',
-      'rollback',
-      'settled 3/3',
-    ],
-    ['fails when the rollback was paused', 'rollback_paused', 'rollback', 'failed 3/3'],
+    ['waits while the update monitors its last replicas', 'updating', 'update', 'waiting 3/3'],
+    ['succeeds when the update is complete', 'completed', 'update', 'settled 3/3'],
+    ['fails if the update was paused', 'paused', 'update', 'failed 3/3'],
+    ['fails if the update was rolled back', 'rollback_completed', 'update', 'failed 3/3'],
+    ['waits while the update is rolled back', 'rollback_started', 'update', 'waiting 3/3'],
+    ['succeeds when a requested rollback is complete', 'rollback_completed', 'rollback', 'settled 3/3'],
+    ['fails if the rollback was paused', 'rollback_paused', 'rollback', 'failed 3/3'],
   ];
   const updated = updates.map(([what, state, operation, outcome]) => {
     const service = { ...THREE, updateStatus: updateStatus(state) };
@@ -271,7 +266,7 @@ describe('progress of a service', () => {
     });
   }
 
-  it('says why an update failed', () => {
+  it('explains why an update failed', () => {
     const { message, help } = assessProgress(
       observation({ ...THREE, updateStatus: updateStatus('paused') }, { operation: 'update' }),
     );
@@ -279,7 +274,7 @@ describe('progress of a service', () => {
     assert.equal(help, 'run skep service rollback web to return to the previous version');
   });
 
-  it('says why a global service has no task', () => {
+  it('explains why a global service has no tasks', () => {
     const noteOf = (service: Service, nodes: Observation['nodes']) =>
       assessProgress(observation(service, { tasks: [], nodes })).note;
     const picky = sampleService({ mode: 'global', constraint: ['node.labels.disk==ssd'] });
@@ -290,7 +285,7 @@ describe('progress of a service', () => {
     assert.match(noteOf(GLOBAL, [drained]), /all suitable nodes are down, paused or drained/);
   });
 
-  it('gives every replica that does not run a reason', () => {
+  it('returns a reason for every replica that does not run', () => {
     const tasks = [
       sampleTask(THREE, 1, { nodeId: '', status: { state: 'PENDING', message: 'no suitable node' } }),
       sampleTask(THREE, 2, { desiredState: 'READY', status: { state: 'READY', message: 'ready' } }),
@@ -313,8 +308,8 @@ describe('progress of a service', () => {
   });
 });
 
-describe('a replica that is replaced', () => {
-  it('says nothing of what failed before the task that it replaces', () => {
+describe('assessProgress, for a replica that an update replaces,', () => {
+  it('does not report failures before the replaced task', () => {
     const tasks = [
       sampleTask(THREE, 1, { id: 'new', status: { state: 'ASSIGNED' } }),
       sampleTask(THREE, 1, { id: 'ran', createdAtMs: THEN_MS - 1, desiredState: 'SHUTDOWN' }),

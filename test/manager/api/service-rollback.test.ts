@@ -14,8 +14,8 @@ const change = (web: Service, spec: Partial<ServiceSpec>, version = 0) => ({
 });
 const rollback = (reference: string) => ({ reference, version: 0, rollback: true });
 
-describe('rolling a service back', () => {
-  it('swaps the two specifications, so that a second one goes forward again', async () => {
+describe('a rollback of a service', () => {
+  it('exchanges the two specifications, so that a second rollback restores the newer one', async () => {
     const { api, web } = await withService();
     const task = { ...web.spec.task, container: { ...web.spec.task.container, image: 'web:2' } };
     const { service: updated } = await api.updateService(change(web, { task }));
@@ -28,7 +28,7 @@ describe('rolling a service back', () => {
     assert.deepEqual(forward.spec, updated.spec);
   });
 
-  /** A user's way through versions 1 (running), 2 …; each step is an update to that version or a rollback. */
+  /** Returns the version after these steps: an update to a version, a rollback, or a state of the update. */
   async function after(...steps: readonly (number | 'back' | UpdateState | 'ran')[]): Promise<string> {
     const { api, store, web } = await withService();
     const now = () => store.view().services.get(web.id) ?? web;
@@ -39,7 +39,7 @@ describe('rolling a service back', () => {
       } else if (step === 'back') {
         await api.updateService(rollback('web'));
       } else {
-        // What the orchestrator notes.
+        // The orchestrator stores the state of the update.
         const { unproven, ...rest } = now();
         const updateStatus = { state: step === 'ran' ? 'completed' : step, startedAtMs: 0, message: '' };
         const object = { ...rest, updateStatus, ...(step === 'ran' || !unproven ? {} : { unproven }) };
@@ -49,17 +49,17 @@ describe('rolling a service back', () => {
     return now().spec.task.container.args.join() || 'v1';
   }
 
-  it('goes back to the last version that ran, past those that failed', async () => {
+  it('returns to the last version that ran', async () => {
     assert.equal(await after(2, 'paused', 3, 'paused', 'back'), 'v1');
     assert.equal(await after(2, 'paused', 3, 'paused', 4, 'back'), 'v1');
-    assert.equal(await after(2, 3, 'back'), 'v1', 'however quickly one follows the other');
+    assert.equal(await after(2, 3, 'back'), 'v1', 'a quick second update');
     assert.equal(await after(2, 'ran', 3, 'paused', 'back'), 'v2');
     assert.equal(await after(2, 'ran', 3, 'paused', 4, 'paused', 'back'), 'v2');
     assert.equal(await after(2, 'paused', 'back', 'rollback_completed', 3, 'paused', 'back'), 'v1');
     assert.equal(await after(2, 'paused', 'back', 'back', 'rollback_paused', 3, 'back'), 'v1');
   });
 
-  it('reads what was stored before it was noted which versions ran', async () => {
+  it('works for services that were stored without information about which versions ran', async () => {
     const { api, store, web } = await withService();
     const args = (text: string) => ({
       ...web.spec,
@@ -76,7 +76,7 @@ describe('rolling a service back', () => {
     assert.deepEqual((await api.updateService(rollback('web'))).service.spec, args('v1'));
   });
 
-  it('is refused when its network is gone or its port taken by now', async () => {
+  it('is refused if a port of the previous version is now in use', async () => {
     const { api, store, web } = await withService();
     const endpoint = { mode: 'vip', ports: [port(8080)] } as const;
     const { service: published } = await api.updateService(change(web, { endpoint }));

@@ -20,7 +20,7 @@ import {
 } from './cluster-samples.ts';
 
 const image = (name: string): Partial<TaskSpec> => ({ container: { ...taskSpec().container, image: name } });
-const NOBODYS = `sha256:${'9'.repeat(64)}`;
+const UNKNOWN_IMAGE = `sha256:${'9'.repeat(64)}`;
 const withTask = (changes: Partial<TaskSpec>) => serviceSpec({ task: taskSpec(changes) });
 const publishing = (publishedPort: number, name = 'web') =>
   serviceSpec({ name, endpoint: { mode: 'vip', ports: [port(publishedPort)] } });
@@ -38,8 +38,8 @@ const API = service(
 );
 const EDGE = service('edge', { endpoint: { mode: 'dnsrr', ports: [port(9090, { publishMode: 'host' })] } });
 
-describe('creating a service', () => {
-  it('stores it with the image pinned and the networks by id', async () => {
+describe('createService', () => {
+  it('stores the service with the id of its image and the ids of its networks', async () => {
     const { api, store } = await openApi(...CLUSTER, network('n7', { name: 'front' }, '10.1.9.0/24'));
     const { service: created, warnings } = await api.createService({
       ...attached('front'),
@@ -53,7 +53,7 @@ describe('creating a service', () => {
     assert.deepEqual(store.view().services.get(created.id), created);
   });
 
-  it('makes up a name that no other service has', async () => {
+  it('generates a unique name if none is specified', async () => {
     const { api } = await openApi(...CLUSTER);
     const names = new Set<string>();
     for (let count = 0; count < 20; count++) {
@@ -64,7 +64,7 @@ describe('creating a service', () => {
     assert.equal(names.size, 20);
   });
 
-  it('completes the tag and what a health check leaves open, and drops limits of zero', async () => {
+  it('sets default values for the image tag and health check, and removes limits of zero', async () => {
     const { api } = await openApi(...CLUSTER);
     const health = healthCheck({ intervalMs: 0, timeoutMs: 0, retries: 0, startIntervalMs: 0 });
     const spec = withTask({
@@ -78,16 +78,16 @@ describe('creating a service', () => {
     assert.deepEqual(task.limits, {});
   });
 
-  it('pins the image that most nodes have under the name, and warns', async () => {
-    const odd = (id: string) => node(id, { description: { images: [nodeImage(WEB_2, 'web:1')] } });
-    const { api } = await openApi(...CLUSTER, odd('w3'), node('w4', { description: { images: [] } }));
+  it('selects the image that most nodes have with this name, and returns a warning', async () => {
+    const different = (id: string) => node(id, { description: { images: [nodeImage(WEB_2, 'web:1')] } });
+    const { api } = await openApi(...CLUSTER, different('w3'), node('w4', { description: { images: [] } }));
     const { service: created, warnings } = await api.createService(serviceSpec());
     assert.equal(created.spec.task.container.imageId, WEB_1);
     assert.equal(warnings.length, 1);
     assert.match(warnings[0] ?? '', /using that of 3 nodes; 1 node has/);
   });
 
-  it('warns of a constraint that holds on no node at present, and stores the service', async () => {
+  it('returns a warning if no node satisfies a constraint', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const spec = withTask({
       placement: { constraints: ['node.role==worker', 'node.labels.disk==ssd'], maxReplicasPerNode: 0 },
@@ -97,7 +97,7 @@ describe('creating a service', () => {
     assert.equal(store.view().services.size, 1);
   });
 
-  it('lets two services share a port in host mode', async () => {
+  it('accepts several services with the same port in host mode', async () => {
     const { api } = await openApi(...CLUSTER, EDGE);
     await api.createService(serviceSpec({ endpoint: EDGE.spec.endpoint }));
   });
@@ -110,32 +110,32 @@ describe('creating a service', () => {
       /the name "a b" is not a valid DNS label/,
     ],
     [
-      'a name that is taken',
+      'a name that is in use',
       serviceSpec({ name: 'api' }),
       'ALREADY_EXISTS',
       /service named "api" already exists/,
     ],
     [
-      'a published port that is taken',
+      'a published port that is in use',
       publishing(8080),
       'FAILED_PRECONDITION',
       /port 8080\/tcp is already published by service "api"/,
     ],
     [
-      'a port that was given to another automatically',
+      'a port that was assigned to another service',
       publishing(30_004),
       'FAILED_PRECONDITION',
       /30004\/tcp .* "api"/,
     ],
     [
-      'a port that another takes on its nodes',
+      'a port that another service publishes in host mode',
       publishing(9090),
       'FAILED_PRECONDITION',
       /9090\/tcp .* "edge"/,
     ],
     ['an unknown network', attached('nowhere'), 'NOT_FOUND', /No such network: nowhere/],
     ['the ingress network', attached('ingress'), 'INVALID_ARGUMENT', /ingress network "ingress"/],
-    ['one network under name and id', attached('net', 'ne'), 'INVALID_ARGUMENT', /"net" is attached twice/],
+    ['the same network twice', attached('net', 'ne'), 'INVALID_ARGUMENT', /"net" is attached twice/],
     [
       'the host network and another',
       attached('host', 'net'),
@@ -149,27 +149,27 @@ describe('creating a service', () => {
       /on the network "host" cannot publish ports/,
     ],
     [
-      'a setting of the node’s network',
+      'a network sysctl on the host network',
       hostSetting('net.core.somaxconn'),
       'INVALID_ARGUMENT',
       /sysctl net\.core\.somaxconn is not allowed on the network "host"/,
     ],
     [
       'an image id that no node has',
-      withTask(image(NOBODYS)),
+      withTask(image(UNKNOWN_IMAGE)),
       'NOT_FOUND',
       /^No such image: sha256:9{64}$/,
       /image load$/,
     ],
     [
-      'a reservation beyond every node',
+      'a memory reservation that exceeds every node',
       withTask({ reservations: { memoryBytes: 64 * GIB } }),
       'FAILED_PRECONDITION',
       /64 GiB of memory exceeds what any node has/,
       /8 GiB/,
     ],
     [
-      'processors beyond every node',
+      'a CPU reservation that exceeds every node',
       withTask({ reservations: { nanoCpus: 5e9 } }),
       'FAILED_PRECONDITION',
       /5 CPUs exceeds/,
@@ -183,14 +183,14 @@ describe('creating a service', () => {
     ],
   ];
   for (const [title, spec, code, reason, help] of refused) {
-    it(`is refused with ${title}, and leaves no trace`, async () => {
+    it(`refuses ${title}`, async () => {
       const { api, store } = await openApi(...CLUSTER, API, EDGE);
       const refusal = await assertRefused(store, () => api.createService(spec), code, reason);
       if (help !== undefined) assert.match(refusal.help, help);
     });
   }
 
-  it('of one name twice at once succeeds once', async () => {
+  it('accepts only one of two simultaneous requests with the same name', async () => {
     const { api } = await openApi(...CLUSTER);
     const results = await Promise.allSettled([
       api.createService(serviceSpec()),
@@ -211,8 +211,8 @@ const change = (web: Service, spec: Partial<ServiceSpec>, version = 0) => ({
 });
 const rollback = (reference: string) => ({ reference, version: 0, rollback: true });
 
-describe('updating a service', () => {
-  it('keeps what it was, and counts a change of the task', async () => {
+describe('updateService', () => {
+  it('stores the previous specification, and increments the version if the task changed', async () => {
     const { api, web } = await withService();
     const task = { ...web.spec.task, container: { ...web.spec.task.container, image: 'web:2' } };
     const { service: next } = await api.updateService(change(web, { task }, web.version));
@@ -222,7 +222,7 @@ describe('updating a service', () => {
     assert.ok(next.version > web.version);
   });
 
-  it('goes by the version that was read before tasks and updates made progress, not before another change', async () => {
+  it('accepts a version that was read before the progress of tasks, but not before another update', async () => {
     const { api, store } = await openApi(...PRESENT_CLUSTER);
     const { service: web } = await api.createService(serviceSpec());
     const updateStatus = { state: 'completed', startedAtMs: 1, message: '' } as const;
@@ -237,7 +237,7 @@ describe('updating a service', () => {
     );
   });
 
-  it('counts no change when only the number of replicas differs', async () => {
+  it('does not increment the version if only the number of replicas changed', async () => {
     const { api, web } = await withService();
     const { service: next } = await api.updateService(
       change(web, { mode: { kind: 'replicated', replicas: 7 } }),
@@ -246,7 +246,7 @@ describe('updating a service', () => {
     assert.deepEqual(next.previousSpec, web.spec);
   });
 
-  it('counts the first published port as a change of the task, and no other port of the mesh', async () => {
+  it('increments the version for the first published port, but not for further ports', async () => {
     const { api, web } = await withService();
     const versionWith = async (...ports: readonly number[]) => {
       const endpoint = { mode: 'vip', ports: ports.map((number) => port(number)) } as const;
@@ -258,7 +258,7 @@ describe('updating a service', () => {
     assert.equal(await versionWith(8081), 3);
   });
 
-  it('with the same specification goes on with a paused update that left tasks as they were', async () => {
+  it('with the same specification continues a paused update that has outdated tasks', async () => {
     const { api, store, web } = await withService();
     const updateStatus = { state: 'paused', startedAtMs: 1, message: '' } as const;
     const object = { ...web, updateStatus, specVersion: 2 };
@@ -267,14 +267,14 @@ describe('updating a service', () => {
       { kind: 'put', object: task('new', web.id, 'RUNNING', { specVersion: 2 }) },
     ]);
     const again = async () => (await api.updateService(change(web, {}))).service;
-    assert.deepEqual((await again()).updateStatus, updateStatus, 'there is nothing to go on with');
+    assert.deepEqual((await again()).updateStatus, updateStatus, 'no task is outdated');
     await store.update(() => [{ kind: 'put', object: task('old', web.id, 'RUNNING', { specVersion: 1 }) }]);
     const next = await again();
     assert.equal(next.updateStatus, undefined);
     assert.equal(next.previousSpec, undefined);
   });
 
-  it('is no change when only lists without an order have another one', async () => {
+  it('ignores the order of lists in which it has no meaning', async () => {
     const { api, store, web } = await withService();
     const { container } = web.spec.task;
     const ofOrder = (first: string, second: string) => {
@@ -295,7 +295,7 @@ describe('updating a service', () => {
     assert.deepEqual([again.spec, store.view().index], [first.spec, before]);
   });
 
-  it('may keep the port that the service itself publishes', async () => {
+  it('accepts a port that the same service already publishes', async () => {
     const { api, web } = await withService();
     const endpoint = { mode: 'vip', ports: [port(8080)] } as const;
     await api.updateService(change(web, { endpoint }));
@@ -303,19 +303,19 @@ describe('updating a service', () => {
     assert.deepEqual(next.spec.endpoint, endpoint);
   });
 
-  it('that changes nothing stores nothing', async () => {
+  it('stores nothing if nothing changes', async () => {
     const { api, store, web } = await withService();
     const before = store.view().index;
     await api.updateService(change(web, {}));
     assert.equal(store.view().index, before);
-    // Clients of Docker would take the result of the update before for that of this one.
+    // Docker clients would report the state of the previous update as the result of this one.
     const updateStatus = { state: 'rollback_completed', startedAtMs: 1, message: '' } as const;
     await store.update(() => [{ kind: 'put', object: { ...web, updateStatus } }]);
     const { service } = await api.updateService({ ...change(web, {}), writtenForm: '{}' });
     assert.equal(service.updateStatus, undefined);
   });
 
-  it('does not look a pinned image up again, so that it works while no node has it', async () => {
+  it('keeps the id of the image, even if no node has the image now', async () => {
     const { api, store, web } = await withService();
     await store.update((view) =>
       [...view.nodes.values()].map((each) => ({
@@ -360,14 +360,14 @@ describe('updating a service', () => {
       /cannot be changed from replicated to global/,
     ],
     [
-      'a port that is taken',
+      'a port that is in use',
       (web) => change(web, { endpoint: { mode: 'vip', ports: [port(8080)] } }),
       'FAILED_PRECONDITION',
       /service "api"/,
     ],
     [
       'an image id that no node has',
-      (web) => change(web, { task: taskSpec(image(NOBODYS)) }),
+      (web) => change(web, { task: taskSpec(image(UNKNOWN_IMAGE)) }),
       'NOT_FOUND',
       /No such image: sha256:9{64}/,
     ],
@@ -378,7 +378,7 @@ describe('updating a service', () => {
       /specification is missing/,
     ],
     [
-      'a rollback with nothing before',
+      'a rollback without a previous specification',
       () => rollback('web'),
       'FAILED_PRECONDITION',
       /"web" has no previous specification/,
@@ -391,15 +391,15 @@ describe('updating a service', () => {
     ],
   ];
   for (const [title, request, code, reason] of refused) {
-    it(`is refused with ${title}, and changes nothing`, async () => {
+    it(`refuses ${title}`, async () => {
       const { api, store, web } = await withService(API);
       await assertRefused(store, () => api.updateService(request(web)), code, reason);
     });
   }
 });
 
-describe('removing a service', () => {
-  it('removes the object and nothing else', async () => {
+describe('removeService', () => {
+  it('removes only the service', async () => {
     const { api, store, web } = await withService(API);
     await api.removeService({ reference: 'web' });
     assert.equal(store.view().services.has(web.id), false);

@@ -37,7 +37,7 @@ async function openShop() {
 }
 
 describe('the secrets and configs of a stack', () => {
-  it('are made in the same change as the services that have them, and stay as they are', async () => {
+  it('are created in the same transaction as the services, and do not change in the next deployment', async () => {
     const { store, deploy } = await openShop();
     const { index } = store.view();
     const request = shop([withSecret('shop_web', 'shop_key')], [secret('shop_key', 'sesame')]);
@@ -46,7 +46,7 @@ describe('the secrets and configs of a stack', () => {
     assert.deepEqual(await deploy(request), ['secret shop_key unchanged', 'service shop_web unchanged']);
   });
 
-  it('get a version for another content, in one change with the services that have them and no others', async () => {
+  it('get a new version for new content, which only updates the services that use it', async () => {
     const { store, deploy } = await openShop();
     const services = [withSecret('shop_web', 'shop_key'), withSecret('shop_api', 'shop_own')];
     const files = (key: string) => [secret('shop_key', key), secret('shop_own', 'mine')];
@@ -67,7 +67,7 @@ describe('the secrets and configs of a stack', () => {
     );
   });
 
-  it('keep their contents when a part of the deploy is refused', async () => {
+  it('are not updated if another part of the deployment is refused', async () => {
     const { api, store, deploy } = await openShop();
     await deploy(shop([withSecret('shop_web', 'shop_key')], [secret('shop_key', 'sesame')]));
     const wrong = shop([withSecret('shop_web', 'shop_key', 'nobody')], [secret('shop_key', 'other')]);
@@ -79,7 +79,7 @@ describe('the secrets and configs of a stack', () => {
     );
   });
 
-  it('that the files have no more go with prune, once no service may go back to them', async () => {
+  it('are removed with prune when no service can roll back to them', async () => {
     const { deploy } = await openShop();
     const key = secret('shop_key', 'sesame');
     await deploy(shop([withSecret('shop_web', 'shop_key')], [key]));
@@ -95,7 +95,7 @@ describe('the secrets and configs of a stack', () => {
     ]);
   });
 
-  it('go with the stack, but for those that others have, which it waits for', async () => {
+  it('are removed with the stack, which waits for those that other services use', async () => {
     const { api, store, deploy } = await openShop();
     const files = [secret('shop_key', 'sesame'), secret('shop_own', 'mine')];
     await deploy(shop([withSecret('shop_web', 'shop_key')], files));
@@ -112,7 +112,7 @@ describe('the secrets and configs of a stack', () => {
       (await api.listStacks()).stacks[0]?.waitsFor ?? '',
       /secret "shop_key" is in use by service "other"/,
     );
-    // That it had the secret once keeps nothing.
+    // An earlier specification with the secret does not prevent its removal.
     await api.updateService({
       ...service,
       reference: service.id,

@@ -12,7 +12,7 @@ import { counter, NOW_MS, port, service, serviceSpec, task } from './cluster-sam
 
 const NONE: StackAnswers = new Map();
 
-function wanted(name: string, changes: Partial<ServiceSpec> = {}): ServiceSpec {
+function ofShop(name: string, changes: Partial<ServiceSpec> = {}): ServiceSpec {
   const spec = serviceSpec({ name: `shop_${name}`, ...changes });
   return { ...spec, task: { ...spec.task, networks: [{ target: 'shop_default', aliases: [name] }] } };
 }
@@ -23,7 +23,7 @@ function shop(
 ): DeployStackRequest {
   const { network, ...others } = changes;
   const { request } = controlMethods.deployStack;
-  // As it comes over the wire.
+  // Encodes and decodes the request, as a connection does.
   return request.decode(
     request.encode({
       name: 'shop',
@@ -38,12 +38,12 @@ function shop(
   );
 }
 
-/** A cluster that can keep stacks, and short ways to ask for one. */
+/** Returns an API that supports stacks, and a function that deploys one. */
 async function openShop(...objects: readonly StoreObject[]) {
   const { api, store } = await openApi(...PRESENT_CLUSTER, ...objects);
   const deploy = async (request: DeployStackRequest, answers = NONE) => {
     const { parts, warnings } = await api.deployStack(request, answers, 'm1');
-    return { told: parts.map(({ name, outcome }) => `${name} ${outcome}`), warnings };
+    return { outcomes: parts.map(({ name, outcome }) => `${name} ${outcome}`), warnings };
   };
   return { api, store, deploy };
 }
@@ -62,12 +62,12 @@ function namesOf({ view }: ReplicatedStore) {
   };
 }
 
-describe('deploying a stack', () => {
-  it('makes its networks and services in one entry, marked as Docker marks them', async () => {
+describe('deployStack', () => {
+  it('creates networks and services in one transaction, with the labels of Docker', async () => {
     const { store, deploy } = await openShop();
     const { index } = store.view();
-    const { told, warnings } = await deploy(shop([wanted('web'), wanted('db')]));
-    assert.deepEqual(told, ['shop_default created', 'shop_web created', 'shop_db created']);
+    const { outcomes, warnings } = await deploy(shop([ofShop('web'), ofShop('db')]));
+    assert.deepEqual(outcomes, ['shop_default created', 'shop_web created', 'shop_db created']);
     assert.deepEqual([warnings, store.view().index], [[], index + 1]);
     const { services, networks } = store.view();
     for (const { spec } of [...services.values(), [...networks.values()].at(-1) ?? assert.fail()]) {
@@ -75,11 +75,11 @@ describe('deploying a stack', () => {
     }
   });
 
-  it('changes nothing when the file did not, whatever became of the services', async () => {
+  it('changes nothing if the file is unchanged, even if services were updated otherwise', async () => {
     const { api, store, deploy } = await openShop();
     const request = shop([
-      wanted('web', { dependsOn: { items: [{ service: 'shop_db', condition: 'started' }] } }),
-      wanted('db'),
+      ofShop('web', { dependsOn: { items: [{ service: 'shop_db', condition: 'started' }] } }),
+      ofShop('db'),
     ]);
     await deploy(request);
     const [web] = store.view().services.values();
@@ -92,68 +92,68 @@ describe('deploying a stack', () => {
       { kind: 'put', object: { ...(view.services.get(web.id) ?? assert.fail()), updateStatus } },
     ]);
     const before = contentOf(store);
-    const { told } = await deploy(request);
-    assert.deepEqual(told, ['shop_default unchanged', 'shop_web unchanged', 'shop_db unchanged']);
+    const { outcomes } = await deploy(request);
+    assert.deepEqual(outcomes, ['shop_default unchanged', 'shop_web unchanged', 'shop_db unchanged']);
     assert.equal(contentOf(store), before);
   });
 
-  it('touches only what changed, and goes on with an update that was paused', async () => {
+  it('updates only changed services, and continues a paused update', async () => {
     const { store, deploy } = await openShop();
-    await deploy(shop([wanted('web'), wanted('db')]));
+    await deploy(shop([ofShop('web'), ofShop('db')]));
     const db = () =>
       [...store.view().services.values()].find(({ spec }) => spec.name === 'shop_db') ?? assert.fail();
     const { version } = db();
-    const more = wanted('web', { mode: { kind: 'replicated', replicas: 5 } });
-    const { told } = await deploy(shop([more, wanted('db')]));
-    assert.deepEqual([told.slice(1), db().version], [['shop_web updated', 'shop_db unchanged'], version]);
+    const more = ofShop('web', { mode: { kind: 'replicated', replicas: 5 } });
+    const { outcomes } = await deploy(shop([more, ofShop('db')]));
+    assert.deepEqual([outcomes.slice(1), db().version], [['shop_web updated', 'shop_db unchanged'], version]);
     const updateStatus = { state: 'paused', startedAtMs: NOW_MS, message: '' } as const;
     const old = task('old', db().id, 'RUNNING', { specVersion: 0 });
     await store.update(() => [
       { kind: 'put', object: { ...db(), updateStatus } },
       { kind: 'put', object: old },
     ]);
-    assert.deepEqual((await deploy(shop([more, wanted('db')]))).told.slice(1), [
+    assert.deepEqual((await deploy(shop([more, ofShop('db')]))).outcomes.slice(1), [
       'shop_web unchanged',
       'shop_db updated',
     ]);
     assert.equal(db().updateStatus, undefined);
   });
 
-  it('is all or nothing', async () => {
+  it('changes nothing if a part is refused', async () => {
     const { api, store, deploy } = await openShop(
       service('other', { endpoint: { mode: 'vip', ports: [port(80)] } }),
     );
-    const taken = wanted('web', { endpoint: { mode: 'vip', ports: [port(80)] } });
+    const portInUse = ofShop('web', { endpoint: { mode: 'vip', ports: [port(80)] } });
     const refusals = [
       [
-        shop([wanted('db'), taken]),
+        shop([ofShop('db'), portInUse]),
         'FAILED_PRECONDITION',
         /"shop_web": port 80\/tcp is already published by service "other"/,
       ],
-      [shop([wanted('db'), wanted('db')]), 'INVALID_ARGUMENT', /stack "shop": duplicate service shop_db/],
+      [shop([ofShop('db'), ofShop('db')]), 'INVALID_ARGUMENT', /stack "shop": duplicate service shop_db/],
       [shop([], { name: 'a b' }), 'INVALID_ARGUMENT', /DNS label/],
       [
-        shop([wanted('db')], { externalNetworks: ['proxy'] }),
+        shop([ofShop('db')], { externalNetworks: ['proxy'] }),
         'NOT_FOUND',
         /the external network "proxy" does not exist/,
       ],
-      [shop([{ ...wanted('db'), name: 'other' }]), 'ALREADY_EXISTS', /service named "other" already exists/],
+      [shop([{ ...ofShop('db'), name: 'other' }]), 'ALREADY_EXISTS', /service named "other" already exists/],
     ] as const;
     for (const [request, code, reason] of refusals) {
       await assertRefused(store, () => api.deployStack(request, NONE, ''), code, reason);
     }
-    await deploy(shop([wanted('db')]));
-    const other = shop([wanted('db')], { network: { internal: true } });
+    await deploy(shop([ofShop('db')]));
+    const other = shop([ofShop('db')], { network: { internal: true } });
     const reason = /network "shop_default" cannot be changed: the file has internal true instead of false$/;
     await assertRefused(store, () => api.deployStack(other, NONE, ''), 'FAILED_PRECONDITION', reason);
   });
 
-  it('tells all settings that its network cannot change, and what helps', async () => {
+  it('lists all network settings that cannot be changed, and a solution', async () => {
     const { api, store, deploy } = await openShop();
-    const having = (network: Partial<NetworkSpec>) => shop([wanted('db')], { network });
-    await deploy(having({ subnet: '10.9.0.0/24' }));
+    const withNet = (network: Partial<NetworkSpec>) => shop([ofShop('db')], { network });
+    await deploy(withNet({ subnet: '10.9.0.0/24' }));
     const refused = (network: Partial<NetworkSpec>, reason: RegExp) =>
-      assertRefused(store, () => api.deployStack(having(network), NONE, ''), 'FAILED_PRECONDITION', reason);
+      assertRefused(store, () => api.deployStack(withNet(network), NONE, ''), 'FAILED_PRECONDITION', reason);
     await refused(
       { attachable: true, encrypted: true },
       /the file has attachable true instead of false, encrypted true instead of false, subnet none instead of 10\.9\.0\.0\/24$/,
@@ -164,27 +164,27 @@ describe('deploying a stack', () => {
     );
     assert.match(help, /^change its name and subnet in the file, such as name: shop_default_2;/);
     const moved = { name: 'shop_default_2', subnet: '10.10.0.0/24', internal: true };
-    const db = wanted('db');
+    const db = ofShop('db');
     const networks = [{ target: moved.name, aliases: ['db'] }];
-    const { told } = await deploy(
+    const { outcomes } = await deploy(
       shop([{ ...db, task: { ...db.task, networks } }], { network: moved, prune: true }),
     );
-    assert.deepEqual(told, ['shop_default_2 created', 'shop_db updated', 'shop_default removed']);
+    assert.deepEqual(outcomes, ['shop_default_2 created', 'shop_db updated', 'shop_default removed']);
   });
 
-  it('takes two at once one after the other, each whole', async () => {
+  it('runs simultaneous deployments one after another', async () => {
     const { store, deploy } = await openShop();
     const sized = (replicas: number) =>
-      shop(['a', 'b'].map((name) => wanted(name, { mode: { kind: 'replicated', replicas } })));
+      shop(['a', 'b'].map((name) => ofShop(name, { mode: { kind: 'replicated', replicas } })));
     await Promise.all([deploy(sized(3)), deploy(sized(4))]);
     const modes = [...store.view().services.values()].map(({ spec }) => spec.mode);
     assert.deepEqual(modes, Array(2).fill({ kind: 'replicated', replicas: 4 }));
   });
 
-  it('lets a port go from one service to another', async () => {
+  it('moves ports between services', async () => {
     const { api, store, deploy } = await openShop();
     const on = (name: string, ...ports: readonly number[]) =>
-      wanted(name, { endpoint: { mode: 'vip', ports: ports.map((number) => port(number)) } });
+      ofShop(name, { endpoint: { mode: 'vip', ports: ports.map((number) => port(number)) } });
     await deploy(shop([on('a'), on('b', 80)]));
     await store.update(({ services }) =>
       [...services.values()].map((object) => ({
@@ -192,16 +192,16 @@ describe('deploying a stack', () => {
         object: { ...object, endpoint: { mode: 'vip', ports: object.spec.endpoint.ports, vips: [] } },
       })),
     );
-    const { told } = await deploy(shop([on('a', 80), on('b', 81)]));
-    assert.deepEqual(told.slice(1), ['shop_a updated', 'shop_b updated']);
-    // Also when each wants what the other one has, and when one is renamed, which makes it another service.
+    const { outcomes } = await deploy(shop([on('a', 80), on('b', 81)]));
+    assert.deepEqual(outcomes.slice(1), ['shop_a updated', 'shop_b updated']);
+    // Two services can also exchange their ports. A renamed service is a new one.
     await deploy(shop([on('a', 81), on('b', 80)]));
     const renamed = shop([on('a', 81), on('c', 80)]);
-    const taken = /"shop_c": port 80\/tcp is already published by service "shop_b"/;
+    const portInUse = /"shop_c": port 80\/tcp is already published by service "shop_b"/;
     const deployRenamed = () => api.deployStack(renamed, NONE, '');
-    const { help } = await assertRefused(store, deployRenamed, 'FAILED_PRECONDITION', taken);
+    const { help } = await assertRefused(store, deployRenamed, 'FAILED_PRECONDITION', portInUse);
     assert.equal(help, 'shop_b is no longer in the files: --prune removes it');
-    assert.deepEqual((await deploy({ ...renamed, prune: true })).told, [
+    assert.deepEqual((await deploy({ ...renamed, prune: true })).outcomes, [
       'shop_default unchanged',
       'shop_a unchanged',
       'shop_c created',
@@ -209,19 +209,19 @@ describe('deploying a stack', () => {
     ]);
   });
 
-  it('is refused a port that another service of it keeps, which is named', async () => {
+  it('refuses a port that another service of the stack keeps', async () => {
     const { api, store, deploy } = await openShop();
     const on = (name: string, number: number) =>
-      wanted(name, { endpoint: { mode: 'vip', ports: [port(number)] } });
+      ofShop(name, { endpoint: { mode: 'vip', ports: [port(number)] } });
     await deploy(shop([on('a', 80), on('b', 81)]));
     const reason = /"shop_a": port 81\/tcp is already published by service "shop_b"/;
     const both = shop([on('a', 81), on('b', 81)]);
     await assertRefused(store, () => api.deployStack(both, NONE, ''), 'FAILED_PRECONDITION', reason);
   });
 
-  it('lets others have their turn while it is large, and begins anew when they changed something', async () => {
+  it('allows other changes during a large deployment, and starts again if there are any', async () => {
     const { api, store } = await openShop();
-    const large = shop(Array.from({ length: 100 }, (_, place) => wanted(`s${place}`)));
+    const large = shop(Array.from({ length: 100 }, (_, place) => ofShop(`s${place}`)));
     let isDeployed = false;
     const deployed = api.deployStack(large, NONE, '').then((response) => {
       isDeployed = true;
@@ -234,38 +234,38 @@ describe('deploying a stack', () => {
       await new Promise((resolve) => setImmediate(resolve));
     }
     assert.equal((await deployed).parts.length, 101);
-    assert.ok(others > 5, `${others} others came in between`);
+    assert.ok(others > 5, `${others} other services were created meanwhile`);
     assert.equal(store.view().services.size, 100 + others);
   });
 
-  it('tells what the file has no more, and removes it when it is to', async () => {
+  it('reports parts that are no longer in the file, and removes them with prune', async () => {
     const { store, deploy } = await openShop();
-    await deploy(shop([wanted('web'), wanted('old')]));
-    const apart = { ...wanted('web'), task: serviceSpec().task };
-    const { told } = await deploy(shop([apart], { networks: [] }));
-    assert.deepEqual(told, ['shop_web updated', 'shop_old left', 'shop_default left']);
-    const pruned = await deploy(shop([apart], { networks: [], prune: true }));
-    assert.deepEqual(pruned.told, ['shop_web unchanged', 'shop_old removed', 'shop_default removed']);
+    await deploy(shop([ofShop('web'), ofShop('old')]));
+    const withoutNetwork = { ...ofShop('web'), task: serviceSpec().task };
+    const { outcomes } = await deploy(shop([withoutNetwork], { networks: [] }));
+    assert.deepEqual(outcomes, ['shop_web updated', 'shop_old left', 'shop_default left']);
+    const pruned = await deploy(shop([withoutNetwork], { networks: [], prune: true }));
+    assert.deepEqual(pruned.outcomes, ['shop_web unchanged', 'shop_old removed', 'shop_default removed']);
     await decide(store);
     assert.deepEqual(namesOf(store), { services: ['shop_web'], networks: [], stacks: ['shop'] });
   });
 
-  it('keeps the image that a service has when a registry cannot be asked, or is not to be', async () => {
+  it('keeps the current image if the registry does not respond or must not be asked', async () => {
     const { store, deploy } = await openShop();
     const image = (reference: string) => {
-      const spec = wanted('web');
+      const spec = ofShop('web');
       return { ...spec, task: { ...spec.task, container: { ...spec.task.container, image: reference } } };
     };
     const digest = (digit: string) => `sha256:${digit.repeat(64)}`;
-    const says = (digit: string): StackAnswers =>
+    const answersWith = (digit: string): StackAnswers =>
       new Map([['shop_web', { kind: 'digest', reference: 'far:1', digest: digest(digit) }]]);
     const stored = () => [...store.view().services.values()][0]?.spec.task.container.image;
-    await deploy(shop([image('far:1')]), says('a'));
+    await deploy(shop([image('far:1')]), answersWith('a'));
     assert.equal(stored(), `far:1@${digest('a')}`);
-    // Only for an image that is new do the nodes get time to say that they have it.
+    // Only a new image needs time until the nodes report it.
     const asked = (reference: string) => imageQuestions(store.view(), shop([image(reference)]));
     assert.deepEqual(
-      [...asked('far:1'), ...asked('far:2')].map(({ reference, isAgain }) => [reference, isAgain]),
+      [...asked('far:1'), ...asked('far:2')].map(({ reference, isRefresh }) => [reference, isRefresh]),
       [
         ['far:1', true],
         ['far:2', false],
@@ -274,37 +274,37 @@ describe('deploying a stack', () => {
     const failed = new Map([
       ['shop_web', { kind: 'failed', reference: 'far:1', reason: 'no route' }],
     ] as const);
-    const { told, warnings } = await deploy(shop([image('far:1')]), failed);
-    assert.equal(told[1], 'shop_web unchanged');
+    const { outcomes, warnings } = await deploy(shop([image('far:1')]), failed);
+    assert.equal(outcomes[1], 'shop_web unchanged');
     assert.deepEqual(warnings, [
       'shop_web: cannot look up far:1 in its registry (no route); keeping the current image',
     ]);
     assert.equal(
-      (await deploy(shop([image('far:1')], { resolveImage: 'changed' }))).told[1],
+      (await deploy(shop([image('far:1')], { resolveImage: 'changed' }))).outcomes[1],
       'shop_web unchanged',
     );
-    assert.equal((await deploy(shop([image('far:1')]), says('b'))).told[1], 'shop_web updated');
+    assert.equal((await deploy(shop([image('far:1')]), answersWith('b'))).outcomes[1], 'shop_web updated');
     assert.equal(stored(), `far:1@${digest('b')}`);
   });
 
-  it('takes a thousand services at once', async () => {
+  it('accepts a thousand services', async () => {
     const { store, deploy } = await openShop();
-    const { told } = await deploy(shop(Array.from({ length: 1_000 }, (_, place) => wanted(`s${place}`))));
-    assert.equal(told.length, 1_001);
+    const { outcomes } = await deploy(shop(Array.from({ length: 1_000 }, (_, place) => ofShop(`s${place}`))));
+    assert.equal(outcomes.length, 1_001);
     assert.equal(store.view().services.size, 1_000);
   });
 
-  it('waits until all managers know stacks', async () => {
+  it('is refused until all managers support stacks', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const reason = /manager "m1" runs an earlier version of Skep without support for stacks/;
     await assertRefused(store, () => api.deployStack(shop([]), NONE, ''), 'FAILED_PRECONDITION', reason);
   });
 });
 
-describe('removing a stack', () => {
-  it('ends when the last task and network are gone, and says what it waits for', async () => {
+describe('removeStack', () => {
+  it('reports what it waits for, and ends when all tasks and networks are removed', async () => {
     const { api, store, deploy } = await openShop();
-    await deploy(shop([wanted('web')]));
+    await deploy(shop([ofShop('web')]));
     const [web] = store.view().services.values();
     const network = [...store.view().networks.values()].at(-1);
     assert.ok(web !== undefined && network !== undefined);
@@ -331,12 +331,12 @@ describe('removing a stack', () => {
     );
   });
 
-  it('is taken back by a deploy', async () => {
+  it('is cancelled by a new deployment', async () => {
     const { api, store, deploy } = await openShop();
-    await deploy(shop([wanted('web')]));
+    await deploy(shop([ofShop('web')]));
     await api.removeStack({ reference: 'shop' });
-    const { told } = await deploy(shop([wanted('web')]));
-    assert.deepEqual(told, ['shop_default unchanged', 'shop_web created']);
+    const { outcomes } = await deploy(shop([ofShop('web')]));
+    assert.deepEqual(outcomes, ['shop_default unchanged', 'shop_web created']);
     await decide(store);
     assert.deepEqual(namesOf(store), {
       services: ['shop_web'],
@@ -345,7 +345,7 @@ describe('removing a stack', () => {
     });
   });
 
-  it('takes what only a label says to be of it', async () => {
+  it('removes services that only have the label of the stack', async () => {
     const labels = { 'com.docker.stack.namespace': 'old' };
     const { api, store } = await openShop(service('old_web', { labels }));
     assert.deepEqual(

@@ -5,11 +5,11 @@ import fc from 'fast-check';
 import { SkepError } from '../../../lib/errors.ts';
 import { decodeBackup } from '../../../manager/backup/backup-decoder.ts';
 import {
-  AT_CRC,
-  AT_VERSION,
   type BackupHeader,
+  CRC_OFFSET,
   encodeBackup,
   START_BYTES,
+  VERSION_OFFSET,
 } from '../../../manager/backup/core/backup-format.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -27,7 +27,7 @@ const anyHeader: fc.Arbitrary<BackupHeader> = fc.record(
 const anyParts = fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 6 });
 const SMALL = bytesOf(HEADER, [Buffer.from('the first part'), Buffer.from('the second')]);
 
-/** What a backup holds; throws what reading it throws. */
+/** Decodes a backup completely, and throws the errors of the decoder. */
 async function contentOf(bytes: Uint8Array, chunkBytes: number) {
   const { header, parts } = await decodeBackup(chunksOf(bytes, chunkBytes));
   const read: number[][] = [];
@@ -35,7 +35,7 @@ async function contentOf(bytes: Uint8Array, chunkBytes: number) {
   return { header, parts: read };
 }
 
-/** Reads in chunks of some sizes what must be refused; gives the errors. */
+/** Returns the errors of decoding invalid bytes in chunks of several sizes. */
 async function refusals(bytes: Uint8Array): Promise<SkepError[]> {
   const errors: SkepError[] = [];
   for (const chunkBytes of [1, 7, 1_000_000]) {
@@ -48,13 +48,13 @@ async function refusals(bytes: Uint8Array): Promise<SkepError[]> {
   return errors;
 }
 
-/** Reads a backup to its end, which proves that it is whole. */
+/** Reads the whole backup, which checks its integrity. */
 async function verifyBackup(chunks: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of (await decodeBackup(chunks)).parts);
 }
 
 describe('a backup', () => {
-  it('comes back as it was, whatever chunks it arrives in', () =>
+  it('is decoded without a change, regardless of the size of the chunks', () =>
     fc.assert(
       fc.asyncProperty(anyHeader, anyParts, fc.integer({ min: 1, max: 500 }), async (header, parts, size) => {
         const content = await contentOf(bytesOf(header, parts), size);
@@ -62,7 +62,7 @@ describe('a backup', () => {
       }),
     ));
 
-  it('with a bit flipped anywhere is refused', async () => {
+  it('is refused if any bit is flipped', async () => {
     for (let place = 0; place < SMALL.byteLength; place++) {
       for (let bit = 0; bit < 8; bit++) {
         const flipped = Buffer.from(SMALL);
@@ -72,7 +72,7 @@ describe('a backup', () => {
     }
   });
 
-  it('cut anywhere is refused, and says where it ends', async () => {
+  it('is refused if it is truncated, and the error contains the position', async () => {
     for (let length = 1; length < SMALL.byteLength; length++) {
       for (const { code, message } of await refusals(SMALL.subarray(0, length))) {
         assert.deepEqual([code, message], ['DATA_LOSS', `the backup is truncated at byte ${length}`]);
@@ -81,7 +81,7 @@ describe('a backup', () => {
     await assert.rejects(verifyBackup(chunksOf(Buffer.alloc(0), 1)), refusal('DATA_LOSS', /byte 0/));
   });
 
-  it('changed in any way at all is refused', () =>
+  it('is refused after any change', () =>
     fc.assert(
       fc.asyncProperty(
         fc.nat(SMALL.byteLength),
@@ -95,20 +95,20 @@ describe('a backup', () => {
       ),
     ));
 
-  it('with its parts in another order is refused, by its hash', async () => {
+  it('is refused if its parts are in another order', async () => {
     const other = bytesOf(HEADER, [Buffer.from('the second'), Buffer.from('the first part')]);
     const swapped = Buffer.concat([other.subarray(0, -32), SMALL.subarray(-32)]);
     for (const { message } of await refusals(swapped)) assert.match(message, /hash does not match/);
   });
 
-  it('without its last part is refused even under a hash that fits', async () => {
+  it('is refused without its last part, even if the hash is correct', async () => {
     const marker = Buffer.from('the second');
     const at = SMALL.indexOf(marker);
     const without = Buffer.concat([SMALL.subarray(0, at - 8), SMALL.subarray(at + marker.byteLength)]);
     for (const { message } of await refusals(without)) assert.match(message, /1 of 2 parts/);
   });
 
-  it('names the place of a damaged part', async () => {
+  it('that is damaged is refused with the position of the damaged part', async () => {
     const damaged = Buffer.from(SMALL);
     const at = damaged.indexOf('the second');
     damaged.write('X', at + 3);
@@ -117,19 +117,19 @@ describe('a backup', () => {
     }
   });
 
-  it('that is something else is called so', async () => {
+  it('is distinguished from other files', async () => {
     for (const text of ['PK', 'SKEPSNP2 and so on, a snapshot of a manager', '{"not":"a backup"}']) {
       const [error] = await refusals(Buffer.from(text));
       assert.equal(error?.message, 'this is not a backup of a cluster');
     }
   });
 
-  it('of a newer format is not called damaged', async () => {
+  it('of a newer format is refused with both versions', async () => {
     const newer = Buffer.from(SMALL);
-    newer.writeUInt32LE(LOG_FORMAT + 1, AT_VERSION);
-    const textLength = newer.readUInt32LE(AT_VERSION + 4);
+    newer.writeUInt32LE(LOG_FORMAT + 1, VERSION_OFFSET);
+    const textLength = newer.readUInt32LE(VERSION_OFFSET + 4);
     const text = newer.subarray(START_BYTES, START_BYTES + textLength);
-    newer.writeUInt32LE(crc32(text, crc32(newer.subarray(0, AT_CRC))), AT_CRC);
+    newer.writeUInt32LE(crc32(text, crc32(newer.subarray(0, CRC_OFFSET))), CRC_OFFSET);
     for (const { code, message } of await refusals(newer)) {
       assert.equal(code, 'FAILED_PRECONDITION');
       assert.ok(
@@ -139,19 +139,19 @@ describe('a backup', () => {
     }
   });
 
-  it('is written part by part, in pieces that a message can hold', () => {
+  it('is encoded part by part, in pieces that fit into a message', () => {
     let taken = 0;
     function* parts() {
       for (; taken < 3; taken++) yield new Uint8Array(3 * 1024 * 1024);
     }
     const pieces = encodeBackup(HEADER, parts());
     for (let count = 0; count < 4; count++) pieces.next();
-    assert.equal(taken, 0, 'the first part is not given out yet');
+    assert.equal(taken, 0, 'the first part is not encoded yet');
     for (const piece of pieces) assert.ok(piece.byteLength <= 1024 * 1024);
     assert.equal(taken, 3);
   });
 
-  it('has no part above the limit', () => {
+  it('cannot contain a part above the size limit', () => {
     const large = new Uint8Array(64 * 1024 * 1024 + 1);
     assert.throws(() => bytesOf(HEADER, [large]), refusal('RESOURCE_EXHAUSTED', /67108865/));
   });

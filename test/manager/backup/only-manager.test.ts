@@ -22,7 +22,7 @@ function clusterWith(lastRaftId: number): Cluster {
   return { ...sample, lastRaftId, unlockKey: 'SWMKEY-1-…', storeAddress: 'etcd://old:2379' };
 }
 
-/** A manager for a raft id above 0, otherwise a worker. */
+/** Returns a manager if the raft id is above 0, otherwise a worker. */
 function node(id: string, raftId: number): Node {
   const sample = sampleObject('node', id, `label of ${id}`) as Node;
   if (raftId === 0) return sample;
@@ -57,10 +57,10 @@ const OBJECTS: StoreObject[] = [
   ...TASKS,
 ];
 
-describe('the objects of a cluster that goes on with one manager', () => {
+describe('preparedForRestore', () => {
   const restored = preparedForRestore(OBJECTS, SELF, STAMP);
 
-  it('have that manager alone, with a raft id that was never given', () => {
+  it('makes this node the only manager, with a new raft id', () => {
     const managers = nodesOf(restored).filter(({ manager, spec }) => manager ?? spec.role === 'manager');
     assert.deepEqual(
       managers.map(({ id, manager, certificateExpiresAtMs }) => ({ id, manager, certificateExpiresAtMs })),
@@ -75,17 +75,17 @@ describe('the objects of a cluster that goes on with one manager', () => {
     assert.equal(clusterOf(restored).lastRaftId, 5);
   });
 
-  it('have the other managers as workers with all else that they had', () => {
+  it('changes the other managers to workers and keeps their other fields', () => {
     const [m1] = nodesOf(restored);
     assert.equal('manager' in (m1 ?? {}), false);
     assert.deepEqual(m1?.spec, { ...node('m1', 1).spec, role: 'worker' });
   });
 
-  it('know of no node whether it is up', () => {
+  it('sets the state of every node to unknown', () => {
     for (const { status } of nodesOf(restored)) assert.equal(status.state, 'unknown');
   });
 
-  it('keep tokens, authority, unlock key, services and tasks', () => {
+  it('keeps tokens, authority, unlock key, services and tasks', () => {
     const { joinTokens, rootAuthority, unlockKey, spec } = clusterOf(restored);
     const before = clusterWith(4);
     assert.deepEqual(
@@ -99,7 +99,7 @@ describe('the objects of a cluster that goes on with one manager', () => {
     );
   });
 
-  it('have a new version and time where they were changed', () => {
+  it('sets version and time only of changed objects', () => {
     for (const object of restored) {
       const isChanged = object.kind === 'node' || object.kind === 'cluster';
       assert.deepEqual([object.version, object.updatedAtMs], isChanged ? [100, 5_000] : [0, 0]);
@@ -107,7 +107,7 @@ describe('the objects of a cluster that goes on with one manager', () => {
     }
   });
 
-  it('get a node for a manager that they do not know', () => {
+  it('adds a node for this manager if it does not exist', () => {
     const objects = preparedForRestore(OBJECTS, { ...SELF, nodeId: 'fresh' }, STAMP);
     const fresh = objects.at(-1);
     assert.ok(fresh?.kind === 'node' && fresh.id === 'fresh' && objects.length === OBJECTS.length + 1);
@@ -116,7 +116,7 @@ describe('the objects of a cluster that goes on with one manager', () => {
     assert.equal(nodesOf(objects).find(({ id }) => id === 'self')?.spec.role, 'worker');
   });
 
-  it('are kept by the managers themselves, or by etcd without raft ids', () => {
+  it('removes the address of etcd unless etcd stores the state', () => {
     assert.equal(clusterOf(restored).storeAddress, '');
     const inEtcd = preparedForRestore(
       OBJECTS,
@@ -128,22 +128,22 @@ describe('the objects of a cluster that goes on with one manager', () => {
     assert.equal(nodesOf(inEtcd).find(({ id }) => id === 'self')?.manager?.raftId, 0);
   });
 
-  it('are not made without a cluster', () => {
+  it('is refused without a cluster', () => {
     assert.throws(() => preparedForRestore(TASKS, SELF, STAMP), refusal('FAILED_PRECONDITION'));
   });
 
-  it('as changes of a store that lost its quorum come to the same, the managers first', () => {
+  it('is equivalent to changesForOnlyManager, which keeps the raft id of a manager without quorum', () => {
     const state = stateFromObjects(OBJECTS, 50);
     const changes = changesForOnlyManager(state, { ...SELF, raftId: 3 });
     const order = changes.map((change) => (change.kind === 'put' ? change.object.id : ''));
     assert.deepEqual(order, ['c1', 'self', 'm1', 'w1']);
     applyTransaction(state, { changes, proposedAtMs: 9 }, 51);
-    assert.equal(state.cluster?.lastRaftId, 4, 'it goes on under the raft id that it has');
+    assert.equal(state.cluster?.lastRaftId, 4, 'the manager keeps its raft id');
     assert.equal(state.nodes.get('self')?.manager?.raftId, 3);
     assert.deepEqual([...state.tasks.values()], TASKS);
   });
 
-  it('have exactly one manager, whatever there was, and a raft id above all others', () => {
+  it('always returns one manager, whose raft id is above all others', () => {
     const anyNodes = fc.array(fc.nat(9), { maxLength: 8 });
     fc.assert(
       fc.property(anyNodes, fc.nat(20), fc.boolean(), (raftIds, lastRaftId, isKnown) => {

@@ -43,7 +43,7 @@ async function certificateOf(signingRequestPem: string, role: 'worker' | 'manage
 }
 
 describe('the root authority', () => {
-  it('is an ECDSA P-256 root named swarm-ca, good for twenty years', async () => {
+  it('is a self-signed ECDSA P-256 certificate named swarm-ca, valid for twenty years', async () => {
     const { certificatePem } = await createRootAuthority({ nowMs: NOW_MS, random: systemRandom });
     const root = new X509Certificate(certificatePem);
     assert.equal(root.subject, 'CN=swarm-ca');
@@ -52,7 +52,7 @@ describe('the root authority', () => {
     assert.equal(new Date(root.validTo).getUTCFullYear(), 2046);
   });
 
-  it('is named by its tokens, which tell the two roles apart', async () => {
+  it('is identified by its join tokens, which differ by role', async () => {
     const { certificatePem } = await createRootAuthority({ nowMs: NOW_MS, random: systemRandom });
     const tokens = createJoinTokens(certificatePem, systemRandom);
     const digest = createHash('sha256').update(new X509Certificate(certificatePem).raw).digest();
@@ -65,7 +65,7 @@ describe('the root authority', () => {
 });
 
 describe('a node certificate', () => {
-  it('names node, role and cluster, begins an hour early, and serves both ends of a connection', async () => {
+  it('contains node, role and cluster, is valid from an hour ago, and is for clients and servers', async () => {
     const { signingRequestPem } = await createSigningRequest();
     const { root, certificate, expiresAtMs } = await certificateOf(signingRequestPem, 'manager');
     assert.equal(certificate.subject, 'CN=the-node\nOU=swarm-manager\nO=the-cluster');
@@ -76,7 +76,7 @@ describe('a node certificate', () => {
     assert.ok(certificate.checkIssued(root) && certificate.verify(root.publicKey) && !certificate.ca);
   });
 
-  it('takes no name from the request', async () => {
+  it('ignores the subject of the request', async () => {
     const keys = await crypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-256' }, true, ['sign']);
     const request = await Pkcs10CertificateRequestGenerator.create({
       name: [{ CN: ['someone-else'] }, { OU: ['swarm-manager'] }],
@@ -87,12 +87,12 @@ describe('a node certificate', () => {
     assert.equal(certificate.subject, 'CN=the-node\nOU=swarm-worker\nO=the-cluster');
   });
 
-  it('is refused for a request that is garbled, not signed by its own key, or of another kind', async () => {
+  it('is refused for a request that is invalid, has a wrong signature or another type of key', async () => {
     await assert.rejects(certificateOf('hello'), refusal('INVALID_ARGUMENT', /is invalid/));
     await assert.rejects(certificateOf('x'.repeat(10_000)), refusal('INVALID_ARGUMENT', /longer than/));
     const { signingRequestPem } = await createSigningRequest();
     const der = Buffer.from(signingRequestPem.replace(/-----[A-Z ]+-----|\s/g, ''), 'base64');
-    // Somewhere inside the public key's point.
+    // A byte of the public key.
     const at = der.length - 100;
     der.writeUInt8(der.readUInt8(at) ^ 1, at);
     const tampered = `-----BEGIN CERTIFICATE REQUEST-----\n${der.toString('base64')}\n-----END CERTIFICATE REQUEST-----`;
@@ -111,7 +111,7 @@ describe('a node certificate', () => {
 });
 
 describe('the certificate authority', () => {
-  it('stops listening to a caller that guesses, for a minute', async () => {
+  it('blocks a caller for a minute after several invalid tokens', async () => {
     let nowMs = NOW_MS;
     const store = createTestStore();
     const authority = await createRootAuthority({ nowMs, random: systemRandom });

@@ -27,7 +27,7 @@ async function openUsers(logFormat = SECOND_FORMAT) {
 }
 
 describe('dashboard users', () => {
-  it('are added with a root for what browsers see, listed without their passwords, and removed', async () => {
+  it('can be added, listed without their passwords, and removed', async () => {
     const { store, users } = await openUsers();
     assert.deepEqual(await users.listDashboardUsers(), { users: [], authorityPem: '' });
     const shown = { name: 'ada', role: 'operator', createdAtMs: 7 };
@@ -45,13 +45,13 @@ describe('dashboard users', () => {
     assert.deepEqual((await users.listDashboardUsers()).users, []);
   });
 
-  const wrong: readonly [string, object, RegExp][] = [
+  const refused: readonly [string, object, RegExp][] = [
     ['a name with markup', { name: '<b>' }, /invalid name/],
     ['no name', { name: '' }, /invalid name/],
     ['another role', { role: 'admin' }, /unknown role "admin"/],
     ['a short password', { password: 'horse' }, /has 5 characters/],
   ];
-  for (const [what, change, message] of wrong) {
+  for (const [what, change, message] of refused) {
     it(`are refused with ${what}`, async () => {
       const { store, users } = await openUsers();
       await assert.rejects(
@@ -62,7 +62,7 @@ describe('dashboard users', () => {
     });
   }
 
-  it('wait until every manager reads them', async () => {
+  it('are refused until every manager supports them', async () => {
     const { users } = await openUsers(0);
     await assert.rejects(users.addDashboardUser(ADA), refusal('FAILED_PRECONDITION', /earlier version/));
   });

@@ -57,8 +57,8 @@ async function openAccess(logFormat = SECOND_FORMAT) {
   };
 }
 
-describe("clients of Docker's API from elsewhere", () => {
-  it('are let in by the certificate of a context, until it ends', async () => {
+describe("remote clients of Docker's API", () => {
+  it('are accepted with the certificate of a context until it expires', async () => {
     const { access, refusalOf, wait } = await openAccess();
     assert.match(refusalOf(undefined) ?? '', /requires the certificate of a context/);
     const { certificatePem, context } = await access.exportContext(HIVE);
@@ -66,11 +66,11 @@ describe("clients of Docker's API from elsewhere", () => {
     assert.deepEqual((await access.listContexts()).contexts, [context]);
     wait(HIVE.expiryMs);
     assert.match(refusalOf(certificatePem) ?? '', /context "hive" expired at 2026-11-21T12:00:00/);
-    // Its name is free again.
+    // The name can be used again.
     await access.exportContext(HIVE);
   });
 
-  it('are not let in once their context is taken back, and its root serves nobody after them', async () => {
+  it('are refused after their context is removed, and the last removal replaces the root', async () => {
     const { access, refusalOf, cluster } = await openAccess();
     const first = await access.exportContext(HIVE);
     const second = await access.exportContext({ ...HIVE, name: 'second' });
@@ -87,7 +87,7 @@ describe("clients of Docker's API from elsewhere", () => {
     assert.equal(cluster().dockerAccess?.contexts.length, 1);
   });
 
-  it('are no nodes, nodes are none of them, and managers do not show what clients would be let in by', async () => {
+  it('cannot use certificates of nodes, and the reverse', async () => {
     const { access, authority, cluster, refusalOf } = await openAccess();
     const { certificatePem } = await access.exportContext(HIVE);
     const der = new X509Certificate(certificatePem).raw;
@@ -109,7 +109,7 @@ describe("clients of Docker's API from elsewhere", () => {
     assert.notEqual(refusalOf(shown.toString()), undefined);
   });
 
-  it('bad requests change nothing', async () => {
+  it('cannot be added by invalid requests', async () => {
     const { access, store } = await openAccess();
     await access.exportContext(HIVE);
     const before = store.view().cluster;
@@ -128,7 +128,7 @@ describe("clients of Docker's API from elsewhere", () => {
     assert.equal(store.view().cluster, before);
   });
 
-  it('wait until every manager knows of them', async () => {
+  it('are refused until every manager supports them', async () => {
     const { access, store } = await openAccess(0);
     await assert.rejects(access.exportContext(HIVE), refusal('FAILED_PRECONDITION', /earlier version/));
     assert.equal(formatOfObjects(store.view()), 0);

@@ -35,7 +35,7 @@ function callFrom(
   return { peerCertificate: certificate, peerAddress, signal, header: (name) => headers[name] };
 }
 
-/** A leader that knows the manager `m2`, the worker `w1` and the former manager `d1`, each with a certificate. */
+/** Returns a leader with the manager `m2`, the worker `w1` and the former manager `d1`, and their certificates. */
 async function openLeader() {
   const store = createTestStore(() => NOW_MS);
   const authority = await createRootAuthority({ nowMs: NOW_MS, random: systemRandom });
@@ -67,28 +67,28 @@ async function openLeader() {
   };
 }
 
-/** The call as the leader gets it from a follower that shows `certificate`. */
-function passedOn(certificate: Uint8Array | null, original: Call): Call {
+/** Returns the call as the leader receives it from a follower with this certificate. */
+function forwarded(certificate: Uint8Array | null, original: Call): Call {
   return callFrom(certificate, '192.0.2.2:2377', forwardHeaders(original));
 }
 
-describe('a call that a manager passes on', () => {
-  it('counts as the call of who made it first', async () => {
+describe('a call that a manager forwards', () => {
+  it('has the permissions of the original caller', async () => {
     const { authorize, certificates } = await openLeader();
     const { manager, worker } = certificates;
-    const fromWorker = passedOn(manager, callFrom(worker, '192.0.2.9:1'));
+    const fromWorker = forwarded(manager, callFrom(worker, '192.0.2.9:1'));
     assert.deepEqual(authorize.node(fromWorker, 'Leave'), { nodeId: 'w1', role: 'worker' });
     assert.throws(
       () => authorize.manager(fromWorker, 'ListNodes'),
       refusal('PERMISSION_DENIED', /node w1 is a worker; ListNodes is for managers/),
     );
     assert.throws(
-      () => authorize.node(passedOn(manager, callFrom(null, '192.0.2.9:1')), 'Leave'),
+      () => authorize.node(forwarded(manager, callFrom(null, '192.0.2.9:1')), 'Leave'),
       refusal('UNAUTHENTICATED', /sent no certificate/),
     );
   });
 
-  it('is refused, and that logged, from anybody else', async () => {
+  it('is refused and logged if the sender is not a manager', async () => {
     const { authorize, certificates, record } = await openLeader();
     const { manager, worker, demoted } = certificates;
     for (const [certificate, code] of [
@@ -97,13 +97,13 @@ describe('a call that a manager passes on', () => {
       [null, 'UNAUTHENTICATED'],
     ] as const) {
       record.lines.length = 0;
-      const call = passedOn(certificate, callFrom(manager, '192.0.2.9:1'));
+      const call = forwarded(certificate, callFrom(manager, '192.0.2.9:1'));
       assert.throws(() => authorize.manager(call, 'ListNodes'), refusal(code, /forwarding|no certificate/));
       assert.match(record.text(), /Refused a call.*192\.0\.2\.2/);
     }
   });
 
-  it('is refused when it does not say whose it is', async () => {
+  it('is refused without information about the original caller', async () => {
     const { authorize, certificates } = await openLeader();
     for (const headers of [
       { 'skep-forwarded-certificate': '' },
@@ -115,19 +115,19 @@ describe('a call that a manager passes on', () => {
     }
   });
 
-  it('is not passed on again', async () => {
+  it('is not forwarded again', async () => {
     const { certificates } = await openLeader();
-    const call = passedOn(certificates.manager, callFrom(certificates.worker, '192.0.2.9:1'));
+    const call = forwarded(certificates.manager, callFrom(certificates.worker, '192.0.2.9:1'));
     assert.ok(isForwarded(call));
     assert.throws(() => forwardHeaders(call), refusal('NOT_LEADER', /nothing was changed/));
   });
 
-  it('is not passed on with a certificate that cannot be one of a node', () => {
+  it('is not forwarded if the certificate is too long for one of a node', () => {
     const call = callFrom(new Uint8Array(5_000), '192.0.2.9:1');
     assert.throws(() => forwardHeaders(call), refusal('UNAUTHENTICATED', /not a node certificate/));
   });
 
-  it('arrives whole over a connection, without a certificate too', async () => {
+  it('contains the certificate, if any, and address of the caller after transmission', async () => {
     const seen: (readonly [string | undefined, string | undefined])[] = [];
     const server = new Server();
     serve(server, certificateAuthorityMethods, {
@@ -161,22 +161,22 @@ describe('a call that a manager passes on', () => {
   });
 });
 
-describe('the certificate authority behind another manager', () => {
-  it('lets nodes join, and renews for who holds the certificate', async () => {
+describe('the certificate authority, for forwarded requests,', () => {
+  it('adds nodes and renews certificates', async () => {
     const { store, tokens, issue, certificates } = await openLeader();
     const { manager, worker } = certificates;
-    const joined = await issue(tokens.manager, passedOn(manager, callFrom(null, '192.0.2.9:1')));
+    const joined = await issue(tokens.manager, forwarded(manager, callFrom(null, '192.0.2.9:1')));
     assert.equal(joined.role, 'manager');
     assert.equal(store.view().nodes.get(joined.nodeId)?.spec.role, 'manager');
     assert.equal(store.view().nodes.get(joined.nodeId)?.manager, undefined);
-    const renewed = await issue('', passedOn(manager, callFrom(worker, '192.0.2.9:1')));
+    const renewed = await issue('', forwarded(manager, callFrom(worker, '192.0.2.9:1')));
     assert.deepEqual([renewed.nodeId, renewed.role], ['w1', 'worker']);
   });
 
-  it('stops listening to the one who guesses, not to the manager in between', async () => {
+  it('blocks the original caller after several invalid tokens, not the manager', async () => {
     const { tokens, issue, certificates } = await openLeader();
     const guess = `${tokens.worker.slice(0, -25)}${'1'.repeat(25)}`;
-    const from = (host: string) => passedOn(certificates.manager, callFrom(null, `${host}:50000`));
+    const from = (host: string) => forwarded(certificates.manager, callFrom(null, `${host}:50000`));
     for (let attempt = 0; attempt < MAX_FAILURES_PER_CALLER; attempt++) {
       await assert.rejects(issue(guess, from('192.0.2.9')), refusal('PERMISSION_DENIED', /not valid/));
     }
@@ -187,9 +187,9 @@ describe('the certificate authority behind another manager', () => {
     assert.equal((await issue(tokens.worker, from('192.0.2.8'))).role, 'worker');
   });
 
-  it('stops listening to a worker that claims to pass calls on', async () => {
+  it('blocks a worker that forwards calls', async () => {
     const { tokens, issue, certificates, record } = await openLeader();
-    const claimed = passedOn(certificates.worker, callFrom(certificates.manager, '192.0.2.9:1'));
+    const claimed = forwarded(certificates.worker, callFrom(certificates.manager, '192.0.2.9:1'));
     for (let attempt = 0; attempt < MAX_FAILURES_PER_CALLER; attempt++) {
       await assert.rejects(
         issue('', claimed),
@@ -205,7 +205,7 @@ describe('the certificate authority behind another manager', () => {
 });
 
 describe('a renewed certificate', () => {
-  it('is not one of a worker while the node is part of the quorum', async () => {
+  it('has the role of a worker only after the node has left the quorum', async () => {
     const { store, issue, certificates } = await openLeader();
     const call = callFrom(certificates.manager, '192.0.2.2:1');
     const present = managerNode('m2', 2);

@@ -18,7 +18,7 @@ import { clusterObject, descriptionOf, nodeObject } from '../dispatcher/cluster-
 const NOW_MS = 1_000;
 const VALID_UNTIL_MS = 1_000_000;
 
-/** Roots are told by a digit here, their certificates by the digit and a line's end. */
+/** In this test, a digit represents a root, and the digit with a line break its certificate. */
 const hashOf = (root: string): string => root.trim().repeat(50);
 const rootOf = (root: string) => ({
   authority: { certificatePem: `${root}\n`, keyPem: `key ${root}` },
@@ -34,7 +34,7 @@ function clusterOf(root: string): Cluster {
   });
 }
 
-/** A node that says which roots it believes and which one signed its certificate. */
+/** Returns a node that reports which roots it trusts and which one signed its certificate. */
 function nodeOf(id: string, trusted: string, certified: string, change: Partial<Node> = {}): Node {
   const trustedRoots = [...trusted].map(hashOf);
   return nodeObject(id, {
@@ -53,7 +53,7 @@ const viewOf = (cluster: Cluster, ...nodes: readonly Node[]) => ({
   nodes: new Map(nodes.map((node) => [node.id, node])),
 });
 
-/** The cluster as such changes leave it. */
+/** Returns the cluster after these changes. */
 function after(cluster: Cluster, changes: readonly Change[]): Cluster {
   for (const change of changes) {
     if (change.kind === 'put' && change.object.kind === 'cluster') return change.object;
@@ -66,14 +66,14 @@ const rotated = (view: ReturnType<typeof viewOf>, root: string): Cluster =>
 const decided = (view: ReturnType<typeof viewOf>, nowMs = NOW_MS): Cluster =>
   after(view.cluster, decideRotation(view, nowMs, tokenOf));
 
-describe('replacing the root', () => {
-  it('lets the new root sign when every node believes it, and drops the old one when no certificate is by it', () => {
-    const begun = rotated(viewOf(clusterOf('1'), nodeOf('a', '1', '1')), '2');
-    assert.equal(trustedRootsPem(begun), '1\n2\n');
-    assert.equal(signingRoot(begun).certificatePem, '1\n');
-    assert.equal(decided(viewOf(begun, nodeOf('a', '12', '1'), nodeOf('b', '1', '1'))), begun);
+describe('the rotation of the root certificate', () => {
+  it('signs with the new root when all nodes trust it, and removes the old one when it is unused', () => {
+    const started = rotated(viewOf(clusterOf('1'), nodeOf('a', '1', '1')), '2');
+    assert.equal(trustedRootsPem(started), '1\n2\n');
+    assert.equal(signingRoot(started).certificatePem, '1\n');
+    assert.equal(decided(viewOf(started, nodeOf('a', '12', '1'), nodeOf('b', '1', '1'))), started);
 
-    const signing = decided(viewOf(begun, nodeOf('a', '12', '1'), nodeOf('b', '12', '1')));
+    const signing = decided(viewOf(started, nodeOf('a', '12', '1'), nodeOf('b', '12', '1')));
     assert.equal(signingRoot(signing).certificatePem, '2\n');
     assert.equal(rootsForNodes(signing, 2).signingRoot, hashOf('2'));
     assert.equal(decided(viewOf(signing, nodeOf('a', '12', '2'), nodeOf('b', '12', '1'))), signing);
@@ -85,22 +85,22 @@ describe('replacing the root', () => {
     assert.deepEqual(done.formerRoots, [hashOf('1')]);
   });
 
-  it('waits for a node that is away for as long as its certificate is valid', () => {
-    const begun = rotated(viewOf(clusterOf('1')), '2');
+  it('waits for a node that is down until its certificate expires', () => {
+    const started = rotated(viewOf(clusterOf('1')), '2');
     const away = nodeOf('away', '1', '1', { status: { state: 'down', message: '', address: '' } });
-    const view = viewOf(begun, away);
-    assert.equal(decided(view), begun);
-    const [awaited] = rotationStatus(begun, view, NOW_MS).awaited;
+    const view = viewOf(started, away);
+    assert.equal(decided(view), started);
+    const [awaited] = rotationStatus(started, view, NOW_MS).awaited;
     assert.match(awaited?.reason ?? '', /does not respond.*valid, 1 more day.*skep node rm --force away/);
-    assert.equal(decided(viewOf(begun, away), VALID_UNTIL_MS).rootRotation?.isSigning, true);
+    assert.equal(decided(viewOf(started, away), VALID_UNTIL_MS).rootRotation?.isSigning, true);
   });
 
-  it('waits for a worker of an earlier version, and names it with what would help', () => {
+  it('waits for a worker of an earlier version, and reports a solution', () => {
     const view = viewOf(clusterOf('1'), nodeOf('new', '12', '1'), nodeOf('old', '', ''));
-    const begun = rotated(view, '2');
-    const waiting = { ...view, cluster: begun };
-    assert.equal(decided(waiting), begun);
-    const { isRunning, nodes, trusting, certified, awaited } = rotationStatus(begun, waiting, NOW_MS);
+    const started = rotated(view, '2');
+    const waiting = { ...view, cluster: started };
+    assert.equal(decided(waiting), started);
+    const { isRunning, nodes, trusting, certified, awaited } = rotationStatus(started, waiting, NOW_MS);
     assert.deepEqual([isRunning, nodes, trusting, certified], [true, 2, 1, 0]);
     assert.deepEqual(
       awaited.map(({ name, reason }) => [name, reason]),
@@ -108,7 +108,7 @@ describe('replacing the root', () => {
     );
   });
 
-  it('does not begin while a manager of an earlier version would forget about it', () => {
+  it('is refused while a manager runs an earlier version', () => {
     const manager = nodeOf('old', '', '', { spec: { role: 'manager', availability: 'active', labels: {} } });
     assert.throws(
       () => beginRotation(viewOf(clusterOf('1'), manager), rootOf('2')),
@@ -116,18 +116,18 @@ describe('replacing the root', () => {
     );
   });
 
-  it('takes another aim, and goes on believing what the former one signed', () => {
+  it('can be replaced by another one, and keeps trusting certificates that were already signed', () => {
     const signing = decided(viewOf(rotated(viewOf(clusterOf('1')), '2')));
     const again = rotated(viewOf(signing, nodeOf('a', '12', '2')), '3');
     assert.equal(trustedRootsPem(again), '1\n3\n2\n');
     assert.equal(signingRoot(again).certificatePem, '1\n');
-    // An aim that has signed nothing yet is forgotten.
+    // A root that has not signed anything yet is removed.
     assert.equal(trustedRootsPem(rotated(viewOf(again), '4')), '1\n4\n2\n');
-    // The same aim once more changes nothing.
+    // A second rotation to the same root changes nothing.
     assert.deepEqual(rotated(viewOf(signing), '2').rootRotation, signing.rootRotation);
   });
 
-  it('goes back to the root that there was', () => {
+  it('can return to the previous root', () => {
     const signing = decided(viewOf(rotated(viewOf(clusterOf('1')), '2')));
     const back = decided(viewOf(rotated(viewOf(signing), '1'), nodeOf('a', '12', '2')));
     assert.equal(signingRoot(back).certificatePem, '1\n');
@@ -137,7 +137,7 @@ describe('replacing the root', () => {
   });
 });
 
-/** A machine: what it believes and shows, whatever the managers know of it. */
+/** The certificates of a machine, which can differ from what the managers know. */
 interface Machine {
   readonly trusted: ReadonlySet<string>;
   readonly certified: string;
@@ -151,7 +151,7 @@ interface World {
 
 const rootsIn = (pem: string): readonly string[] => pem.split('\n').filter((root) => root !== '');
 
-/** What may happen to a swarm in any order; `root` is the next aim, `id` a machine. */
+/** Events that can occur in any order. `root` is the target of the next rotation, `id` a machine. */
 const STEPS: Readonly<Record<string, (world: World, id: string, root: string) => void>> = {
   rotate(world, _, root) {
     world.cluster = rotated(world, root);
@@ -186,17 +186,17 @@ const STEPS: Readonly<Record<string, (world: World, id: string, root: string) =>
   },
 };
 
-function requireTrustAmongAll({ cluster, machines }: World): void {
+function requireMutualTrust({ cluster, machines }: World): void {
   const valid = new Set(rootsIn(trustedRootsPem(cluster)));
   for (const [id, { certified }] of machines) {
-    assert.ok(valid.has(certified), `the managers refuse ${id}, whose certificate is by ${certified}`);
+    assert.ok(valid.has(certified), `the managers refuse ${id}, signed by ${certified}`);
     for (const [other, { trusted }] of machines) {
-      assert.ok(trusted.has(certified), `${other} refuses ${id}, whose certificate is by ${certified}`);
+      assert.ok(trusted.has(certified), `${other} refuses ${id}, signed by ${certified}`);
     }
   }
 }
 
-describe('whatever happens while the root is replaced', () => {
+describe('during any sequence of rotations', () => {
   const steps = fc.array(
     fc.tuple(
       fc.constantFrom(...Object.keys(STEPS)),
@@ -206,20 +206,20 @@ describe('whatever happens while the root is replaced', () => {
     { maxLength: 60 },
   );
 
-  it('every node believes every other one, and the managers believe all', () => {
+  it('all nodes and managers trust each other', () => {
     fc.assert(
       fc.property(steps, (taken) => {
         const world: World = { cluster: clusterOf('1'), machines: new Map(), nodes: new Map() };
         for (const [name, id, root] of taken) {
           STEPS[name]?.(world, id, root);
-          requireTrustAmongAll(world);
+          requireMutualTrust(world);
         }
       }),
       { seed: 7, numRuns: 600 },
     );
   });
 
-  it('the last root that was wanted is the only one in the end', () => {
+  it('the root of the last rotation is finally the only one', () => {
     fc.assert(
       fc.property(steps, fc.constantFrom('1', '2', '3'), (taken, last) => {
         const world: World = { cluster: clusterOf('1'), machines: new Map(), nodes: new Map() };

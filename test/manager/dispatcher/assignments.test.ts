@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { AssignmentItem, AssignmentMessage } from '../../../lib/domain/assignment.ts';
-import type { Change, Network, Service, Task, TaskState } from '../../../lib/domain/objects.ts';
+import type { Change, Network, Node, Service, Task, TaskState } from '../../../lib/domain/objects.ts';
 import {
   type AssignmentSet,
   completeMessage,
@@ -39,7 +39,7 @@ function network(id: string, subnet: string): Network {
   return { kind: 'network', id, version: 0, createdAtMs: 0, updatedAtMs: 0, spec, subnet };
 }
 
-/** A store view that tests change directly. */
+/** Returns a view of a store, and a function that changes it. */
 function stateOf(...changes: Change[]) {
   const state = createState();
   const apply = (...more: Change[]) =>
@@ -57,7 +57,7 @@ function kindsAndIds(items: AssignmentSet): string[] {
 }
 
 describe('the assignments of a node', () => {
-  it('are its own tasks from ASSIGNED until the store drops them', () => {
+  it('contain its tasks after they are assigned, until they are removed from the store', () => {
     const { view } = stateOf(
       ...STATES.map((state) => put(task(`mine-${state}`, 'n1', inState(state)))),
       put(task('other', 'n2', inState('RUNNING'))),
@@ -70,7 +70,7 @@ describe('the assignments of a node', () => {
     ]);
   });
 
-  it('hold a peer for each node that can be reached, and networks that have a subnet', () => {
+  it('contain a peer for each reachable node, and networks that have a subnet', () => {
     const description = descriptionOf('h1');
     const { view } = stateOf(
       put(nodeObject('n1', { description, routerAddress: '10.255.0.1' })),
@@ -82,7 +82,7 @@ describe('the assignments of a node', () => {
     assert.deepEqual(kindsAndIds(networkItems(view)), ['network/net1', 'peer/n1']);
   });
 
-  it('hold a backend that is ready only while its task runs, is wanted, and its node is up', () => {
+  it('contain backends that are ready while their task and node run, unless the task has to stop', () => {
     const up = nodeObject('n1', { status: { state: 'ready', message: '', address: '' } });
     const down = nodeObject('n2', { status: { state: 'down', message: '', address: '' } });
     const { view } = stateOf(
@@ -102,20 +102,20 @@ describe('the assignments of a node', () => {
     assert.deepEqual(Object.fromEntries(ready), { good: true, starting: false, leaving: false, lost: false });
   });
 
-  it('hold no backend of a task that waits for the address of another, until that has stopped', () => {
+  it('contain no backend for a task that waits for the address of another one', () => {
     const waiting = inState('READY', { inPlace: true, desiredState: 'READY' });
-    const own = { attachments: [{ networkId: 'n', address: '10.0.0.8', aliases: [] }] };
+    const tasks = { attachments: [{ networkId: 'n', address: '10.0.0.8', aliases: [] }] };
     const { view, apply } = stateOf(
       put(task('old', 'n1', inState('RUNNING', { desiredState: 'SHUTDOWN' }))),
       put(task('heir', 'n2', waiting)),
-      put(task('other', 'n2', { ...waiting, ...own })),
+      put(task('other', 'n2', { ...waiting, ...tasks })),
     );
     assert.deepEqual(kindsAndIds(networkItems(view)), ['backend/old', 'backend/other']);
     apply(put(task('old', 'n1', inState('SHUTDOWN'))));
     assert.deepEqual(kindsAndIds(networkItems(view)), ['backend/heir', 'backend/other']);
   });
 
-  it('hold the host names that services give their tasks, as their nodes make them', () => {
+  it('contain the hostnames of tasks, with their templates evaluated', () => {
     const named = (id: string, hostname: string): Task => {
       const base = task(id, 'n1', inState('RUNNING'));
       return { ...base, spec: { ...base.spec, container: { ...base.spec.container, hostname } } };
@@ -134,7 +134,7 @@ describe('the assignments of a node', () => {
     assert.deepEqual(Object.fromEntries(names), expected);
   });
 
-  it('hold a backend that is ready only while its check passes, and of less weight while that fails now and then', () => {
+  it('contain backends that are ready while their health check passes, with a low weight if it is unstable', () => {
     const states = ['starting', 'healthy', 'failing', 'unhealthy'] as const;
     const { view } = stateOf(
       put(nodeObject('n1', { status: { state: 'ready', message: '', address: '' } })),
@@ -153,7 +153,7 @@ describe('the assignments of a node', () => {
     ]);
   });
 
-  it('do without the tasks of a disconnected node only where others serve', () => {
+  it('contain no ready backend on a disconnected node, unless the service has no other', () => {
     const { view } = stateOf(
       put(nodeObject('n1', { status: { state: 'ready', message: '', address: '' } })),
       put(nodeObject('n2', { status: { state: 'disconnected', message: '', address: '' } })),
@@ -167,7 +167,7 @@ describe('the assignments of a node', () => {
     assert.deepEqual(Object.fromEntries(ready), { here: true, there: false, only: true });
   });
 
-  it('hold the ports of a service as they were allocated', () => {
+  it('contain the allocated ports of a service', () => {
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 30_000 } as const;
     const service: Service = {
       ...sampleService('web', 'web'),
@@ -188,7 +188,7 @@ describe('the assignments of a node', () => {
     );
   });
 
-  it('do not tell an agent again what it reported itself', () => {
+  it('are not sent again after changes that the agent itself reported', () => {
     const before = { kind: 'task', id: 't', task: task('t', 'n1', inState('READY')) } as const;
     const reported = {
       ...before.task,
@@ -200,11 +200,11 @@ describe('the assignments of a node', () => {
     assert.ok(isSameAssignment(before, { ...before, task: reported }));
     assert.ok(!isSameAssignment(before, { ...before, task: { ...reported, desiredState: 'SHUTDOWN' } }));
     const rejected = { ...before, task: { ...before.task, ...inState('REJECTED') } };
-    assert.ok(!isSameAssignment(before, rejected), 'an end may come from the managers');
+    assert.ok(!isSameAssignment(before, rejected), 'managers can also end a task');
   });
 });
 
-/** What an agent does with the messages of one stream. */
+/** Applies the messages of a stream as an agent does. */
 function createReceiver() {
   let items = new Map<string, AssignmentItem>();
   let last = '';
@@ -212,10 +212,10 @@ function createReceiver() {
     items: () => items,
     take(message: AssignmentMessage): void {
       if (message.kind === 'complete') items = new Map();
-      else assert.equal(message.appliesTo, last, 'no gap');
+      else assert.equal(message.appliesTo, last, 'no message is missing');
       last = message.resultsIn;
       for (const item of message.updates) items.set(itemKey(item), item);
-      for (const key of message.removals) assert.ok(items.delete(itemKey(key)), 'removes only what is there');
+      for (const key of message.removals) assert.ok(items.delete(itemKey(key)), 'the item exists');
     },
   };
 }
@@ -226,14 +226,18 @@ const arbitraryChange: fc.Arbitrary<Change> = fc.oneof(
     .record({
       id: fc.constantFrom('t1', 't2', 't3', 't4'),
       nodeId: fc.constantFrom('', 'n1', 'n2'),
-      state: fc.constantFrom(...STATES),
-      desiredState: fc.constantFrom<TaskState>('READY', 'RUNNING', 'SHUTDOWN'),
+      // Most tasks run, because the readiness of one can depend on others.
+      state: fc.oneof({ weight: 2, arbitrary: fc.constant('RUNNING' as const) }, fc.constantFrom(...STATES)),
+      desiredState: fc.constantFrom<TaskState>('READY', 'RUNNING', 'RUNNING', 'SHUTDOWN'),
+      serviceId: fc.constantFrom('s', 'other'),
     })
-    .map(({ id, nodeId, state, desiredState }) => put(task(id, nodeId, inState(state, { desiredState })))),
+    .map(({ id, nodeId, state, desiredState, serviceId }) =>
+      put({ ...task(id, nodeId, inState(state, { desiredState })), serviceId }),
+    ),
   fc
     .record({
       id: nodeIds,
-      state: fc.constantFrom('ready', 'down'),
+      state: fc.constantFrom('ready', 'disconnected', 'down'),
       routerAddress: fc.constantFrom('', '10.255.0.1'),
     })
     .map(({ id, state, routerAddress }) =>
@@ -241,7 +245,7 @@ const arbitraryChange: fc.Arbitrary<Change> = fc.oneof(
         nodeObject(id, {
           description: descriptionOf(id),
           routerAddress,
-          status: { state: state as 'ready' | 'down', message: '', address: '' },
+          status: { state: state as Node['status']['state'], message: '', address: '' },
         }),
       ),
     ),
@@ -256,8 +260,8 @@ const arbitraryChange: fc.Arbitrary<Change> = fc.oneof(
     .map(({ objectKind, id }) => ({ kind: 'remove', objectKind, id }) as Change),
 );
 
-describe('a stream of assignments', () => {
-  it('leads an agent to the same set as asking anew, whatever happens between messages', () => {
+describe('the stream of assignments', () => {
+  it('results in the same set as a new stream, after any sequence of changes', () => {
     fc.assert(
       fc.property(
         fc.array(fc.array(arbitraryChange, { maxLength: 4 }), { maxLength: 25 }),
@@ -266,43 +270,43 @@ describe('a stream of assignments', () => {
           const networkStates = createNetworkStates();
           const receiver = createReceiver();
           let sequence = 1;
-          const networkState = networkStates.at(view);
+          const networkState = networkStates.update(view);
           let version = networkStates.version();
-          const board = createDrainTracker(networkStates, () => undefined);
-          const own = createOwnTasksOfNodes({ ...board, isWithdrawn: noneWithdrawn }).open(view, 'n1');
-          receiver.take(completeMessage([...own.items.values(), ...networkState.values()], sequence));
+          const drains = createDrainTracker(networkStates, () => undefined);
+          const tasks = createOwnTasksOfNodes({ ...drains, isWithdrawn: noneWithdrawn }).open(view, 'n1');
+          receiver.take(completeMessage([...tasks.items.values(), ...networkState.values()], sequence));
           for (const changes of transactions) {
             apply(...changes);
-            networkStates.at(view);
+            networkStates.update(view);
             sequence += 1;
             const network = networkStates.deltaFrom(version);
             assert.ok(network !== undefined);
-            const deltas = [own.next(view), network];
+            const deltas = [tasks.next(view), network];
             receiver.take(incrementalMessage(deltas, sequence));
             version = networkStates.version();
-            const anew = new Map([...taskItems(view, 'n1', noneWithdrawn), ...networkItems(view)]);
-            assert.deepEqual(kindsAndIds(receiver.items()), kindsAndIds(anew));
-            for (const [key, item] of anew) {
+            const expected = new Map([...taskItems(view, 'n1', noneWithdrawn), ...networkItems(view)]);
+            assert.deepEqual(kindsAndIds(receiver.items()), kindsAndIds(expected));
+            for (const [key, item] of expected) {
               const held = receiver.items().get(key);
               assert.ok(held !== undefined && isSameAssignment(held, item), key);
             }
           }
         },
       ),
-      { numRuns: 200 },
+      { numRuns: 500 },
     );
   });
 
-  it('works out the network state once for all nodes, and keeps it when nothing in it changed', () => {
+  it('computes the network state once for all nodes, and only after a change', () => {
     const { view, apply } = stateOf(put(network('a', '10.0.1.0/24')));
     const networkStates = createNetworkStates();
-    networkStates.at(view);
+    networkStates.update(view);
     const first = networkStates.version();
     apply(put(task('t', 'n1', inState('READY', { attachments: [] }))));
-    networkStates.at(view);
+    networkStates.update(view);
     assert.equal(networkStates.version(), first);
     apply(put(network('b', '10.0.2.0/24')));
-    networkStates.at(view);
+    networkStates.update(view);
     assert.equal(networkStates.deltaFrom(first), networkStates.deltaFrom(first));
     assert.equal(networkStates.deltaFrom(first)?.updates.length, 1);
   });

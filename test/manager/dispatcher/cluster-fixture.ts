@@ -18,7 +18,7 @@ import { nodeDescription } from '../../samples/node.ts';
 
 export const nextId = (): string => newId(systemRandom);
 
-/** Collects what was logged. */
+/** Collects log messages. */
 export function createLogRecord() {
   const lines: { readonly level: string; readonly message: string; readonly fields: LogFields }[] = [];
   return {
@@ -29,7 +29,7 @@ export function createLogRecord() {
   };
 }
 
-/** The real store, over a log of one member that commits in the next turn. */
+/** Returns a store with one member that commits each entry in the next turn of the event loop. */
 export function createTestStore(nowMs: () => number = Date.now): ReplicatedStore {
   let index = 0;
   const store: ReplicatedStore = createStore({
@@ -49,7 +49,6 @@ export function createTestStore(nowMs: () => number = Date.now): ReplicatedStore
   return store;
 }
 
-/** Puts objects into the store. */
 export async function put(store: ReplicatedStore, ...objects: StoreObject[]): Promise<void> {
   await store.update(() => objects.map((object) => ({ kind: 'put', object }) as const));
 }
@@ -78,13 +77,13 @@ export function nodeObject(id: string, change: Partial<Node> = {}): Node {
   };
 }
 
-/** A node that is ready, or `down`, on a host of its own. */
+/** Returns a node with a hostname that is ready or down. */
 export function describedNode(id: string, state: 'ready' | 'down' = 'ready'): Node {
   const status = { state, message: '', address: '' };
   return nodeObject(id, { status, description: descriptionOf(`host-${id}`) });
 }
 
-/** A store whose time stands still until it is moved, with these nodes, all ready. */
+/** Returns a store with these nodes, all ready, and a clock that only the test advances. */
 export async function openStoreWithNodes(...ids: readonly string[]) {
   const time = createManualClock();
   const store = createTestStore(time.clock.nowMs);
@@ -92,7 +91,7 @@ export async function openStoreWithNodes(...ids: readonly string[]) {
   return { time, store };
 }
 
-/** A clock that stands still until it is moved. */
+/** Returns a clock that only the test advances. */
 export function createManualClock(startMs = 1_000_000) {
   let nowMs = startMs;
   let timers: { readonly atMs: number; readonly callback: () => void }[] = [];
@@ -108,7 +107,7 @@ export function createManualClock(startMs = 1_000_000) {
   };
   return {
     clock,
-    /** Moves on, calling back what falls due on the way, and lets what that set off come to rest. */
+    /** Advances the time, runs the timers that are due, and waits until their changes are made. */
     async advance(byMs: number): Promise<void> {
       const untilMs = nowMs + byMs;
       for (;;) {
@@ -125,7 +124,7 @@ export function createManualClock(startMs = 1_000_000) {
   };
 }
 
-/** Some turns of the event loop: enough for a few transactions one after the other. */
+/** Waits for some turns of the event loop, which is enough for a few successive transactions. */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < 12; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

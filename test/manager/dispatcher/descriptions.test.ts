@@ -13,7 +13,7 @@ import {
   put,
 } from './cluster-fixture.ts';
 
-it('a node is described completely once all managers can read that', async () => {
+it('the dispatcher stores complete node descriptions when all managers support them', async () => {
   const { clock } = createManualClock();
   const store = createTestStore(clock.nowMs);
   const manager = { role: 'manager', availability: 'active', labels: {} } as const;
@@ -28,7 +28,7 @@ it('a node is described completely once all managers can read that', async () =>
     const caller = { nodeId, address: '192.0.2.7:1', signal: abort.signal };
     await dispatcher.session({ description, updates: [] }, caller)[Symbol.asyncIterator]().next();
   }
-  await eventually('both are described completely', () =>
+  await eventually('both descriptions are complete', () =>
     ['w', 'm'].every((id) => store.view().nodes.get(id)?.description?.webServer === 'HAProxy 2.6.12'),
   );
   abort.abort();

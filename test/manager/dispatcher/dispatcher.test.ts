@@ -6,7 +6,7 @@ import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/d
 import { systemRandom } from '../../../platform/system-clock.ts';
 import type { SessionMessage, TaskStatusUpdate } from '../../../proto/messages.ts';
 import { refusal } from '../../harness/refusal.ts';
-import { sampleTask } from '../store/store-samples.ts';
+import { sampleService, sampleTask } from '../store/store-samples.ts';
 import {
   clusterObject,
   createLogRecord,
@@ -35,7 +35,7 @@ function callerOf(nodeId: string, address = '::ffff:192.0.2.7:4711') {
   return { nodeId, address, signal: abort.signal, abort: () => abort.abort() };
 }
 
-/** Opens a session and takes its first message. */
+/** Opens a session and receives its first message. */
 async function open(
   dispatcher: Dispatcher,
   nodeId = 'n1',
@@ -49,14 +49,14 @@ async function open(
   const first = await stream.next();
   assert.ok(first.done !== true);
   const message: SessionMessage = first.value;
-  // The stream waits for more from here on, as a server does.
+  // From here on, the stream waits for the next message, as it does in a server.
   const next = stream.next();
   next.catch(() => undefined);
   return { caller, message, sessionId: message.sessionId, next, stream };
 }
 
-describe('a session', () => {
-  it('registers the node: description, state and address', async () => {
+describe('a session of an agent', () => {
+  it('stores the description, state and address of the node', async () => {
     const { dispatcher, store } = await startDispatcher();
     const { message, caller } = await open(dispatcher);
     const node = store.view().nodes.get('n1');
@@ -69,7 +69,7 @@ describe('a session', () => {
     dispatcher.stop();
   });
 
-  it('registers a manager that comes by its own loopback at the address that others know', async () => {
+  it('stores the public address of a manager that connects over the loopback interface', async () => {
     const { dispatcher, store } = await startDispatcher();
     const manager = store.view().nodes.get('n1');
     assert.ok(manager !== undefined);
@@ -82,7 +82,7 @@ describe('a session', () => {
     dispatcher.stop();
   });
 
-  it('tells release 0.2.0 from 0.1.0, whose number it reports', async () => {
+  it('corrects the version of release 0.2.0, which reports 0.1.0', async () => {
     const { dispatcher, store } = await startDispatcher();
     for (const [logFormat, engineVersion] of [
       [0, '0.1.0'],
@@ -96,7 +96,7 @@ describe('a session', () => {
     dispatcher.stop();
   });
 
-  it('brings what became of the tasks in the same transaction as the node', async () => {
+  it('stores the node and the reported task states in one transaction', async () => {
     const { dispatcher, store } = await startDispatcher();
     const running = { state: 'RUNNING', timestampMs: 0, message: '' } as const;
     await put(store, { ...sampleTask('t1', 'web', 'n1'), status: running });
@@ -112,12 +112,12 @@ describe('a session', () => {
     dispatcher.stop();
   });
 
-  it('is refused to a node that the cluster does not have', async () => {
+  it('is refused for an unknown node', async () => {
     const { dispatcher } = await startDispatcher();
     await assert.rejects(open(dispatcher, 'n9'), refusal('PERMISSION_DENIED', /n9 was removed/));
   });
 
-  it('belongs to the newest caller; the older one is told', async () => {
+  it('replaces the previous session of the node, which ends with an error', async () => {
     const { dispatcher, record } = await startDispatcher();
     const older = await open(dispatcher);
     const newer = await open(dispatcher);
@@ -142,7 +142,7 @@ describe('a session', () => {
     dispatcher.stop();
   });
 
-  it('tells the node when its role changes, and not when its own description does', async () => {
+  it('notifies the node of a new role, but not of its own description', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     const { next, sessionId, caller } = await open(dispatcher);
@@ -154,12 +154,12 @@ describe('a session', () => {
     assert.ok(node !== undefined);
     await put(store, { ...node, spec: { ...node.spec, role: 'manager' } });
     await time.advance(50);
-    const told = await next;
-    assert.equal(told.value?.node.spec.role, 'manager');
+    const message = await next;
+    assert.equal(message.value?.node.spec.role, 'manager');
     dispatcher.stop();
   });
 
-  it('ends with the leadership', async () => {
+  it('ends when the manager is no longer the leader', async () => {
     const { dispatcher } = await startDispatcher();
     const { next } = await open(dispatcher);
     dispatcher.stop();
@@ -167,7 +167,7 @@ describe('a session', () => {
     await assert.rejects(open(dispatcher), refusal('UNAVAILABLE', /no longer the leader/));
   });
 
-  it('ends quietly when the caller goes away', async () => {
+  it('ends without an error when the agent disconnects', async () => {
     const { dispatcher } = await startDispatcher();
     const { next, caller, sessionId } = await open(dispatcher);
     caller.abort();
@@ -176,11 +176,11 @@ describe('a session', () => {
   });
 });
 
-describe('the presence of a node', () => {
+describe('the state of a node', () => {
   const stateOf = (store: ReturnType<typeof createTestStore>, id = 'n1') =>
     store.view().nodes.get(id)?.status.state;
 
-  it('is kept up by heartbeats, and lost after three missed ones', async () => {
+  it('is ready while heartbeats arrive, and down after three are missing', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     const { sessionId, caller, next } = await open(dispatcher);
@@ -197,7 +197,7 @@ describe('the presence of a node', () => {
     dispatcher.stop();
   });
 
-  it('comes back with the next session', async () => {
+  it('is ready again after the next session starts', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     await open(dispatcher);
@@ -208,7 +208,7 @@ describe('the presence of a node', () => {
     dispatcher.stop();
   });
 
-  it('is unknown to a new leader, which waits for agents before it calls them down', async () => {
+  it('is unknown after a new leader starts, and only becomes down after a grace period', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     const ready = { state: 'ready', message: '', address: '' } as const;
     await put(store, nodeObject('n1', { status: ready }), nodeObject('n2', { status: ready }));
@@ -225,8 +225,8 @@ describe('the presence of a node', () => {
   });
 });
 
-describe('a node that does not find a new leader', () => {
-  it('is disconnected after a while, once most others have found it, and ready when it comes', async () => {
+describe('a node that does not connect to a new leader', () => {
+  it('is disconnected once most others have connected, and ready when it connects', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     const ready = { state: 'ready', message: '', address: '' } as const;
     await put(store, ...['n1', 'n2', 'n3'].map((id) => nodeObject(id, { status: ready })));
@@ -235,7 +235,7 @@ describe('a node that does not find a new leader', () => {
     const { sessionId, caller } = await open(dispatcher, 'n1');
     await time.advance(DISCONNECTED_AFTER_MS);
     await dispatcher.heartbeat({ sessionId }, caller);
-    assert.equal(stateOf('n3'), 'unknown', 'the nodes are slow, and not one of them');
+    assert.equal(stateOf('n3'), 'unknown', 'most nodes have not connected yet');
     await open(dispatcher, 'n2');
     await time.advance(PERIOD_MS);
     assert.equal(stateOf('n3'), 'disconnected');
@@ -245,8 +245,28 @@ describe('a node that does not find a new leader', () => {
   });
 });
 
-describe('the connections to a service', () => {
-  it('are asked of all nodes while somebody looks at it, and are those of the nodes that beat', async () => {
+describe('a service without replicas that receives a web request', () => {
+  it('gets a replica immediately, unless it was scaled to zero by a user', async () => {
+    const { dispatcher, store } = await startDispatcher();
+    const { sessionId, caller } = await open(dispatcher);
+    const withoutReplicas = (id: string, minReplicas: number) => {
+      const service = sampleService(id, id);
+      const mode = { kind: 'replicated', replicas: 0 } as const;
+      return { ...service, spec: { ...service.spec, mode, autoscale: { minReplicas, maxReplicas: 3 } } };
+    };
+    await put(store, withoutReplicas('web', 0), withoutReplicas('off', 1));
+    await dispatcher.heartbeat({ sessionId, neededServices: ['web', 'off', 'unknown'] }, caller);
+    await settle();
+    const of = (id: string) => store.view().services.get(id);
+    assert.deepEqual(of('web')?.spec.mode, { kind: 'replicated', replicas: 1 });
+    assert.equal(of('web')?.scaling?.cause, 'request');
+    assert.deepEqual(of('off')?.spec.mode, { kind: 'replicated', replicas: 0 });
+    dispatcher.stop();
+  });
+});
+
+describe('the connection rate of a service', () => {
+  it('is requested from all nodes while a client reads it, and includes only nodes with recent heartbeats', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await put(store, nodeObject('n2'));
     const [one, two] = [await open(dispatcher, 'n1'), await open(dispatcher, 'n2')];
@@ -266,7 +286,7 @@ describe('the connections to a service', () => {
       await time.advance(PERIOD_MS);
       return (await message).value?.perSecond;
     };
-    assert.equal(await next(), undefined, 'nobody has told it yet');
+    assert.equal(await next(), undefined, 'no node has reported it yet');
     await other.next();
     assert.deepEqual((await beat(one, { web: 2.5, api: 100 })).countedServices, ['web']);
     await beat(two, { web: 4 });
@@ -275,7 +295,7 @@ describe('the connections to a service', () => {
       await beat(one, { web: 3 });
       await time.advance(PERIOD_MS);
     }
-    assert.equal(await next(), 3, 'the other node is silent');
+    assert.equal(await next(), 3, 'the other node sends no heartbeats');
 
     for (const [viewer, reader, left] of [
       [viewers[0], stream, ['web']],
@@ -288,7 +308,7 @@ describe('the connections to a service', () => {
     dispatcher.stop();
   });
 
-  it('are told no more by a manager that does not lead any more', async () => {
+  it('ends with an error when the manager is no longer the leader', async () => {
     const { dispatcher, time } = await startDispatcher();
     const stream = dispatcher.serviceConnections('web', new AbortController().signal)[Symbol.asyncIterator]();
     await stream.next();
@@ -300,8 +320,8 @@ describe('the connections to a service', () => {
   });
 });
 
-describe('the assignments stream', () => {
-  it('sends everything first, then what changes, in one message for changes that come together', async () => {
+describe('the stream of assignments', () => {
+  it('starts with the complete set, and then sends several changes in one message', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     const task = (id: string) => ({
@@ -350,7 +370,7 @@ describe('the assignments stream', () => {
     await assert.rejects(stream.next(), refusal('NOT_FOUND', /has no session "none"/));
   });
 
-  it('has one reader: a second stream ends the first', async () => {
+  it('replaces a previous stream of the same session', async () => {
     const { dispatcher } = await startDispatcher();
     const { sessionId, caller } = await open(dispatcher);
     const first = dispatcher.assignments({ sessionId }, caller)[Symbol.asyncIterator]();
@@ -363,8 +383,8 @@ describe('the assignments stream', () => {
   });
 });
 
-describe('task statuses', () => {
-  it('of many calls share one transaction', async () => {
+describe('reported task states', () => {
+  it('of several calls are stored in one transaction', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     const ids = Array.from({ length: 50 }, (_, number) => `t${number}`);
     const assigned = { state: 'ASSIGNED', timestampMs: 0, message: '' } as const;

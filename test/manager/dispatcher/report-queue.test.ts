@@ -17,8 +17,8 @@ const idsOf = (call: number): readonly string[] =>
 const reportsOf = (call: number): readonly ReportedStatus[] =>
   idsOf(call).map((taskId) => ({ nodeId: 'n1', taskId, status: RUNNING }));
 
-describe('the queue of reported statuses', () => {
-  it('takes more at once than one log entry holds, and answers each call when its own are stored', async () => {
+describe('the queue of reported task states', () => {
+  it('splits many reports into several log entries, and completes each call when its reports are stored', async () => {
     const { clock, advance } = createManualClock();
     const store = createTestStore(clock.nowMs);
     for (let call = 0; call < CALLS; call++) {
@@ -32,10 +32,10 @@ describe('the queue of reported statuses', () => {
     });
     await advance(1_000);
     await Promise.all(calls);
-    assert.ok(store.view().index - before < CALLS / 2, 'calls share entries');
+    assert.ok(store.view().index - before < CALLS / 2, 'several calls share an entry');
   });
 
-  it('answers the more seldom the more calls there are, so that agents report more in each', async () => {
+  it('delays responses in proportion to the number of calls, so that agents combine their reports', async () => {
     const { clock, advance } = createManualClock();
     const store = createTestStore(clock.nowMs);
     const queue = createReportQueue(store, clock);
@@ -54,7 +54,7 @@ describe('the queue of reported statuses', () => {
     assert.deepEqual([answeredAtMs[0], answeredAtMs.at(-1)], [0, 400]);
   });
 
-  it('refuses what it cannot hold, and rejects what waits when it is stopped', async () => {
+  it('refuses reports when it is full, and rejects waiting calls when it stops', async () => {
     const { clock } = createManualClock();
     const queue = createReportQueue(createTestStore(clock.nowMs), clock);
     const waiting = Array.from({ length: 200 }, (_, call) => queue.add(reportsOf(call)));

@@ -4,12 +4,12 @@ import type { Wakeup } from '../../../lib/time/timing.ts';
 import { createStreamRounds, type StreamRounds } from '../../../manager/dispatcher/dispatcher.ts';
 import { createManualClock } from './cluster-fixture.ts';
 
-/** Streams that send a message whenever they are woken, if there is anything new to them. */
+/** Returns streams that send a message in each round, or none if `hasNews` is false. */
 function startStreams(count: number, hasNews = true) {
   const { clock, advance } = createManualClock();
   const startMs = clock.nowMs();
   const woken: { readonly stream: number; readonly atMs: number }[] = [];
-  const begunAtMs: number[] = [];
+  const startedAtMs: number[] = [];
   let turns = 0;
   const streams = Array.from(
     { length: count },
@@ -29,14 +29,14 @@ function startStreams(count: number, hasNews = true) {
     },
   };
   const rounds: StreamRounds = createStreamRounds(counting, () => {
-    begunAtMs.push(clock.nowMs() - startMs);
+    startedAtMs.push(clock.nowMs() - startMs);
     return streams;
   });
-  return { rounds, advance, woken, begunAtMs, turns: () => turns };
+  return { rounds, advance, woken, startedAtMs, turns: () => turns };
 }
 
-describe('rounds in which agents are told of changes', () => {
-  it('begin at once after a quiet time, and wake each stream', async () => {
+describe('rounds of messages to agents', () => {
+  it('start immediately after an idle time, and wake every stream', async () => {
     const { rounds, advance, woken } = startStreams(3);
     rounds.request();
     await advance(0);
@@ -46,18 +46,18 @@ describe('rounds in which agents are told of changes', () => {
     );
   });
 
-  it('follow one another after 20 ms where few are told', async () => {
-    const { rounds, advance, begunAtMs } = startStreams(5);
+  it('start at least 20 ms after each other with few streams', async () => {
+    const { rounds, advance, startedAtMs } = startStreams(5);
     for (let round = 0; round < 3; round++) {
       rounds.request();
       rounds.request();
       await advance(1);
     }
     await advance(100);
-    assert.deepEqual(begunAtMs, [0, 20]);
+    assert.deepEqual(startedAtMs, [0, 20]);
   });
 
-  it('leave the thread to others between a few streams and the next', async () => {
+  it('yield to the event loop after every few streams', async () => {
     const { rounds, advance, woken, turns } = startStreams(1_000);
     rounds.request();
     await advance(0);
@@ -65,31 +65,31 @@ describe('rounds in which agents are told of changes', () => {
     assert.ok(turns() >= 19, `${turns()} turns`);
   });
 
-  it('come less often the more messages each of them takes, up to one in a second', async () => {
+  it('have longer intervals with more messages, up to one second', async () => {
     for (const [count, gapMs] of [
       [10, 20],
       [300, 300],
       [5_000, 1_000],
     ] as const) {
-      const { rounds, advance, begunAtMs } = startStreams(count);
+      const { rounds, advance, startedAtMs } = startStreams(count);
       rounds.request();
       await advance(0);
       rounds.request();
       await advance(5_000);
-      assert.deepEqual(begunAtMs, [0, gapMs]);
+      assert.deepEqual(startedAtMs, [0, gapMs]);
     }
   });
 
-  it('do not wait for streams that had nothing to tell', async () => {
-    const { rounds, advance, begunAtMs } = startStreams(5_000, false);
+  it('have short intervals if the streams have no messages', async () => {
+    const { rounds, advance, startedAtMs } = startStreams(5_000, false);
     rounds.request();
     await advance(0);
     rounds.request();
     await advance(5_000);
-    assert.deepEqual(begunAtMs, [0, 20]);
+    assert.deepEqual(startedAtMs, [0, 20]);
   });
 
-  it('end when they are stopped', async () => {
+  it('do not start after a stop', async () => {
     const { rounds, advance, woken } = startStreams(100);
     rounds.request();
     rounds.stop();

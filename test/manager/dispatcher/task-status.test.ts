@@ -25,28 +25,28 @@ function viewWith(...tasks: Task[]) {
 
 const assigned: Task = { ...sampleTask('t', 'web', 'n1'), status: status('ASSIGNED'), statusAppliedAtMs: 0 };
 
-/** The task after reports by its own node, or undefined when nothing changed. */
+/** Returns the task after reports of its node, or undefined if nothing changed. */
 function after(task: Task, ...statuses: TaskStatus[]): Task | undefined {
   const reports = statuses.map((one) => ({ nodeId: 'n1', taskId: 't', status: one }));
   const [change] = applyReports(viewWith(task), reports, 99);
   return change?.kind === 'put' && change.object.kind === 'task' ? change.object : undefined;
 }
 
-describe('a reported task status', () => {
-  it('moves the task on, and says by the clock of the managers when', () => {
+describe('a reported task state', () => {
+  it('updates the task and the time by the clock of the managers', () => {
     const task = after(assigned, status('READY'));
     assert.equal(task?.status.state, 'READY');
     assert.equal(task.statusAppliedAtMs, 99);
     assert.equal(task.runningSinceMs, undefined);
   });
 
-  it('notes the first moment of running, also when the end arrives in the same batch', () => {
+  it('stores when the task started, even if its end is in the same batch', () => {
     const task = after(assigned, status('RUNNING'), status('FAILED'));
     assert.equal(task?.status.state, 'FAILED');
     assert.equal(task.runningSinceMs, 99);
   });
 
-  it('never moves a task back, whatever is reported', () => {
+  it('never returns a task to an earlier state', () => {
     const states = fc.constantFrom(...(Object.keys(TASK_STATE_ORDER) as TaskState[]));
     fc.assert(
       fc.property(states, fc.array(states), (from, reported) => {
@@ -57,7 +57,7 @@ describe('a reported task status', () => {
     );
   });
 
-  it('may bring news without a new state, until the task has ended', () => {
+  it('can update the message in the same state, until the task has ended', () => {
     const running = { ...assigned, status: status('RUNNING') };
     assert.equal(after(running, status('RUNNING', { timestampMs: 500 })), undefined);
     const task = after(running, status('RUNNING', { message: 'healthy' }));
@@ -67,7 +67,7 @@ describe('a reported task status', () => {
     assert.equal(after(failed, status('FAILED', { message: 'other' })), undefined);
   });
 
-  it('is ignored for tasks that are unknown or on another node, and for states that managers set', () => {
+  it('is ignored for unknown tasks, tasks of other nodes, and states that only managers set', () => {
     const view = viewWith(assigned);
     const report = (nodeId: string, taskId: string, state: TaskState) =>
       applyReports(view, [{ nodeId, taskId, status: status(state) }], 99);

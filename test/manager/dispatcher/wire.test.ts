@@ -15,12 +15,12 @@ import { startClusterPort } from '../../daemon/identity/cluster-port.ts';
 import { sampleTask } from '../store/store-samples.ts';
 import { descriptionOf, put } from './cluster-fixture.ts';
 
-/** Waits until something holds; the test's own time limit bounds it. */
+/** Waits until the condition is true. The time limit of the test also limits this. */
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-describe('the dispatcher on the cluster port', () => {
+describe('the dispatcher on the port of the cluster', () => {
   let dispatcher: Dispatcher;
   let port: Awaited<ReturnType<typeof startClusterPort>>;
 
@@ -60,7 +60,7 @@ describe('the dispatcher on the cluster port', () => {
     port.close();
   });
 
-  it('carries a task from assignment to its report, and sees the agent leave', async () => {
+  it('sends an assignment, receives the state of the task, and ends the session when the agent disconnects', async () => {
     const identity = await joinCluster({ address: port.address, token: port.tokens.worker });
     const { nodeId } = identity;
     const agent = connect(

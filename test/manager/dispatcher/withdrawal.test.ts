@@ -27,7 +27,7 @@ function servingTask(): Task {
   };
 }
 
-/** A node's agent as far as the streams are concerned: it remembers what it was told, and confirms when told to. */
+/** Connects an agent that records its messages and confirms network states only when the test requests it. */
 async function joinNode(dispatcher: Dispatcher, nodeId: string) {
   const abort = new AbortController();
   const caller = { nodeId, address: '192.0.2.7:1', signal: abort.signal };
@@ -46,13 +46,13 @@ async function joinNode(dispatcher: Dispatcher, nodeId: string) {
     messages,
     leave: () => abort.abort(),
     confirm: () => dispatcher.confirm({ sessionId, sequence: messages.at(-1)?.resultsIn ?? '' }, caller),
-    isAsked: () => messages.some(({ confirm }) => confirm === true),
-    isToldWithdrawn: () =>
+    isConfirmationRequested: () => messages.some(({ confirm }) => confirm === true),
+    isTaskWithdrawn: () =>
       messages.some(({ updates }) => updates.some((item) => item.kind === 'task' && item.withdrawn === true)),
   };
 }
 
-async function threeNodes() {
+async function startThreeNodes() {
   const time = createManualClock();
   const store = createTestStore(time.clock.nowMs);
   const nodes = ['n1', 'n2', 'n3'].map((id) =>
@@ -72,25 +72,25 @@ async function threeNodes() {
 
 const stopTask = (store: ReplicatedStore) => put(store, { ...servingTask(), desiredState: 'SHUTDOWN' });
 
-describe('a task that is told to stop', () => {
-  it('counts as withdrawn once the kernels of all nodes have confirmed a network state without it', async () => {
-    const { time, store, dispatcher, own, second, third } = await threeNodes();
-    assert.equal(second.isAsked(), false, 'nothing is asked while nothing leaves');
+describe('a task that has to stop', () => {
+  it('is withdrawn when all nodes have confirmed a network state without it', async () => {
+    const { time, store, dispatcher, own, second, third } = await startThreeNodes();
+    assert.equal(second.isConfirmationRequested(), false, 'no confirmation is needed while no task stops');
     await stopTask(store);
     await time.advance(50);
-    for (const node of [own, second, third]) assert.equal(node.isAsked(), true);
+    for (const node of [own, second, third]) assert.equal(node.isConfirmationRequested(), true);
     await own.confirm();
     await second.confirm();
     await time.advance(50);
-    assert.equal(own.isToldWithdrawn(), false, 'the third node may still send connections');
+    assert.equal(own.isTaskWithdrawn(), false, 'the third node can still send connections');
     await third.confirm();
     await time.advance(50);
-    assert.equal(own.isToldWithdrawn(), true);
+    assert.equal(own.isTaskWithdrawn(), true);
     dispatcher.stop();
   });
 
-  it('does not wait for a node that is down', async () => {
-    const { time, store, dispatcher, own, second } = await threeNodes();
+  it('does not wait for the confirmation of a node that is down', async () => {
+    const { time, store, dispatcher, own, second } = await startThreeNodes();
     await stopTask(store);
     await time.advance(50);
     await own.confirm();
@@ -102,35 +102,35 @@ describe('a task that is told to stop', () => {
         : [{ kind: 'put', object: { ...node, status: { ...UP, state: 'down' } } }];
     });
     await time.advance(50);
-    assert.equal(own.isToldWithdrawn(), true);
+    assert.equal(own.isTaskWithdrawn(), true);
     dispatcher.stop();
   });
 
-  it('waits for a node whose session broke, which goes by its old network state', async () => {
-    const { time, store, dispatcher, own, second, third } = await threeNodes();
+  it('waits for a node that lost its session, because it still uses its old network state', async () => {
+    const { time, store, dispatcher, own, second, third } = await startThreeNodes();
     third.leave();
     await stopTask(store);
     await time.advance(50);
     await own.confirm();
     await second.confirm();
     await time.advance(50);
-    assert.equal(own.isToldWithdrawn(), false);
+    assert.equal(own.isTaskWithdrawn(), false);
     const again = await joinNode(dispatcher, 'n3');
     await time.advance(50);
-    assert.equal(again.messages[0]?.confirm, true, 'it is asked with its first set');
+    assert.equal(again.messages[0]?.confirm, true, 'the first message requests a confirmation');
     await again.confirm();
     await time.advance(50);
-    assert.equal(own.isToldWithdrawn(), true);
+    assert.equal(own.isTaskWithdrawn(), true);
     dispatcher.stop();
   });
 
-  it('asks nodes whose network state was without the task already, by a message of nothing else', async () => {
-    const { time, store, dispatcher, second } = await threeNodes();
-    const sick = { ...servingTask().status, health: 'unhealthy' } as const;
-    await put(store, { ...servingTask(), status: sick });
+  it('requests confirmations in an empty message if the task was already absent from the network state', async () => {
+    const { time, store, dispatcher, second } = await startThreeNodes();
+    const unhealthy = { ...servingTask().status, health: 'unhealthy' } as const;
+    await put(store, { ...servingTask(), status: unhealthy });
     await time.advance(50);
-    assert.equal(second.isAsked(), false);
-    await put(store, { ...servingTask(), status: sick, desiredState: 'SHUTDOWN' });
+    assert.equal(second.isConfirmationRequested(), false);
+    await put(store, { ...servingTask(), status: unhealthy, desiredState: 'SHUTDOWN' });
     await time.advance(50);
     const last = second.messages.at(-1);
     assert.deepEqual([last?.confirm, last?.updates, last?.removals], [true, [], []]);
@@ -138,9 +138,9 @@ describe('a task that is told to stop', () => {
   });
 });
 
-describe('the answer for an authority that checks a domain', () => {
-  it('counts as given once all nodes have confirmed it, also those without a web server', async () => {
-    const { time, store, dispatcher, own, second, third } = await threeNodes();
+describe('the response to an ACME challenge', () => {
+  it('is ready when all nodes have confirmed it, including those without a web server', async () => {
+    const { time, store, dispatcher, own, second, third } = await startThreeNodes();
     const manager = { role: 'manager', availability: 'active', labels: {} } as const;
     const description = { ...descriptionOf('m'), logFormat: LOG_FORMAT };
     await put(store, nodeObject('m', { spec: manager, description, status: { ...UP, state: 'down' } }));
@@ -152,14 +152,14 @@ describe('the answer for an authority that checks a domain', () => {
     await time.advance(50);
     for (const node of [own, second, third]) {
       assert.equal(dispatcher.isAnswered('token'), false);
-      assert.equal(node.isAsked(), true);
+      assert.equal(node.isConfirmationRequested(), true);
       await node.confirm();
     }
     assert.equal(dispatcher.isAnswered('token'), true);
     assert.equal(dispatcher.isAnswered('other'), false);
     await put(store, certificate);
     await time.advance(50);
-    assert.equal(dispatcher.isAnswered('token'), false, 'the order is over');
+    assert.equal(dispatcher.isAnswered('token'), false, 'the order has ended');
     dispatcher.stop();
   });
 });

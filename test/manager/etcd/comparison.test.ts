@@ -3,10 +3,10 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { compare, type Listing, type Memory, repairFor } from '../../../manager/etcd/core/etcd-request.ts';
 
-const SOUND = { isHeadSound: true, isLatestSound: true, isLeaderSettled: true };
+const SOUND = { isHeadValid: true, isLatestValid: true, isLeaderSettled: true };
 const NOTHING = { writesSnapshot: false, takesOverAgain: false, reloads: false };
 
-/** Entries 4 to 8 behind a snapshot of two pieces, each entry written at ten times its index. */
+/** Entries 4 to 8 after a snapshot of two chunks. The revision of each entry is ten times its index. */
 const LISTING: Listing = {
   ...SOUND,
   lastIndex: 8,
@@ -24,11 +24,11 @@ function repairs(listing: Listing, memory: Memory = MEMORY) {
   return { leader: repairFor(differences, listing, true), follower: repairFor(differences, listing, false) };
 }
 
-describe('the comparison of etcd with the memory', () => {
-  it('finds nothing where nothing differs', () => {
+describe('the comparison of etcd with the state in memory', () => {
+  it('finds no differences in equal states', () => {
     assert.deepEqual(kinds(LISTING), []);
     assert.deepEqual(repairs(LISTING), { leader: NOTHING, follower: NOTHING });
-    // An entry came since the memory was looked at; one before the snapshot is still to be deleted.
+    // Etcd has one entry more than the memory, and one before the snapshot that is not deleted yet.
     const leftover = { number: 2, modRevision: 20, version: 1 };
     assert.deepEqual(
       kinds({ ...LISTING, entries: [leftover, ...LISTING.entries] }, { ...MEMORY, index: 7 }),
@@ -40,7 +40,7 @@ describe('the comparison of etcd with the memory', () => {
     );
   });
 
-  it('finds each entry that is missing, and the leader writes a snapshot', () => {
+  it('finds missing entries, for which the leader writes a snapshot', () => {
     fc.assert(
       fc.property(fc.subarray([4, 5, 6, 7, 8], { minLength: 1 }), (missing) => {
         const entries = LISTING.entries.filter(({ number }) => !missing.includes(number ?? 0));
@@ -57,8 +57,8 @@ describe('the comparison of etcd with the memory', () => {
     );
   });
 
-  it('finds entries written over, and those deleted and put there again', () => {
-    // Only one that was put there anew may be of another history; an edited one must not become a follower's memory.
+  it('finds modified entries and replaced ones', () => {
+    // Only a deleted and created entry may belong to another history. A follower must not load a modified one.
     const changes = [
       [{ version: 2 }, false],
       [{ modRevision: 99 }, true],
@@ -74,7 +74,7 @@ describe('the comparison of etcd with the memory', () => {
     }
   });
 
-  it('finds keys that no manager writes, for the next leader to remove', () => {
+  it('finds unknown keys, which the next leader removes', () => {
     for (const number of [9, undefined]) {
       const listing = { ...LISTING, entries: [...LISTING.entries, { number, modRevision: 90, version: 1 }] };
       assert.deepEqual(kinds(listing), [number === undefined ? 'foreign-key' : 'foreign-key 9']);
@@ -82,28 +82,28 @@ describe('the comparison of etcd with the memory', () => {
     }
   });
 
-  it('finds a head that is not sound', () => {
-    assert.deepEqual(kinds({ ...LISTING, isHeadSound: false }), ['head-damaged']);
-    assert.equal(repairs({ ...LISTING, isHeadSound: false }).leader.takesOverAgain, true);
+  it('finds an invalid head', () => {
+    assert.deepEqual(kinds({ ...LISTING, isHeadValid: false }), ['head-damaged']);
+    assert.equal(repairs({ ...LISTING, isHeadValid: false }).leader.takesOverAgain, true);
   });
 
-  it('finds a snapshot that lacks a piece, or has one written over, or has no name', () => {
+  it('finds a snapshot with missing, additional or modified chunks, or without a valid reference', () => {
     const pieces = LISTING.snapshot?.found ?? [];
-    const broken = [
+    const damaged = [
       pieces.slice(1),
       [],
       [...pieces, { number: 2, modRevision: 35, version: 1 }],
       pieces.map((piece) => ({ ...piece, version: 2 })),
     ];
-    for (const found of broken) {
+    for (const found of damaged) {
       const listing = { ...LISTING, snapshot: { index: 3, chunks: 2, found } };
       assert.deepEqual(kinds(listing), ['snapshot-damaged 3']);
       assert.deepEqual(repairs(listing), { leader: { ...NOTHING, writesSnapshot: true }, follower: NOTHING });
     }
-    assert.deepEqual(kinds({ ...LISTING, isLatestSound: false, snapshot: undefined }), ['snapshot-damaged']);
+    assert.deepEqual(kinds({ ...LISTING, isLatestValid: false, snapshot: undefined }), ['snapshot-damaged']);
   });
 
-  it('has a follower give up what etcd has lost only once a leader wrote down where the log ends', () => {
+  it('lets a follower discard entries that etcd lost only after a leader has stored the end of the log', () => {
     const ahead = { ...MEMORY, index: 12 };
     assert.deepEqual(kinds(LISTING, ahead), ['etcd-behind-memory 8']);
     assert.deepEqual(repairs(LISTING, ahead), {
@@ -113,7 +113,7 @@ describe('the comparison of etcd with the memory', () => {
     assert.deepEqual(repairs({ ...LISTING, isLeaderSettled: false }, ahead).follower, NOTHING);
   });
 
-  it('lists no more than a bounded number of differences', () => {
+  it('returns a limited number of differences', () => {
     assert.equal(kinds({ ...LISTING, lastIndex: 1_000_000, entries: [] }).length, 100);
   });
 });

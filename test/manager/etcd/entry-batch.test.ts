@@ -35,7 +35,7 @@ const latestAt = (index: number): KeyValue =>
   key(encodeReference({ index, id: 'a', chunks: 0, bytes: 0, sha256: '' }));
 
 describe('a batch of entries', () => {
-  it('takes as many as fit into one transaction of etcd, and at least one', () => {
+  it('contains as many entries as fit into one transaction of etcd, and at least one', () => {
     const sizes = (...bytes: number[]): Uint8Array[] => bytes.map((length) => new Uint8Array(length));
     assert.equal(batchSize(sizes(MAX_BATCH_BYTES * 2, 1)), 1);
     assert.equal(batchSize(sizes(MAX_BATCH_BYTES / 2, MAX_BATCH_BYTES / 4, MAX_BATCH_BYTES / 4)), 2);
@@ -50,7 +50,7 @@ describe('a batch of entries', () => {
     );
   });
 
-  it('is bound to the key of its leader and to the head that it follows', () => {
+  it('depends on the key of its leader and on the previous head', () => {
     const { conditions, steps } = batchRequest(KEYS, BATCH);
     assert.deepEqual(conditions, [
       { what: 'created', key: KEYS.leader, revision: 30 },
@@ -66,13 +66,13 @@ describe('a batch of entries', () => {
     );
   });
 
-  it('was written when an entry of its term stands at its place, whoever leads now', () => {
+  it('was written if its index has an entry of its term, even if the leader changed', () => {
     const written = { kind: 'written', revision: 50 };
     assert.deepEqual(batchOutcome([LEADER, HEAD, entryOf(30), undefined], BATCH), written);
     assert.deepEqual(batchOutcome([undefined, undefined, entryOf(30), undefined], BATCH), written);
   });
 
-  it('was not written, for certain, when the leader or the head is another and the place is not its own', () => {
+  it('was not written if the leader or head changed and its index has no entry of its term', () => {
     const other = key(Buffer.from('node'), { create: 31 });
     for (const leader of [undefined, other]) {
       for (const entry of [undefined, entryOf(31), key(Buffer.from('rubbish'))]) {
@@ -86,13 +86,13 @@ describe('a batch of entries', () => {
     }
   });
 
-  it('may still come while leader and head are as it wants them', () => {
+  it('can still be written while leader and head are unchanged', () => {
     assert.deepEqual(batchOutcome([LEADER, HEAD, undefined, undefined], BATCH), { kind: 'open' });
     const first = { ...BATCH, headRevision: 0 };
     assert.deepEqual(batchOutcome([LEADER, undefined, undefined, undefined], first), { kind: 'open' });
   });
 
-  it('cannot be known any more when a snapshot has taken its place', () => {
+  it('has an unknown outcome if a snapshot has replaced its index', () => {
     for (const latest of [latestAt(8), latestAt(20), key(Buffer.from('rubbish'))]) {
       assert.deepEqual(batchOutcome([undefined, HEAD, undefined, latest], BATCH), { kind: 'unknowable' });
     }

@@ -14,7 +14,7 @@ import { type EtcdServer, SKIP_REASON, withEtcd } from './etcd-server.ts';
 
 const login = { user: 'root', password: 'only for this test' };
 
-/** Has etcd sign its tokens, which say of which revision of its users they are. */
+/** Returns flags for signed tokens, which contain the revision of the users. */
 function signedTokens(): string {
   const folder = makeFolder();
   const { publicKey, privateKey } = generateKeyPairSync('rsa', {
@@ -28,7 +28,7 @@ function signedTokens(): string {
   return `jwt,pub-key=${pub},priv-key=${priv},sign-method=RS256`;
 }
 
-/** From here on etcd requires a user. */
+/** Creates a user and enables authentication. */
 async function requireUsers({ endpoint }: EtcdServer): Promise<void> {
   const etcd = new Etcd3({ hosts: `http://${endpoint}` });
   try {
@@ -50,8 +50,8 @@ async function readWith({ endpoint }: EtcdServer, access: EtcdAccess): Promise<u
   }
 }
 
-describe('an etcd with users', { skip: SKIP_REASON }, () => {
-  it('keeps the store of managers that log in, also after it has forgotten their tokens', async () => {
+describe('etcd with authentication', { skip: SKIP_REASON }, () => {
+  it('accepts managers with a login, also after a restart without their tokens', async () => {
     await withEtcd(async (server) => {
       await requireUsers(server);
       await withReplicas(server, async (replicas) => {
@@ -67,7 +67,7 @@ describe('an etcd with users', { skip: SKIP_REASON }, () => {
     });
   });
 
-  it('gives a new token for one that a change of its users made too old', async () => {
+  it('replaces a token that became invalid after a change of its users', async () => {
     await withEtcd(
       async (server) => {
         await requireUsers(server);
@@ -92,7 +92,7 @@ describe('an etcd with users', { skip: SKIP_REASON }, () => {
     );
   });
 
-  it('lets in whoever has a login while it asks for none, and after it does so again', async () => {
+  it('accepts clients with a login before and after authentication is enabled', async () => {
     await withEtcd(async (server) => {
       const client = await createEtcdClient({ endpoints: [server.endpoint], login });
       try {
@@ -107,7 +107,7 @@ describe('an etcd with users', { skip: SKIP_REASON }, () => {
     });
   });
 
-  it('lets in no others, and the refusal never says the password', async () => {
+  it('refuses clients without a valid login, and the error does not contain the password', async () => {
     await withEtcd(async (server) => {
       await requireUsers(server);
       await assert.rejects(readWith(server, {}), refusal('UNAUTHENTICATED', /requires a user/));
@@ -120,8 +120,8 @@ describe('an etcd with users', { skip: SKIP_REASON }, () => {
   });
 });
 
-describe('an http proxy in the environment', { skip: SKIP_REASON }, () => {
-  it('is not asked for the way to etcd, nor for the login', async () => {
+describe('an HTTP proxy in the environment', { skip: SKIP_REASON }, () => {
+  it('is not used for etcd, with or without a login', async () => {
     let connections = 0;
     const proxy = createServer((socket) => {
       connections += 1;

@@ -13,30 +13,30 @@ export interface LogLine {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** A manager's replica, with what the test can do to it. */
+/** The replica of a manager, with functions that disturb it. */
 export interface TestReplica {
   readonly nodeId: string;
   readonly replica: Replica;
   readonly lines: readonly LogLine[];
-  /** While false, this manager's timers do not run: it hears etcd, but renews and retries nothing. */
-  setAwake(isAwake: boolean): void;
-  /** This manager's clock for leases seems to stand still: it takes every lease for good. */
+  /** While disabled, no timer of this manager runs: it receives events, but does not renew its lease or retry. */
+  enableTimers(isEnabled: boolean): void;
+  /** Stops the clock that measures leases, so that they never end for this manager. */
   stopClock(): void;
-  /** The next change is made by etcd, but its answer is lost on the way. */
-  loseNextAnswer(): void;
-  /** From now on no watch tells this manager anything. */
-  deafen(): void;
+  /** Etcd makes the next change, but its response is lost. */
+  loseNextResponse(): void;
+  /** From now on, the watches of this manager receive no events. */
+  blockWatches(): void;
 }
 
 export interface TestReplicas {
   start(nodeId: string, options?: Partial<EtcdReplicaOptions>): Promise<TestReplica>;
-  /** The one that leads. */
+  /** Waits for a leader and returns it. */
   leader(): Promise<TestReplica>;
   all(): readonly TestReplica[];
   close(replica: TestReplica): Promise<void>;
 }
 
-/** Runs `body` with replicas over one etcd, all closed afterwards. */
+/** Runs `body` with replicas that use one etcd, and closes them. */
 export async function withReplicas(
   server: EtcdServer,
   body: (replicas: TestReplicas) => Promise<void>,
@@ -45,31 +45,31 @@ export async function withReplicas(
   let hasStarted = false;
   const close = async (one: TestReplica): Promise<void> => {
     open.splice(open.indexOf(one), 1);
-    one.setAwake(true);
+    one.enableTimers(true);
     await one.replica.close();
   };
   const start = async (nodeId: string, options: Partial<EtcdReplicaOptions> = {}): Promise<TestReplica> => {
     const lines: LogLine[] = [];
     const timers = createTimers();
     let stoppedAtMs: number | undefined;
-    let isDeaf = false;
-    let losesAnswer = false;
+    let areWatchesBlocked = false;
+    let losesResponse = false;
     const connect: typeof createEtcdClient = async (settings) => {
       const client = await createEtcdClient(settings);
       return {
         ...client,
-        transact: async (request, timeoutMs) => {
-          const answer = await client.transact(request, timeoutMs);
+        transact: async (request) => {
+          const answer = await client.transact(request);
           const isChange = answer.isDone && request.steps.some(({ kind }) => kind === 'put');
-          if (!isChange || !losesAnswer) return answer;
-          losesAnswer = false;
+          if (!isChange || !losesResponse) return answer;
+          losesResponse = false;
           throw new SkepError('UNAVAILABLE', 'the connection broke');
         },
         watch: (range, revision, watcher) =>
           client.watch(range, revision, {
             onEnd: watcher.onEnd,
             onEvents: (events, isWhole) => {
-              if (!isDeaf) watcher.onEvents(events, isWhole);
+              if (!areWatchesBlocked) watcher.onEvents(events, isWhole);
             },
           }),
       };
@@ -91,15 +91,15 @@ export async function withReplicas(
       nodeId,
       replica,
       lines,
-      setAwake: timers.setAwake,
+      enableTimers: timers.enableTimers,
       stopClock: () => {
         stoppedAtMs = performance.now();
       },
-      loseNextAnswer: () => {
-        losesAnswer = true;
+      loseNextResponse: () => {
+        losesResponse = true;
       },
-      deafen: () => {
-        isDeaf = true;
+      blockWatches: () => {
+        areWatchesBlocked = true;
       },
     };
     open.push(one);
@@ -110,17 +110,16 @@ export async function withReplicas(
       start,
       close,
       all: () => [...open],
-      leader: () =>
-        eventually('somebody leads', () => open.find(({ replica }) => replica.leadership().isLeader)),
+      leader: () => eventually('a leader', () => open.find(({ replica }) => replica.leadership().isLeader)),
     });
   } finally {
     await Promise.all([...open].map(close));
   }
 }
 
-/** Timers that can be held up all together; those that are due meanwhile run on waking. */
+/** Returns timers that can be disabled together. Timers that are due meanwhile run when they are enabled. */
 function createTimers() {
-  let isAwake = true;
+  let isEnabled = true;
   let due: (() => void)[] = [];
   return {
     schedule: (delayMs: number, callback: () => void): (() => void) => {
@@ -129,7 +128,7 @@ function createTimers() {
         if (!isCancelled) callback();
       };
       const cancel = systemClock.schedule(delayMs, () => {
-        if (isAwake) run();
+        if (isEnabled) run();
         else due.push(run);
       });
       return () => {
@@ -137,9 +136,9 @@ function createTimers() {
         cancel();
       };
     },
-    setAwake: (value: boolean): void => {
-      isAwake = value;
-      if (!isAwake) return;
+    enableTimers: (value: boolean): void => {
+      isEnabled = value;
+      if (!isEnabled) return;
       const now = due;
       due = [];
       for (const run of now) run();

@@ -11,28 +11,28 @@ import { freePort } from '../../harness/free-port.ts';
 
 const START_TIMEOUT_MS = 60_000;
 
-/** Why tests with etcd cannot run here; false when they can. */
+/** The reason why tests with etcd are skipped, or false. */
 export const SKIP_REASON: string | false = await promisify(execFile)('etcd', ['--version']).then(
   () => false,
   () => 'etcd is not installed: apt-get install etcd-server',
 );
 
-/** A real etcd of one member, in a folder of its own. */
+/** An etcd with one member. */
 export interface EtcdServer {
   /** `host:port`. */
   readonly endpoint: string;
-  /** For looking at the keys, and for meddling with them. */
+  /** Reads and modifies keys for the test. */
   readonly client: EtcdClient;
-  /** SIGKILL, and gone once it resolves. */
+  /** Ends etcd with SIGKILL, and waits for its end. */
   kill(): Promise<void>;
-  /** Again on the same folder and ports; answers once it resolves. */
+  /** Restarts etcd with the same data and ports, and waits until it responds. */
   start(): Promise<void>;
-  /** Stops the process without ending it, as a disk that hangs does. */
+  /** Suspends the process, which then behaves like one that waits for a disk. */
   freeze(): void;
   thaw(): void;
 }
 
-/** Runs `body` beside an etcd, which speaks TLS if it is given; process and files are gone afterwards. */
+/** Runs `body` with an etcd, which uses TLS if `tls` is given. Removes its process and files afterwards. */
 export async function withEtcd(
   body: (server: EtcdServer) => Promise<void>,
   tls?: Required<EtcdTls>,
@@ -48,9 +48,9 @@ export async function withEtcd(
     const ending = child;
     child = undefined;
     if (ending === undefined) return;
-    const gone = once(ending, 'exit');
+    const exited = once(ending, 'exit');
     ending.kill('SIGKILL');
-    await gone;
+    await exited;
   };
   const start = async (): Promise<void> => {
     const args = [
@@ -63,7 +63,7 @@ export async function withEtcd(
         'error',
         '--logger',
         'zap',
-        // The check of a password would take longer than all else here.
+        // With the default cost, each password check would take longer than the rest of a test.
         '--bcrypt-cost',
         '4',
       ],
@@ -81,12 +81,12 @@ export async function withEtcd(
     ];
     child = spawn('etcd', args, { stdio: 'ignore' });
     await eventually(
-      'etcd answers',
+      'etcd responds',
       () =>
         client
-          .transact({ conditions: [], steps: [{ kind: 'get', key: 'any' }] }, 1_000)
+          .transact({ conditions: [], steps: [{ kind: 'get', key: 'any' }] })
           .then(() => true)
-          // One that refuses this client answers too.
+          // An etcd that refuses this client is also ready.
           .catch((thrown: SkepError) => (thrown.code === 'UNAVAILABLE' ? undefined : true)),
       START_TIMEOUT_MS,
     );
@@ -108,7 +108,7 @@ export async function withEtcd(
   }
 }
 
-/** The arguments for an etcd with that certificate, which wants one of its clients too. */
+/** Returns the flags for an etcd with this certificate, which also requires client certificates. */
 async function writeTls(
   folder: string,
   { rootCertificatePem, own }: Required<EtcdTls>,

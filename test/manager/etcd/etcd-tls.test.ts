@@ -18,7 +18,7 @@ import { SKIP_REASON, withEtcd } from './etcd-server.ts';
 
 const HOUR_MS = 3_600_000;
 
-/** A certificate that is its own root, for servers on the loopback and for their clients. */
+/** Returns a self-signed certificate for a server on the loopback interface and its clients. */
 async function createTls(): Promise<Required<EtcdTls>> {
   const keys = await crypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
   const nowMs = Date.now();
@@ -37,12 +37,12 @@ async function createTls(): Promise<Required<EtcdTls>> {
   const certificatePem = certificate.toString('pem');
   return {
     rootCertificatePem: certificatePem,
-    own: { certificatePem, keyPem: await exportPrivateKey(keys.privateKey) },
+    own: { certificatePem, keyPem: exportPrivateKey(keys.privateKey) },
   };
 }
 
-describe('an etcd that speaks TLS', { skip: SKIP_REASON }, () => {
-  it('keeps the store of managers that it and they trust, and of no others', async () => {
+describe('etcd with TLS', { skip: SKIP_REASON }, () => {
+  it('accepts managers with a trusted certificate, and refuses other clients', async () => {
     const tls = await createTls();
     await withEtcd(async (server) => {
       await withReplicas(server, async (replicas) => {

@@ -16,7 +16,7 @@ const anyCount = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const anyEntry = fc.record({ index: anyCount, term: anyCount, payload: fc.uint8Array({ maxLength: 40 }) });
 
 describe('records in etcd', () => {
-  it('give back what was written', () => {
+  it('are decoded without a change', () => {
     fc.assert(
       fc.property(anyEntry, (entry) => {
         const read = decodeEntry(encodeEntry(entry), entry.index);
@@ -31,7 +31,7 @@ describe('records in etcd', () => {
     assert.deepEqual(decodeReference(encodeReference(reference)), reference);
   });
 
-  it('are refused with any one bit flipped, cut short, or under another index', () => {
+  it('are refused if they are damaged, truncated or under another index', () => {
     fc.assert(
       fc.property(anyEntry, fc.nat(), (entry, at) => {
         const whole = encodeEntry(entry);
@@ -44,7 +44,7 @@ describe('records in etcd', () => {
     );
   });
 
-  it('are refused when a hand wrote something else', () => {
+  it('are refused if they contain other JSON', () => {
     for (const text of ['', 'null', '7', '{"index":-1,"term":1}', '{"index":1}', '{"index":"1","term":1}']) {
       assert.throws(() => decodeHead(Buffer.from(text)), LOSS, text);
     }
@@ -57,7 +57,7 @@ describe('records in etcd', () => {
 describe('keys in etcd', () => {
   const keys = createKeyLayout('/skep/v1');
 
-  it('sort as the indexes do, and tell their index', () => {
+  it('have the same order as their indexes, and are parsed back', () => {
     fc.assert(
       fc.property(anyCount, anyCount, (one, other) => {
         assert.equal(keys.entry(one) < keys.entry(other), one < other);
@@ -69,7 +69,7 @@ describe('keys in etcd', () => {
     }
   });
 
-  it('stand in the ranges that they belong to', () => {
+  it('are in their ranges, and in no others', () => {
     const isIn = (key: string, range: { key: string; end: string }): boolean =>
       range.key <= key && key < range.end;
     for (const key of [keys.head, keys.latest, keys.leader, keys.entry(0), keys.entry(10 ** 15)]) {
@@ -88,7 +88,7 @@ describe('keys in etcd', () => {
     );
   });
 
-  it('have a path for a prefix', () => {
+  it('need a valid path as their prefix', () => {
     for (const prefix of ['', '/', 'skep', '/skep/', '/a//b', '/a b', '/a\0']) {
       assert.throws(() => createKeyLayout(prefix), { code: 'INVALID_ARGUMENT' }, prefix);
     }

@@ -34,7 +34,7 @@ function entryOf(index: number, size = 1): Uint8Array {
   return transactionCodec.encode({ changes: [{ kind: 'put', object }], proposedAtMs: index });
 }
 
-/** Makes the leader's key, without a lease, and an entry of its term at each index up to `last`. */
+/** Writes the key of a leader without a lease, and entries of its term up to `last`. Returns the term. */
 async function writeLog({ client }: EtcdServer, last: number): Promise<number> {
   const won = await client.transact({
     conditions: [],
@@ -86,7 +86,7 @@ async function keysOf(
 }
 
 describe('snapshots in etcd', { skip: SKIP_REASON }, () => {
-  it('are written in pieces, replace the log before them, and give back the state', async () => {
+  it('are written in chunks, replace earlier log entries, and restore the state', async () => {
     await withEtcd(async (server) => {
       const term = await writeLog(server, 3);
       const memory = createMemory();
@@ -103,13 +103,13 @@ describe('snapshots in etcd', { skip: SKIP_REASON }, () => {
       assert.deepEqual([...other.store.view().tasks], [...memory.store.view().tasks]);
       assert.equal(other.journal.index(), 3);
 
-      // A second one replaces the first.
+      // A second snapshot replaces the first.
       await snapshotsOf(server, memory).write(leaderTermOf(term));
       assert.equal((await keysOf(server, KEYS.snapshots)).length, 3);
     });
   });
 
-  it('are not written by a leader that is none any more, not even a piece', async () => {
+  it('are not written by a former leader', async () => {
     await withEtcd(async (server) => {
       const term = await writeLog(server, 2);
       const memory = createMemory();
@@ -122,21 +122,21 @@ describe('snapshots in etcd', { skip: SKIP_REASON }, () => {
 });
 
 describe('reading the state from etcd', { skip: SKIP_REASON }, () => {
-  it('goes on from what the memory holds, and finds the end of the log without its head', async () => {
+  it('continues after the entries in memory, and finds the last entry without the head', async () => {
     await withEtcd(async (server) => {
       await writeLog(server, 5);
       const memory = createMemory();
       memory.journal.apply({ index: 1, term: 1, payload: entryOf(1) }, 7);
       await server.client.transact({ conditions: [], steps: [{ kind: 'delete', key: KEYS.head }] });
       const outline = await readOutline(server.client, KEYS);
-      assert.deepEqual([outline.lastIndex, outline.isHeadSound], [5, false]);
+      assert.deepEqual([outline.lastIndex, outline.isHeadValid], [5, false]);
       await load(server.client, KEYS, memory.journal, outline);
       assert.equal(memory.store.view().tasks.size, 5);
       assert.equal(memory.journal.revisionOf(1), 7);
     });
   });
 
-  it('does not replace a memory that moves meanwhile, and leaves it as it is when etcd lacks something', async () => {
+  it('fails without a change if the memory changes meanwhile, or if an entry is missing', async () => {
     await withEtcd(async (server) => {
       const term = await writeLog(server, 3);
       const { journal, store } = createMemory();
@@ -148,7 +148,7 @@ describe('reading the state from etcd', { skip: SKIP_REASON }, () => {
       const damaged = await readOutline(server.client, KEYS);
       await assert.rejects(load(server.client, KEYS, journal, damaged, true), { code: 'DATA_LOSS' });
       assert.deepEqual([...store.view().tasks.keys()], ['t1']);
-      // As of the revision before, all was there.
+      // The previous revision still contains all entries.
       await load(server.client, KEYS, journal, outline, true);
       assert.equal(journal.index(), 3);
     });

@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import { parseStoreAddress } from '../../../manager/etcd/core/records.ts';
 import { refusal } from '../../harness/refusal.ts';
 
-describe('the address of a store', () => {
-  it('names one endpoint or several, by name or by IP address', () => {
+describe('parseStoreAddress', () => {
+  it('accepts one or several endpoints, by name or IP address', () => {
     assert.deepEqual(parseStoreAddress('etcd://10.0.0.1:2379'), ['10.0.0.1:2379']);
     assert.deepEqual(parseStoreAddress('etcd://one.example:2379,two:4001,[fd00::1]:2379'), [
       'one.example:2379',
@@ -13,8 +13,8 @@ describe('the address of a store', () => {
     ]);
   });
 
-  it('is refused with the part that is wrong', () => {
-    const wrong: readonly (readonly [string, RegExp])[] = [
+  it('refuses an invalid address and names the invalid part', () => {
+    const refused: readonly (readonly [string, RegExp])[] = [
       ['http://a:1', /begin with etcd:\/\//],
       ['a:1', /begin with etcd:\/\//],
       ['etcd://', /empty endpoint/],
@@ -31,12 +31,12 @@ describe('the address of a store', () => {
       ['etcd://a:1,b:1,a:1', /a:1 twice/],
       [`etcd://${Array.from({ length: 17 }, (_, place) => `a${place}:1`).join(',')}`, /17 endpoints/],
     ];
-    for (const [address, message] of wrong) {
+    for (const [address, message] of refused) {
       assert.throws(() => parseStoreAddress(address), refusal('INVALID_ARGUMENT', message), address);
     }
   });
 
-  it('does not show a password that was put into it', () => {
+  it('does not include a password in the error', () => {
     assert.throws(
       () => parseStoreAddress('etcd://user:secret@a:1'),
       (error) => !String(error).includes('secret'),

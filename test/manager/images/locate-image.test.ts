@@ -29,8 +29,8 @@ function idsOf(...words: Parameters<typeof locate>): readonly string[] {
   return locate(...words).map(({ nodeId }) => nodeId);
 }
 
-describe('locating an image', () => {
-  it('finds it by its id, by the digest of its manifest, and by name', () => {
+describe('locateImage', () => {
+  it('finds an image by its id, the digest of its manifest, and its name', () => {
     const nodes = [holder('a'), holder('bb', { images: [nodeImage(WEB_2, 'web:2')] })];
     assert.deepEqual(idsOf(nodes, { digest: WEB_1 }), ['a']);
     assert.deepEqual(idsOf(nodes, { digest: MANIFEST }), ['a']);
@@ -38,12 +38,12 @@ describe('locating an image', () => {
     assert.deepEqual(idsOf(nodes, { digest: `sha256:${'9'.repeat(64)}` }), []);
   });
 
-  it('goes by the digest where there is one, whatever the name stands for', () => {
+  it('prefers the digest over the name', () => {
     const nodes = [holder('a'), holder('bb', { images: [nodeImage(WEB_2, 'web:1')] })];
     assert.deepEqual(idsOf(nodes, { digest: WEB_1, reference: 'web:1' }), ['a']);
   });
 
-  it('says where other nodes reach the node', () => {
+  it('returns the address at which other nodes reach each node', () => {
     const from = (address: string) => ({ status: { state: 'ready', message: '', address } as const });
     const addresses = [
       holder('a', {}, from('192.0.2.9')),
@@ -60,7 +60,7 @@ describe('locating an image', () => {
     );
   });
 
-  it('leaves out the node that asks, those that are not there, and those that give nothing', () => {
+  it('excludes the requesting node, nodes that are down, and nodes that cannot send images', () => {
     const { transferPort: _, ...gives } = holder('mute').description ?? {};
     const nodes = [
       holder('asks'),
@@ -72,7 +72,7 @@ describe('locating an image', () => {
     assert.deepEqual(idsOf(nodes, { digest: WEB_1 }, 'asks'), ['good']);
   });
 
-  it('begins with another node each turn, and names no more than sixteen', () => {
+  it('starts with another node in each turn, and returns at most sixteen', () => {
     const nodes = Array.from({ length: 20 }, (_, count) => holder(`n${count}`));
     const firsts = nodes.map((_, turn) => idsOf(nodes, { digest: WEB_1 }, '', turn)[0]);
     assert.deepEqual(
@@ -83,7 +83,7 @@ describe('locating an image', () => {
     assert.deepEqual([named.length, new Set(named).size], [16, 16]);
   });
 
-  it('refuses a name that is none', () => {
+  it('refuses an invalid name', () => {
     assert.throws(
       () => locate([], { reference: 'Not A Name' }),
       (thrown) => thrown instanceof SkepError && thrown.code === 'INVALID_ARGUMENT',

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { type RegistryAnswer, trackImageRule } from '../../../manager/api/core/image-pinning.ts';
 import { loginOfTask } from '../../../manager/images/task-login.ts';
-import { dueLooks, TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
+import { dueLookups, TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { NOW_MS, service, task, taskSpec } from '../api/cluster-samples.ts';
 
@@ -21,10 +21,10 @@ const spec = (image: string, imagePolicy: 'track' | 'always' | null = 'track') =
 const tracked = (id: string, changes: Partial<Service> = {}, image = `web:1@${A}`): Service =>
   service(id, spec(image), { createdAtMs: NOW_MS, ...changes });
 const answer = (digest: string): RegistryAnswer => ({ kind: 'digest', reference: 'web:1', digest });
-const AWAY: RegistryAnswer = { kind: 'failed', reference: 'web:1', reason: 'it is away' };
+const UNREACHABLE: RegistryAnswer = { kind: 'failed', reference: 'web:1', reason: 'it is away' };
 
-/** A store with the service, and what a registry then says of it, one answer after another. */
-async function follow(web: Service, ...answers: readonly RegistryAnswer[]): Promise<Service> {
+/** Returns the service after the registry has given these answers, one after another. */
+async function trackedWith(web: Service, ...answers: readonly RegistryAnswer[]): Promise<Service> {
   const { store } = await openApi(...CLUSTER, web);
   for (const each of answers) {
     await store.update((view) => trackImageRule(view, { nowMs: NOW_MS + 7 }, web.id, each).changes);
@@ -32,45 +32,45 @@ async function follow(web: Service, ...answers: readonly RegistryAnswer[]): Prom
   return store.view().services.get(web.id) ?? assert.fail('the service is gone');
 }
 
-describe('the tags that are due', () => {
+describe('dueLookups', () => {
   const due = async (nowMs: number, ...services: readonly Service[]) =>
-    dueLooks((await openApi(...CLUSTER, ...services)).store.view(), nowMs, NOBODY);
+    dueLookups((await openApi(...CLUSTER, ...services)).store.view(), nowMs, NOBODY);
 
-  it('are those of services that follow theirs, after a period', async () => {
+  it('returns the tags of services with policy "track" after each period', async () => {
     const others = [
       service('pinned', spec(`web:2@${A}`, null)),
       service('always', spec('web:3', 'always')),
       tracked('fresh', { imageTracking: { lookedAtMs: LATE_MS - 60_000, digest: A, error: '' } }),
     ];
-    const looks = await due(LATE_MS, tracked('web'), ...others);
+    const lookups = await due(LATE_MS, tracked('web'), ...others);
     assert.deepEqual(
-      looks.map(({ reference, serviceIds }) => [reference, serviceIds]),
+      lookups.map(({ reference, serviceIds }) => [reference, serviceIds]),
       [['web:1', ['web']]],
     );
     assert.deepEqual(await due(NOW_MS + TRACKING_PERIOD_MS / 2, tracked('web')), []);
   });
 
-  it('are asked once for all services of one user, and not while they are asked already', async () => {
+  it('combines services with the same login, and excludes lookups in progress', async () => {
     const services = [tracked('a'), tracked('b'), tracked('c', { registryLogin: LOGIN })];
-    const looks = await due(LATE_MS, ...services);
-    assert.deepEqual(looks.map(({ serviceIds }) => [...serviceIds].sort()).sort(), [['a', 'b'], ['c']]);
-    assert.deepEqual(looks.find(({ serviceIds }) => serviceIds.includes('c'))?.login, LOGIN);
+    const lookups = await due(LATE_MS, ...services);
+    assert.deepEqual(lookups.map(({ serviceIds }) => [...serviceIds].sort()).sort(), [['a', 'b'], ['c']]);
+    assert.deepEqual(lookups.find(({ serviceIds }) => serviceIds.includes('c'))?.login, LOGIN);
     const view = (await openApi(...CLUSTER, ...services)).store.view();
-    assert.deepEqual(dueLooks(view, LATE_MS, new Set(looks.map(({ key }) => key))), []);
+    assert.deepEqual(dueLookups(view, LATE_MS, new Set(lookups.map(({ key }) => key))), []);
   });
 
-  it('are not all due at the same moment', async () => {
+  it('distributes the lookups of services over the period', async () => {
     const services = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'].map((id) => tracked(`service-${id}`));
     const view = (await openApi(...CLUSTER, ...services)).store.view();
-    const [look] = dueLooks(view, NOW_MS + TRACKING_PERIOD_MS, NOBODY);
-    const count = look?.serviceIds.length ?? 0;
+    const [lookup] = dueLookups(view, NOW_MS + TRACKING_PERIOD_MS, NOBODY);
+    const count = lookup?.serviceIds.length ?? 0;
     assert.ok(count > 0 && count < services.length, `${count} of ${services.length}`);
   });
 });
 
-describe('a service that follows its tag', () => {
-  it('gets a digest that is new by an ordinary update, which says why', async () => {
-    const next = await follow(tracked('web'), answer(B));
+describe('a service that tracks its tag', () => {
+  it('is updated to a new digest, and the update contains the reason', async () => {
+    const next = await trackedWith(tracked('web'), answer(B));
     assert.equal(next.spec.task.container.image, `web:1@${B}`);
     assert.equal(next.specVersion, 2);
     assert.equal(next.previousSpec?.task.container.image, `web:1@${A}`);
@@ -79,34 +79,34 @@ describe('a service that follows its tag', () => {
     assert.deepEqual(next.imageTracking, { lookedAtMs: NOW_MS + 7, digest: B, error: '' });
   });
 
-  it('is left alone while the digest stays', async () => {
-    const next = await follow(tracked('web'), answer(A), answer(A));
+  it('is not updated while the digest is the same', async () => {
+    const next = await trackedWith(tracked('web'), answer(A), answer(A));
     assert.equal(next.specVersion, 1);
     assert.equal(next.updateStatus, undefined);
     assert.equal(next.imageTracking?.digest, A);
   });
 
-  it('keeps everything but the error while the registry is away', async () => {
-    const known = await follow(tracked('web'), answer(B));
-    const next = await follow(known, AWAY);
+  it('only stores the error if the registry does not respond', async () => {
+    const known = await trackedWith(tracked('web'), answer(B));
+    const next = await trackedWith(known, UNREACHABLE);
     assert.deepEqual(next.spec, known.spec);
     assert.equal(next.specVersion, known.specVersion);
     assert.deepEqual(next.imageTracking, { lookedAtMs: NOW_MS + 7, digest: B, error: 'it is away' });
-    assert.equal((await follow(next, answer(B))).imageTracking?.error, '');
+    assert.equal((await trackedWith(next, answer(B))).imageTracking?.error, '');
   });
 
-  it('is not given again what was rolled back, until another image comes', async () => {
-    const { api, store } = await openApi(...CLUSTER, await follow(tracked('web'), answer(B)));
+  it('is not updated to the image that was rolled back, until the tag has another one', async () => {
+    const { api, store } = await openApi(...CLUSTER, await trackedWith(tracked('web'), answer(B)));
     await api.updateService({ reference: 'web', version: 0, rollback: true });
     const back = store.view().services.get('web') ?? assert.fail();
     assert.equal(back.spec.task.container.image, `web:1@${A}`);
-    assert.equal((await follow(back, answer(B))).spec.task.container.image, `web:1@${A}`);
+    assert.equal((await trackedWith(back, answer(B))).spec.task.container.image, `web:1@${A}`);
     const C = `sha256:${'c'.repeat(64)}`;
-    assert.equal((await follow(back, answer(B), answer(C))).spec.task.container.image, `web:1@${C}`);
+    assert.equal((await trackedWith(back, answer(B), answer(C))).spec.task.container.image, `web:1@${C}`);
   });
 
-  it('forgets what was found of the image that it had before', async () => {
-    const { api, store } = await openApi(...CLUSTER, await follow(tracked('web'), answer(B)));
+  it('loses the tracking state when the user changes its image', async () => {
+    const { api, store } = await openApi(...CLUSTER, await trackedWith(tracked('web'), answer(B)));
     const { spec: now } = await api.getService({ reference: 'web' });
     const container = { ...now.task.container, image: `web:2@${A}` };
     await api.updateService({
@@ -118,7 +118,7 @@ describe('a service that follows its tag', () => {
     assert.equal(store.view().services.get('web')?.imageTracking, undefined);
   });
 
-  it('pays no heed to an answer about a tag that it follows no more', async () => {
+  it('ignores a response for a tag that it no longer tracks', async () => {
     for (const other of [tracked('web', {}, `web:2@${A}`), service('web', spec(`web:1@${A}`, null))]) {
       const { store } = await openApi(...CLUSTER, other);
       assert.deepEqual(trackImageRule(store.view(), { nowMs: NOW_MS }, 'web', answer(B)).changes, []);
@@ -128,7 +128,7 @@ describe('a service that follows its tag', () => {
   });
 });
 
-describe('the login for a task', () => {
+describe('the registry login for a task', () => {
   const objects = [
     service('web', {}, { registryLogin: LOGIN }),
     service('open'),
@@ -137,7 +137,7 @@ describe('the login for a task', () => {
     task('t3', 'open', 'PREPARING', { nodeId: 'w1' }),
   ];
 
-  it('is given to the node that has to run it, and to no other', async () => {
+  it('is only sent to the node that runs the task', async () => {
     const view = (await openApi(...CLUSTER, ...objects)).store.view();
     assert.deepEqual(loginOfTask(view, 'w1', 't1'), LOGIN);
     assert.equal(loginOfTask(view, 'w1', 't3'), null);

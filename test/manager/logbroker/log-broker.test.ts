@@ -33,12 +33,12 @@ async function startBroker() {
   return { time, store, broker };
 }
 
-/** A node that waits for requests; they are gathered in `asked`. */
+/** Connects a node, and collects the requests that it receives in `requests`. */
 function listen(broker: LogBroker, nodeId: string) {
   const abort = new AbortController();
-  const asked: LogSubscription[] = [];
+  const requests: LogSubscription[] = [];
   const failure = (async () => {
-    for await (const message of broker.listen({ nodeId, signal: abort.signal })) asked.push(message);
+    for await (const message of broker.listen({ nodeId, signal: abort.signal })) requests.push(message);
   })().catch((thrown: unknown) => thrown);
   const publish = (...requests: PublishLogsRequest[]) =>
     broker.publish(
@@ -47,10 +47,10 @@ function listen(broker: LogBroker, nodeId: string) {
       })(),
       { nodeId, signal: abort.signal },
     );
-  return { asked, publish, failure, leave: () => abort.abort() };
+  return { requests, publish, failure, leave: () => abort.abort() };
 }
 
-/** A user that reads; what arrives is gathered. */
+/** Starts reading logs as a user, and collects the messages. */
 function read(broker: LogBroker, options: Partial<LogsRequest['options']> = {}) {
   const abort = new AbortController();
   const texts: string[] = [];
@@ -72,12 +72,12 @@ function read(broker: LogBroker, options: Partial<LogsRequest['options']> = {}) 
 }
 
 describe('reading logs', () => {
-  it('asks each node for its own tasks, and puts the lines in the order of their times', async () => {
+  it('requests the logs of each task from its node, and returns the lines in the order of their times', async () => {
     const { broker } = await startBroker();
     const [first, second] = [listen(broker, 'n1'), listen(broker, 'n2')];
     const user = read(broker, { tail: 7 });
     await settle();
-    const [one, two] = [first.asked[0], second.asked[0]];
+    const [one, two] = [first.requests[0], second.requests[0]];
     assert.ok(one !== undefined && two !== undefined);
     assert.deepEqual([one.taskIds, one.options, one.close], [['a'], { follow: false, tail: 7 }, false]);
     assert.deepEqual(two.taskIds, ['b']);
@@ -90,11 +90,11 @@ describe('reading logs', () => {
     assert.deepEqual(
       [user.lines[0]?.nodeId, user.lines[0]?.serviceId],
       ['n1', 'web'],
-      'whose line it is is not taken from the node',
+      'node and service are those of the task, not those that the node sent',
     );
   });
 
-  it('says which nodes are down or not connected, and ends all the same', async () => {
+  it('returns a warning for each node that is down or not connected, and still ends', async () => {
     const { broker, store, time } = await startBroker();
     const down = { state: 'down', message: '', address: '' } as const;
     await put(store, nodeObject('n2', { status: down, description: descriptionOf('host-n2') }));
@@ -107,21 +107,21 @@ describe('reading logs', () => {
     ]);
   });
 
-  it('says so when a service keeps no logs', async () => {
+  it('returns a warning if a service stores no logs', async () => {
     const { broker, store } = await startBroker();
     await put(store, { ...task('a', 'n1'), serviceName: 'web' });
     await store.update(() => [{ kind: 'remove', objectKind: 'task', id: 'b' }]);
     const node = listen(broker, 'n1');
     const user = read(broker);
     await settle();
-    const subscriptionId = node.asked[0]?.id ?? '';
-    // The second is not what the node was asked for.
+    const subscriptionId = node.requests[0]?.id ?? '';
+    // The node was not asked for the other tasks.
     await node.publish({ subscriptionId, lines: [], done: true, unkeptTaskIds: ['a', 'b', 'c'] });
     await user.ended;
     assert.deepEqual(user.warnings, ['service web has no logs: its log driver is none']);
   });
 
-  it('ends when the time is over up to which lines are wanted, though they are followed', async () => {
+  it('ends at the end of the requested period, even with "follow"', async () => {
     const { broker, store, time } = await startBroker();
     await store.update(() => [{ kind: 'remove', objectKind: 'task', id: 'b' }]);
     const node = listen(broker, 'n1');
@@ -131,32 +131,32 @@ describe('reading logs', () => {
       ended = true;
     });
     await settle();
-    await node.publish({ subscriptionId: node.asked[0]?.id ?? '', lines: [line('a', 1)], done: true });
+    await node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines: [line('a', 1)], done: true });
     await time.advance(4_000);
     assert.deepEqual([user.texts, ended], [['a@1'], false]);
     await time.advance(3_000);
     assert.equal(ended, true);
   });
 
-  it('says so when a node goes away while it answers', async () => {
+  it('returns a warning if a node disconnects before it has sent all lines', async () => {
     const { broker, store } = await startBroker();
     await store.update(() => [{ kind: 'remove', objectKind: 'task', id: 'b' }]);
     const node = listen(broker, 'n1');
     const user = read(broker);
     await settle();
-    await node.publish({ subscriptionId: node.asked[0]?.id ?? '', lines: [line('a', 1)], done: false });
+    await node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines: [line('a', 1)], done: false });
     node.leave();
     await user.ended;
     assert.deepEqual(user.texts, ['a@1']);
     assert.match(user.warnings.join(), /node host-n1 disconnected: lines of 1 of its tasks may be missing/);
   });
 
-  it('gives up a node that never answers', async () => {
+  it('ends with a warning after the timeout of a node', async () => {
     const { broker, time } = await startBroker();
     const [first, second] = [listen(broker, 'n1'), listen(broker, 'n2')];
     const user = read(broker);
     await settle();
-    await second.publish({ subscriptionId: second.asked[0]?.id ?? '', lines: [line('b', 2)], done: true });
+    await second.publish({ subscriptionId: second.requests[0]?.id ?? '', lines: [line('b', 2)], done: true });
     await time.advance(30_000);
     await user.ended;
     assert.deepEqual(user.texts, ['b@2']);
@@ -164,7 +164,7 @@ describe('reading logs', () => {
     first.leave();
   });
 
-  it('is refused for what does not exist', async () => {
+  it('is refused for an unknown service or an empty selection', async () => {
     const { broker } = await startBroker();
     const ask = async (serviceIds: string[]) => {
       const request = { selector: { serviceIds, taskIds: [] }, options: { follow: false, tail: -1 } };
@@ -176,7 +176,7 @@ describe('reading logs', () => {
 });
 
 describe('following logs', () => {
-  it('goes on with tasks that start later, and tells the nodes when the user stops', async () => {
+  it('includes tasks that start later, and notifies the nodes when the user stops', async () => {
     const { broker, store } = await startBroker();
     const node = listen(broker, 'n1');
     listen(broker, 'n2');
@@ -184,46 +184,46 @@ describe('following logs', () => {
     await settle();
     await put(store, task('c', 'n1', 'ASSIGNED'));
     await settle();
-    assert.equal(node.asked.length, 1, 'a task that has not started has no log');
+    assert.equal(node.requests.length, 1, 'a task that has not started has no log');
     await put(store, task('c', 'n1'));
     await settle();
-    assert.deepEqual(node.asked[1]?.taskIds, ['c']);
-    await node.publish({ subscriptionId: node.asked[1]?.id ?? '', lines: [line('c', 9)], done: false });
-    await node.publish({ subscriptionId: node.asked[0]?.id ?? '', lines: [line('a', 8)], done: false });
+    assert.deepEqual(node.requests[1]?.taskIds, ['c']);
+    await node.publish({ subscriptionId: node.requests[1]?.id ?? '', lines: [line('c', 9)], done: false });
+    await node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines: [line('a', 8)], done: false });
     await settle();
     assert.deepEqual(user.texts, ['c@9', 'a@8']);
     user.stop();
     await user.ended;
     await settle();
-    const closed = node.asked.filter((message) => message.close).map((message) => message.id);
-    assert.deepEqual(closed, [node.asked[0]?.id, node.asked[1]?.id]);
+    const closed = node.requests.filter((message) => message.close).map((message) => message.id);
+    assert.deepEqual(closed, [node.requests[0]?.id, node.requests[1]?.id]);
     await assert.rejects(
       node.publish({ subscriptionId: closed[0] ?? '', lines: [], done: false }),
       refusal('NOT_FOUND', /has ended/),
     );
   });
 
-  it('goes on after the newest line when a node comes back', async () => {
+  it('continues after the last line when a node reconnects', async () => {
     const { broker } = await startBroker();
-    const before = listen(broker, 'n1');
+    const old = listen(broker, 'n1');
     const user = read(broker, { follow: true });
     await settle();
-    await before.publish({ subscriptionId: before.asked[0]?.id ?? '', lines: [line('a', 40)], done: false });
-    before.leave();
+    await old.publish({ subscriptionId: old.requests[0]?.id ?? '', lines: [line('a', 40)], done: false });
+    old.leave();
     await settle();
     const back = listen(broker, 'n1');
     await settle();
-    assert.deepEqual(back.asked[0]?.options, { follow: true, tail: -1, sinceMs: 41 });
+    assert.deepEqual(back.requests[0]?.options, { follow: true, tail: -1, sinceMs: 41 });
     user.stop();
     await user.ended;
   });
 
-  it('ends when what is followed is removed', async () => {
+  it('ends when the service and its tasks are removed', async () => {
     const { broker, store } = await startBroker();
     const node = listen(broker, 'n1');
     const user = read(broker, { follow: true });
     await settle();
-    await node.publish({ subscriptionId: node.asked[0]?.id ?? '', lines: [line('a', 1)], done: true });
+    await node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines: [line('a', 1)], done: true });
     await store.update(() => [
       { kind: 'remove', objectKind: 'task', id: 'a' },
       { kind: 'remove', objectKind: 'task', id: 'b' },
@@ -233,7 +233,7 @@ describe('following logs', () => {
     assert.deepEqual(user.texts, ['a@1']);
   });
 
-  it('reads a node no faster than the user takes the lines', async () => {
+  it('limits the lines of a node that the user has not received yet', async () => {
     const { broker } = await startBroker();
     const node = listen(broker, 'n1');
     const request = { selector: { serviceIds: [], taskIds: ['a'] }, options: { follow: true, tail: -1 } };
@@ -241,7 +241,7 @@ describe('following logs', () => {
     const user = broker.logs(request, abort.signal)[Symbol.asyncIterator]();
     const first = user.next();
     await settle();
-    const subscriptionId = node.asked[0]?.id ?? '';
+    const subscriptionId = node.requests[0]?.id ?? '';
     let sent = 0;
     const source = (async function* () {
       for (; sent < 100; sent++) {
@@ -261,8 +261,8 @@ describe('following logs', () => {
   });
 });
 
-describe('lines of a megabyte', () => {
-  it('wait and travel in no greater number than a message can hold', async () => {
+describe('log lines of one megabyte', () => {
+  it('are buffered and sent in limited numbers', async () => {
     const { broker } = await startBroker();
     const node = listen(broker, 'n1');
     for (const follow of [true, false]) {
@@ -271,7 +271,7 @@ describe('lines of a megabyte', () => {
       const user = broker.logs(request, abort.signal)[Symbol.asyncIterator]();
       const first = user.next();
       await settle();
-      const subscriptionId = node.asked.at(-1)?.id ?? '';
+      const subscriptionId = node.requests.at(-1)?.id ?? '';
       let sent = 0;
       const source = (async function* () {
         for (; sent < 40; sent++) {
@@ -293,13 +293,13 @@ describe('lines of a megabyte', () => {
   });
 });
 
-describe('a node that publishes', () => {
-  it('is refused for a subscription of another node, and heard only on its own tasks', async () => {
+describe('a node that sends logs', () => {
+  it('cannot use a subscription of another node, and can only send lines of its tasks', async () => {
     const { broker } = await startBroker();
     const [first, second] = [listen(broker, 'n1'), listen(broker, 'n2')];
     const user = read(broker, { follow: true });
     await settle();
-    const subscriptionId = first.asked[0]?.id ?? '';
+    const subscriptionId = first.requests[0]?.id ?? '';
     await assert.rejects(
       second.publish({ subscriptionId, lines: [line('a', 1)], done: false }),
       refusal('PERMISSION_DENIED', /does not belong to node n2/),
@@ -312,21 +312,21 @@ describe('a node that publishes', () => {
     refusal('UNAVAILABLE', /no longer the leader/)((await first.failure) as Error);
   });
 
-  it('listens once: the newer stream wins', async () => {
+  it('has only one connection: a new one replaces the previous one', async () => {
     const { broker } = await startBroker();
     const older = listen(broker, 'n1');
     const newer = listen(broker, 'n1');
-    refusal('CONFLICT', /has a newer stream for log requests/)((await older.failure) as Error);
+    refusal('CONFLICT', /opened another connection for log requests/)((await older.failure) as Error);
     const user = read(broker, { follow: true });
     await settle();
-    assert.equal(newer.asked.length, 1);
+    assert.equal(newer.requests.length, 1);
     user.stop();
     newer.leave();
   });
 });
 
-describe('merging lines', () => {
-  it('gives all lines in order once every node is done', () => {
+describe('takeInOrder', () => {
+  it('returns all lines in order when every node is done', () => {
     const times = fc.array(fc.nat(1_000)).map((list) => list.sort((a, b) => a - b));
     fc.assert(
       fc.property(fc.array(times, { maxLength: 5 }), (lists) => {
@@ -344,7 +344,7 @@ describe('merging lines', () => {
     );
   });
 
-  it('waits for a node that may still bring an earlier line, but not for ever', () => {
+  it('waits for a node that may still send an earlier line, but not longer than a timeout', () => {
     const queues = () => [
       { lines: [line('a', 5)], done: false, lastActivityMs: 0 },
       { lines: [], done: false, lastActivityMs: 0 },

@@ -10,24 +10,24 @@ import {
   streamToNode,
 } from '../../../manager/node-streams/node-streams.ts';
 
-/** Streams of numbers, with a note of who came and went. */
+/** Creates streams of numbers, and records when nodes connect and disconnect. */
 function openStreams() {
   const streams: NodeStreams<number> = { listeners: new Map(), stopped: undefined };
   const notes: string[] = [];
   const events = {
     subject: 'numbers',
-    joined: ({ nodeId }: NodeListener<number>) => void notes.push(`${nodeId} came`),
-    left: ({ nodeId }: NodeListener<number>) => void notes.push(`${nodeId} left`),
+    onConnected: ({ nodeId }: NodeListener<number>) => void notes.push(`${nodeId} came`),
+    onDisconnected: ({ nodeId }: NodeListener<number>) => void notes.push(`${nodeId} left`),
   };
   const listen = (nodeId: string, signal = new AbortController().signal) =>
     streamToNode(streams, { nodeId, signal }, events);
   const send = (nodeId: string, message: number) =>
-    sendToNode(streams.listeners.get(nodeId) ?? assert.fail(`${nodeId} does not listen`), message);
+    sendToNode(streams.listeners.get(nodeId) ?? assert.fail(`${nodeId} is not connected`), message);
   return { streams, notes, listen, send };
 }
 
-describe('the streams to nodes', () => {
-  it('bring each node its messages in their order, until it goes', async () => {
+describe('streams to nodes', () => {
+  it('deliver messages in order until the node disconnects', async () => {
     const { notes, listen, send, streams } = openStreams();
     const stream = listen('n1');
     const first = stream.next();
@@ -39,17 +39,17 @@ describe('the streams to nodes', () => {
     assert.equal(streams.listeners.size, 0);
   });
 
-  it('end for a node that comes again, whose newest stream stays', async () => {
+  it('are replaced when a node connects again', async () => {
     const { notes, listen, send } = openStreams();
     const older = listen('n1').next();
     const newer = listen('n1').next();
-    await assert.rejects(older, { code: 'CONFLICT', message: 'node n1 has a newer stream for numbers' });
+    await assert.rejects(older, { code: 'CONFLICT', message: /opened another connection for numbers/ });
     assert.deepEqual(notes, ['n1 came', 'n1 left', 'n1 came']);
     send('n1', 3);
     assert.equal((await newer).value, 3);
   });
 
-  it('let go of a node that takes nothing, and of what waited for it', async () => {
+  it('are closed if a node does not receive its messages', async () => {
     const { listen, send } = openStreams();
     const stream = listen('n1');
     const first = stream.next();
@@ -59,7 +59,7 @@ describe('the streams to nodes', () => {
     await assert.rejects(stream.next(), { code: 'RESOURCE_EXHAUSTED' });
   });
 
-  it('end with the reason of the manager that stops, also for those that come later', async () => {
+  it('end with the reason when the manager stops, and new ones are refused', async () => {
     const { listen, streams } = openStreams();
     const open = listen('n1').next();
     stopNodeStreams(streams, new SkepError('NOT_LEADER', 'another one leads'));

@@ -54,8 +54,8 @@ function plane(
 const sourcesOf = ({ view }: ControlPlane): Readonly<Record<string, string>> =>
   Object.fromEntries([...view.certificates.values()].map(({ names, source }) => [names.join(), source]));
 
-describe('certificates for services', () => {
-  it('exist once for each host name, from an authority only when one is set and can check the name', () => {
+describe('certificates for the domains of services', () => {
+  it('are created once for each name, and requested from an authority if it can validate the name', () => {
     const sites = [
       site('shop', 'shop.example.com', 'shop.localhost'),
       site('blog', 'shop.example.com', '*.example.org'),
@@ -68,15 +68,15 @@ describe('certificates for services', () => {
     assert.deepEqual(
       sourcesOf(plane(ACME, sites, SECOND_FORMAT)),
       {},
-      'an earlier manager could not read them',
+      'an earlier version does not support certificates',
     );
   });
 
-  it('are not needed for names that a wildcard or a certificate of the user covers', () => {
+  it('are not created for names that a wildcard or a certificate of the user includes', () => {
     const all = [site('all', '*.example.com', 'shop.example.com', 'example.com')];
     const dns = { ...ACME, dnsProvider: 'dns' };
     assert.deepEqual(Object.keys(sourcesOf(plane(dns, all))).sort(), ['*.example.com', 'example.com']);
-    // Browsers trust only the second one.
+    // Browsers only trust the certificate of the authority.
     assert.deepEqual(sourcesOf(plane(ACME, all)), {
       ...{ '*.example.com': 'local', 'shop.example.com': 'acme', 'example.com': 'acme' },
     });
@@ -88,7 +88,7 @@ describe('certificates for services', () => {
     });
   });
 
-  it('of an authority outlive their service for two weeks, and return with it', () => {
+  it('are kept for two weeks after their service is removed if an authority issued them', () => {
     const shop = site('shop', 'shop.example.com');
     const known = certificate('shop.example.com', { server: ACME.server });
     const cluster = plane(ACME, [shop, known, certificate('gone.example.com')]);
@@ -110,7 +110,7 @@ describe('certificates for services', () => {
     assert.equal(cluster.nowMs() - removedAtMs, 14 * DAY_MS);
   });
 
-  it('with an order in progress stay until the leader has ended it', () => {
+  it('with an order in progress are kept until the leader has ended it', () => {
     const order = { server: ACME.server, url: 'order', startedAtMs: 1, keyPem: '' };
     const ordered = certificate('gone.example.com', { notAfterMs: 0, order });
     const cluster = plane(ACME, [ordered]);
@@ -122,7 +122,7 @@ describe('certificates for services', () => {
     assert.equal(cluster.view.certificates.size, 0);
   });
 
-  it('that nobody needs are limited in number', () => {
+  it('that are unused are limited in number', () => {
     const unused = Array.from({ length: 120 }, (_, place) =>
       certificate(`s${place}.example.com`, { server: ACME.server, unusedSinceMs: NOW_MS - place }),
     );

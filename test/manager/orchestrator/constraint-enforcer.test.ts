@@ -17,7 +17,7 @@ describe('the constraint enforcer', () => {
     return tasksOf(store);
   }
 
-  it('stops a task whose node no longer fits before it runs, and says why', () => {
+  it('stops a starting task whose node no longer satisfies the constraints, with the reason', () => {
     const starting = task('a', pinned, { state: 'STARTING' });
     const [stopped] = enforced([pinned, node('n1', { labels: { disk: 'hdd' } }), starting]);
     assert.equal(stopped?.desiredState, 'SHUTDOWN');
@@ -25,7 +25,7 @@ describe('the constraint enforcer', () => {
     assert.equal(stopped?.status.state, 'STARTING');
   });
 
-  it('leaves a running replica to the restarts, which find it another node first', () => {
+  it('does not stop running replicas, which decideRestart moves to another node first', () => {
     const pinnedGlobal = service({ mode: { kind: 'global' }, constraints: ['node.labels.disk==ssd'] });
     for (const [owner, desired] of [
       [pinned, 'RUNNING'],
@@ -36,14 +36,14 @@ describe('the constraint enforcer', () => {
     }
   });
 
-  it('leaves tasks alone on nodes that fit, or are not active', () => {
-    for (const wish of [{ labels: { disk: 'ssd' } }, { availability: 'pause' }, { state: 'down' }] as const) {
-      const [running] = enforced([pinned, node('n1', wish), task('a', pinned)]);
+  it('does not stop tasks on suitable nodes, or on nodes that are not active', () => {
+    for (const each of [{ labels: { disk: 'ssd' } }, { availability: 'pause' }, { state: 'down' }] as const) {
+      const [running] = enforced([pinned, node('n1', each), task('a', pinned)]);
       assert.equal(running?.desiredState, 'RUNNING');
     }
   });
 
-  it('leaves it to the update to enforce constraints that the user has just added', () => {
+  it('does not enforce new constraints, which the update of the service applies', () => {
     const [running] = enforced([
       changed(WEB, { constraints: ['node.labels.disk==ssd'] }),
       node('n1'),
@@ -52,28 +52,28 @@ describe('the constraint enforcer', () => {
     assert.equal(running?.desiredState, 'RUNNING');
   });
 
-  it('does not insist on constraints that the user has dropped', () => {
+  it('ignores constraints that the user has removed', () => {
     const [running] = enforced([changed(pinned, {}), node('n1'), task('a', pinned)]);
     assert.equal(running?.desiredState, 'RUNNING');
   });
 
-  it('stops the last of the tasks whose reservations no longer fit the node', () => {
-    const greedy = service({ reservations: { memoryBytes: 3e9 } });
-    const tasks = [1, 2, 3].map((slot) => task(`t${slot}`, greedy, { slot }));
-    const states = enforced([greedy, node('n1', { memoryBytes: 7e9 }), ...tasks]).map(
+  it('stops the last tasks if their reservations exceed the resources of the node', () => {
+    const large = service({ reservations: { memoryBytes: 3e9 } });
+    const tasks = [1, 2, 3].map((slot) => task(`t${slot}`, large, { slot }));
+    const states = enforced([large, node('n1', { memoryBytes: 7e9 }), ...tasks]).map(
       (entry) => entry.desiredState,
     );
     assert.deepEqual(states, ['RUNNING', 'RUNNING', 'SHUTDOWN']);
   });
 
-  it('stops no more of these at a time than the budget of their service allows, and looks again', () => {
-    const greedy = service({
+  it('only stops as many of these tasks as the disruption budget allows, and continues later', () => {
+    const large = service({
       reservations: { memoryBytes: 3e9 },
       minAvailable: '2',
       mode: { kind: 'replicated', replicas: 3 },
     });
-    const tasks = [1, 2, 3].map((slot) => task(`t${slot}`, greedy, { slot }));
-    const store = modelStore([greedy, node('n1', { memoryBytes: 4e9 }), node('n2'), ...tasks]);
+    const tasks = [1, 2, 3].map((slot) => task(`t${slot}`, large, { slot }));
+    const store = modelStore([large, node('n1', { memoryBytes: 4e9 }), node('n2'), ...tasks]);
     const focus = { services: new Set<string>(), nodes: new Set<string>(), isWide: true, isSliced: true };
     const decide = () => decideConstraints(store.view, { nowMs: 0, newId }, focus);
     const stoppedBy = (changes: readonly Change[]) =>
@@ -82,14 +82,14 @@ describe('the constraint enforcer', () => {
     assert.deepEqual([stoppedBy(first.changes), first.waitsFor], [['t2'], 'anything']);
     apply(store, first.changes);
     assert.deepEqual(decide().changes, []);
-    setObject(store, task('next', greedy, { slot: 2, nodeId: 'n2' }));
+    setObject(store, task('next', large, { slot: 2, nodeId: 'n2' }));
     assert.deepEqual(stoppedBy(decide().changes), ['t3']);
   });
 
-  it('counts a task and the one that waits for its place once', () => {
-    const greedy = service({ reservations: { memoryBytes: 5e9 } });
-    const next = task('next', greedy, { state: 'READY', desired: 'READY' }, { inPlace: true });
-    const tasks = enforced([greedy, node('n1', { memoryBytes: 7e9 }), next, task('old', greedy)]);
+  it('counts the reservations of a task and its replacement in place once', () => {
+    const large = service({ reservations: { memoryBytes: 5e9 } });
+    const next = task('next', large, { state: 'READY', desired: 'READY' }, { inPlace: true });
+    const tasks = enforced([large, node('n1', { memoryBytes: 7e9 }), next, task('old', large)]);
     assert.deepEqual(
       tasks.map(({ desiredState }) => desiredState),
       ['READY', 'RUNNING'],

@@ -25,7 +25,7 @@ function dependent(condition: Dependency['condition'], id = 'web'): Service {
 
 const desired = (store: ModelStore, id = 'web') => tasksOf(store, id).map(({ desiredState }) => desiredState);
 
-/** Puts the last task of a service on a node, in a state. */
+/** Assigns the last task of a service to a node, and sets its state. */
 function run(
   store: ModelStore,
   id: string,
@@ -38,8 +38,8 @@ function run(
   setObject(store, { ...last, nodeId: 'n1', status });
 }
 
-describe('a service that depends on another one', () => {
-  it('starts when that has started, not before, and not while nobody made it', () => {
+describe('a service with a dependency', () => {
+  it('starts after the other service has started, and waits if it does not exist', () => {
     const store = modelStore([dependent('started'), node('n1')]);
     settle(store);
     assert.deepEqual(desired(store), ['READY']);
@@ -52,7 +52,7 @@ describe('a service that depends on another one', () => {
     assert.deepEqual(desired(store), ['RUNNING']);
   });
 
-  it('is told to start when it can, so that nothing comes in between', () => {
+  it('creates its tasks as READY first, even if the other service already runs', () => {
     const db = service({ id: 'db' });
     const store = modelStore([dependent('started'), db, node('n1'), task('d1', db)]);
     settle(store);
@@ -62,7 +62,7 @@ describe('a service that depends on another one', () => {
     assert.deepEqual(desired(store), ['RUNNING']);
   });
 
-  it('waits for its health where it wants that', () => {
+  it('waits for the health of the other service if it requires this', () => {
     const store = modelStore([dependent('healthy'), service({ id: 'db' }), node('n1')]);
     settle(store);
     run(store, 'web', 'READY');
@@ -77,7 +77,7 @@ describe('a service that depends on another one', () => {
     }
   });
 
-  it('waits for the end of a job', () => {
+  it('waits for the completion of a job if it requires this', () => {
     const db = service({ id: 'db', mode: { kind: 'replicated-job', replicas: 1 } });
     const store = modelStore([dependent('completed'), db, node('n1')]);
     settle(store, undefined, ALL);
@@ -90,14 +90,14 @@ describe('a service that depends on another one', () => {
     assert.deepEqual(desired(store), ['RUNNING']);
   });
 
-  it('is left alone when the other one goes away', () => {
+  it('continues to run if the other service is removed', () => {
     const web = dependent('healthy');
     const store = modelStore([web, node('n1'), task('w1', web)]);
     settle(store);
     assert.deepEqual(desired(store), ['RUNNING']);
   });
 
-  it('waits again when all starts anew, though the store still shows the other one as running', () => {
+  it('waits again after a restart of the cluster, even if the store still shows the other service as running', () => {
     const web = dependent('started');
     const db = service({ id: 'db' });
     const store = modelStore([
@@ -123,7 +123,7 @@ describe('a service that depends on another one', () => {
     ['stop-first', ['SHUTDOWN', 'READY']],
     ['start-first', ['RUNNING', 'RUNNING']],
   ] as const) {
-    it(`keeps its old task while the new one waits, ${order}`, () => {
+    it(`keeps its old task while the new one waits (${order})`, () => {
       const web = dependent('started');
       const next = changed(web, { id: 'web', image: 'web:2', update: { order } });
       const updated = {
@@ -144,7 +144,7 @@ describe('a service that depends on another one', () => {
     });
   }
 
-  it('leaves a drained node only when its successor may start', () => {
+  it('moves from a drained node only when its new task can start', () => {
     const web = dependent('started');
     const store = modelStore([
       web,
@@ -163,25 +163,25 @@ describe('a service that depends on another one', () => {
     assert.deepEqual(desired(store), ['SHUTDOWN', 'READY']);
   });
 
-  it('is looked at when something of the other one changes', () => {
+  it('is checked when a task of the other service changes', () => {
     const db = service({ id: 'db' });
     const store = modelStore([dependent('started'), db, node('n1'), task('d1', db, { state: 'PREPARING' })]);
     settle(store);
     run(store, 'web', 'READY');
     const agenda = createAgenda();
-    const look = () => {
+    const runRestart = () => {
       const focus = agenda.next(store.view, 0);
       if (focus === undefined) return;
       const decision = decideRestart(store.view, { nowMs: 0, newId }, focus);
       agenda.note(decision, 0);
       applyChanges(store.state, { changes: decision.changes, proposedAtMs: 0 }, 0);
     };
-    look();
-    look();
+    runRestart();
+    runRestart();
     assert.equal(agenda.next(store.view, 0), undefined);
     const object = task('d1', db, { state: 'RUNNING' });
     applyChanges(store.state, { changes: [{ kind: 'put', object }], proposedAtMs: 0 }, 0);
-    look();
+    runRestart();
     assert.deepEqual(desired(store), ['RUNNING']);
   });
 });

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { isWanted } from '../../../lib/domain/objects.ts';
 import { decideGlobal } from '../../../manager/orchestrator/global.ts';
 import { type ModelStore, modelStore, step, tasksOf } from './model-store.ts';
-import { type NodeWish, node, service, task } from './objects.ts';
+import { type NodeOptions, node, service, task } from './objects.ts';
 
 const WEB = service({ mode: { kind: 'global' }, constraints: ['node.labels.disk==ssd'] });
 const SSD = { disk: 'ssd' };
@@ -16,7 +16,7 @@ function decided(objects: Parameters<typeof modelStore>[0]): ModelStore {
 }
 
 describe('a global service', () => {
-  it('gets one task per eligible node, with the node fixed', () => {
+  it('gets one task on each suitable node', () => {
     const store = decided([
       WEB,
       node('n1', { labels: SSD }),
@@ -35,7 +35,7 @@ describe('a global service', () => {
     );
   });
 
-  const cases: readonly [string, NodeWish | undefined, boolean][] = [
+  const cases: readonly [string, NodeOptions | undefined, boolean][] = [
     ['ready', { labels: SSD }, true],
     ['paused', { labels: SSD, availability: 'pause' }, true],
     ['drained', { labels: SSD, availability: 'drain' }, false],
@@ -43,27 +43,27 @@ describe('a global service', () => {
     ['unfit', {}, false],
     ['removed', undefined, false],
   ];
-  for (const [what, wish, stays] of cases) {
+  for (const [what, options, stays] of cases) {
     it(`${stays ? 'keeps' : 'stops'} its task on a ${what} node`, () => {
-      const store = decided([WEB, ...(wish === undefined ? [] : [node('n1', wish)]), task('a', WEB)]);
+      const store = decided([WEB, ...(options === undefined ? [] : [node('n1', options)]), task('a', WEB)]);
       assert.deepEqual(tasksOf(store).map(isWanted), [stays]);
     });
   }
 
-  it('comes back to a node that is up again, once the old task there has stopped', () => {
+  it('gets a new task on a node that is up again, after the old one has stopped', () => {
     const store = decided([WEB, node('n1', { labels: SSD }), task('a', WEB, { desired: 'SHUTDOWN' })]);
     assert.equal(tasksOf(store)[1]?.desiredState, 'READY');
   });
 
-  it('does not come back to a node where it ended for good', () => {
+  it('does not repeat a task that ended and must not be restarted', () => {
     const once = service({ mode: { kind: 'global' }, restart: { condition: 'none' } });
     const store = decided([once, node('n1'), task('a', once, { state: 'COMPLETE', desired: 'SHUTDOWN' })]);
     assert.equal(tasksOf(store).length, 1);
   });
 
-  it('with a constraint that cannot be read runs nowhere, and disturbs nobody', () => {
-    const broken = service({ id: 'broken', mode: { kind: 'global' }, constraints: ['nonsense'] });
-    const store = decided([broken, WEB, node('n1', { labels: SSD })]);
+  it('with an invalid constraint has no tasks, and does not affect other services', () => {
+    const invalid = service({ id: 'broken', mode: { kind: 'global' }, constraints: ['nonsense'] });
+    const store = decided([invalid, WEB, node('n1', { labels: SSD })]);
     assert.deepEqual(
       [...store.view.tasks.values()].map((entry) => entry.serviceId),
       ['web'],

@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { isWanted, type Task, type TaskState, type UpdatePolicy } from '../../../lib/domain/objects.ts';
 import { type ModelStore, setObject, settle, tasksOf, webOf } from './model-store.ts';
-import { node, type ServiceWish } from './objects.ts';
+import { node, type ServiceOptions } from './objects.ts';
 import { updatedWeb } from './updated-web.ts';
 
 const START = 100_000;
 
-/** Three running replicas of web:1 whose user has just asked for web:2. */
-function updated(update: Partial<UpdatePolicy>, wish: ServiceWish = {}): ModelStore {
-  return updatedWeb(START, { restart: { delayMs: 1_000 }, update, ...wish });
+/** Returns a store with three running replicas of web:1 and a new update to web:2. */
+function updated(update: Partial<UpdatePolicy>, options: ServiceOptions = {}): ModelStore {
+  return updatedWeb(START, { restart: { delayMs: 1_000 }, update, ...options });
 }
 
-function coming(store: ModelStore): readonly Task[] {
+function newTasks(store: ModelStore): readonly Task[] {
   return tasksOf(store).filter((each) => isWanted(each) && each.specVersion === webOf(store).specVersion);
 }
 
@@ -30,7 +30,7 @@ function report(store: ModelStore, { id }: Task, state: TaskState, error?: strin
   settle(store);
 }
 
-/** The user changes how the update goes, and nothing else. */
+/** Changes only the update order of the service. */
 function order(store: ModelStore, next: UpdatePolicy['order']): void {
   const { updateStatus: _, ...rest } = webOf(store);
   setObject(store, { ...rest, spec: { ...rest.spec, update: { ...rest.spec.update, order: next } } });
@@ -41,12 +41,12 @@ function countOld(store: ModelStore): number {
   return ['old1', 'old2', 'old3'].filter((id) => store.view.tasks.get(id)?.desiredState === 'RUNNING').length;
 }
 
-describe('an update whose image cannot be had', () => {
+describe('an update with an unavailable image', () => {
   for (const failureAction of ['pause', 'rollback', 'continue'] as const) {
-    it(`stops no task with the failure action ${failureAction}, and says why it does not get on`, () => {
+    it(`stops no task with failure action ${failureAction}, and its status contains the reason`, () => {
       const store = updated({ failureAction, parallelism: 2 });
       for (let round = 0; round < 20; round++) {
-        for (const next of coming(store)) {
+        for (const next of newTasks(store)) {
           if (next.status.state === 'NEW') report(store, next, 'REJECTED', 'no such image: web:2');
         }
         assert.equal(countOld(store), 3);
@@ -59,22 +59,38 @@ describe('an update whose image cannot be had', () => {
     });
   }
 
-  it('stops no more tasks at a time than its parallelism once it can be had after all', () => {
+  it('respects its parallelism when the image becomes available', () => {
     const store = updated({ failureAction: 'continue', parallelism: 1 });
     for (const _slot of [1, 2, 3]) {
-      const next = coming(store).find(({ status }) => status.state === 'NEW');
+      const next = newTasks(store).find(({ status }) => status.state === 'NEW');
       if (next !== undefined) report(store, next, 'REJECTED');
     }
     store.nowMs += 60_000;
     settle(store);
     assert.equal(countOld(store), 3);
-    for (const next of coming(store)) report(store, next, 'READY');
+    for (const next of newTasks(store)) report(store, next, 'READY');
     assert.equal(countOld(store), 2);
   });
 
-  it('is no reason to leave a slot empty whose old task ends meanwhile', () => {
+  it('stops no task while another slot moves from a drained node', () => {
+    const store = updated({ parallelism: 1, delayMs: 1_000 });
+    const [next] = newTasks(store);
+    const old = store.view.tasks.get('old3');
+    assert(next !== undefined && old !== undefined);
+    report(store, next, 'PREPARING');
+    setObject(store, { ...old, desiredState: 'SHUTDOWN', status: { ...old.status, state: 'SHUTDOWN' } });
+    const { runningSinceMs: _, ...moved } = { ...old, id: 'moved3', nodeId: 'n2', inPlace: true };
+    setObject(store, { ...moved, status: { ...old.status, state: 'STARTING' } });
+    report(store, next, 'READY');
+    assert.equal(store.view.tasks.get('old1')?.desiredState, 'RUNNING');
+    assert.match(store.view.tasks.get(next.id)?.status.message ?? '', /waits for its turn: 1 of web/);
+    report(store, { ...old, id: 'moved3' }, 'RUNNING');
+    assert.equal(store.view.tasks.get('old1')?.desiredState, 'SHUTDOWN');
+  });
+
+  it('restarts the old task if it fails meanwhile', () => {
     const store = updated({});
-    const [next] = coming(store);
+    const [next] = newTasks(store);
     assert(next !== undefined);
     report(store, next, 'PREPARING');
     const old = store.view.tasks.get('old1');
@@ -89,11 +105,11 @@ describe('an update whose image cannot be had', () => {
   });
 });
 
-describe('the node of a task that is ready to take over', () => {
+describe('a new task that is ready to replace the old one', () => {
   for (const lost of [{ state: 'down' }, { state: 'unknown' }, { availability: 'drain' }] as const) {
-    it(`keeps the old task running when it is ${Object.values(lost)[0]}`, () => {
+    it(`does not replace it while its node is ${Object.values(lost)[0]}`, () => {
       const store = updated({ parallelism: 1 });
-      const [next] = coming(store);
+      const [next] = newTasks(store);
       assert(next !== undefined);
       setObject(store, node('n4', lost));
       report(store, next, 'READY', undefined, 'n4');
@@ -102,15 +118,15 @@ describe('the node of a task that is ready to take over', () => {
   }
 });
 
-describe('a changed order', () => {
-  it('frees an update whose new task finds no place beside the old one', () => {
+describe('a change of the update order', () => {
+  it('continues an update whose new task cannot run beside the old one', () => {
     const store = updated({ order: 'start-first' });
-    const [next] = coming(store);
+    const [next] = newTasks(store);
     assert(next !== undefined);
     report(store, next, 'PENDING', 'no suitable node (host port 80/tcp in use on 3 nodes)');
     assert.match(webOf(store).updateStatus?.message ?? '', /waiting for web\.1: .*host port 80/);
     order(store, 'stop-first');
-    const [other, ...more] = coming(store);
+    const [other, ...more] = newTasks(store);
     assert(other !== undefined);
     assert.deepEqual([other.id === next.id, other.inPlace, other.desiredState], [false, true, 'READY']);
     assert.deepEqual(more, []);
@@ -118,29 +134,29 @@ describe('a changed order', () => {
     assert.equal(store.view.tasks.get('old1')?.desiredState, 'SHUTDOWN');
   });
 
-  it('leaves alone what has its place already', () => {
+  it('does not replace a new task that already has a node', () => {
     for (const [from, to] of [
       ['start-first', 'stop-first'],
       ['stop-first', 'start-first'],
     ] as const) {
       const store = updated({ order: from });
-      const [next] = coming(store);
+      const [next] = newTasks(store);
       assert(next !== undefined);
       report(store, next, 'PREPARING');
       order(store, to);
       assert.deepEqual(
-        coming(store).map(({ id }) => id),
+        newTasks(store).map(({ id }) => id),
         [next.id],
       );
     }
   });
 });
 
-describe('a specification', () => {
-  it('counts as one that ran when a task of it has run for the monitor time', () => {
+describe('a version of a service', () => {
+  it('is proven after one of its tasks has run for the monitor period', () => {
     const store = updated({ parallelism: 0, monitorMs: 5_000 });
     setObject(store, { ...webOf(store), unproven: 'spec' });
-    for (const next of coming(store)) {
+    for (const next of newTasks(store)) {
       report(store, next, 'READY');
       const old = store.view.tasks.get(`old${next.slot}`);
       if (old !== undefined) report(store, old, 'SHUTDOWN');
@@ -153,10 +169,10 @@ describe('a specification', () => {
     assert.equal(webOf(store).updateStatus?.state, 'completed');
   });
 
-  it('that never ran is not what an automatic rollback goes back to', () => {
+  it('that never ran is not used for an automatic rollback', () => {
     const store = updated({ failureAction: 'rollback' });
     setObject(store, { ...webOf(store), unproven: 'previousSpec' });
-    const [next] = coming(store);
+    const [next] = newTasks(store);
     assert(next !== undefined);
     report(store, next, 'REJECTED');
     assert.equal(webOf(store).updateStatus?.state, 'paused');

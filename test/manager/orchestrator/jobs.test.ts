@@ -33,7 +33,7 @@ const completed = (store: ModelStore, run: number) =>
     .length;
 
 describe('a replicated job', () => {
-  it('runs each replica once to its end, so many at a time', () => {
+  it('completes each replica once, within its maximum concurrency', () => {
     const store = modelStore([jobOf({ kind: 'replicated-job', replicas: 5, maxConcurrent: 2 }), node('n1')]);
     rest(store);
     for (const expected of [2, 2, 2, 2, 1]) {
@@ -50,7 +50,7 @@ describe('a replicated job', () => {
     );
   });
 
-  it('tries a task that failed again as the restart policy says, and goes on with the others after that', () => {
+  it('restarts a failed task as its policy allows, and then continues with the next one', () => {
     const mode = { kind: 'replicated-job', replicas: 2, maxConcurrent: 1 } as const;
     const store = modelStore([jobOf(mode, { maxAttempts: 1 }), node('n1')]);
     rest(store);
@@ -65,7 +65,7 @@ describe('a replicated job', () => {
     }
   });
 
-  it('begins its next run with another specification, and stops the one that goes on', () => {
+  it('starts a new run when its specification changes, and stops the previous run', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 2 });
     const store = modelStore([job, node('n1')]);
     rest(store);
@@ -80,11 +80,11 @@ describe('a replicated job', () => {
       [1, 2],
       [2, 2],
     ]);
-    const beside = next.find(({ slot }) => slot === second.slot);
-    assert.equal(beside?.desiredState, 'READY', 'it waits for the task of the former run to stop');
+    const waiting = next.find(({ slot }) => slot === second.slot);
+    assert.equal(waiting?.desiredState, 'READY', 'it waits until the task of the previous run has stopped');
   });
 
-  it('begins no slot while tasks of its former run keep as many busy as may be', () => {
+  it('starts no further slots while stopping tasks of the previous run use the maximum concurrency', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 5, maxConcurrent: 2 });
     const store = modelStore([job, node('n1')]);
     rest(store);
@@ -104,7 +104,7 @@ describe('a replicated job', () => {
         [2, 'READY'],
         [3, 'READY'],
       ],
-      'they wait for those of the former run',
+      'they wait for the tasks of the previous run',
     );
     const [second, third] = wanted(store) as [Task, Task];
     for (const task of former) end(store, { ...task, desiredState: 'SHUTDOWN' }, 'SHUTDOWN');
@@ -116,7 +116,7 @@ describe('a replicated job', () => {
     );
   });
 
-  it('begins none for a busy slot of a node that comes back, while as many are busy as may be', () => {
+  it('starts no task in the slot of a returning node at the maximum concurrency', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 5, maxConcurrent: 1 });
     const former = task('former', job, { slot: 3, nodeId: 'n2', desired: 'SHUTDOWN' });
     const store = modelStore([{ ...job, specVersion: 2 }, node('n1'), node('n2', { state: 'down' }), former]);
@@ -129,7 +129,22 @@ describe('a replicated job', () => {
     );
   });
 
-  it('gives up waiting for a task that does not stop', () => {
+  it('starts no tasks while more slots are stopping than may run', () => {
+    const job = jobOf({ kind: 'replicated-job', replicas: 5, maxConcurrent: 2 });
+    const stopping = [1, 2, 3].map((slot) => task(`former${slot}`, job, { slot, desired: 'SHUTDOWN' }));
+    const store = modelStore([{ ...job, specVersion: 2 }, node('n1'), ...stopping]);
+    rest(store);
+    assert.deepEqual(wanted(store), []);
+    const [first] = stopping;
+    end(store, first as Task, 'SHUTDOWN');
+    rest(store);
+    assert.deepEqual(
+      wanted(store).map(({ slot }) => slot),
+      [2, 3],
+    );
+  });
+
+  it('does not wait forever for a task that does not stop', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 5, maxConcurrent: 1 });
     const store = modelStore([
       { ...job, specVersion: 2 },
@@ -147,7 +162,7 @@ describe('a replicated job', () => {
     assert.equal(wanted(store)[0]?.desiredState, 'RUNNING');
   });
 
-  it('with more replicas does what is missing, with fewer stops what is too much', () => {
+  it('runs additional replicas after an increase, and stops excess ones after a decrease', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 2 });
     const store = modelStore([job, node('n1')]);
     rest(store);
@@ -170,8 +185,8 @@ describe('a replicated job', () => {
   });
 });
 
-describe('what a job has done', () => {
-  it('is remembered beside a later task of its slot, however short the history is', () => {
+describe('a completed task of a job', () => {
+  it('is kept regardless of the history limit, even with a later task in its slot', () => {
     const job = jobOf({ kind: 'replicated-job', replicas: 1 });
     const status = { timestampMs: 0, message: '' };
     const done = {
@@ -189,7 +204,7 @@ describe('what a job has done', () => {
 });
 
 describe('a global job', () => {
-  it('runs once on each node that fits, and on those that come later', () => {
+  it('runs once on each suitable node, including new nodes', () => {
     const store = modelStore([
       jobOf({ kind: 'global-job' }),
       node('n1'),
@@ -210,8 +225,8 @@ describe('a global job', () => {
   });
 });
 
-describe('any job', () => {
-  it('comes to its end whatever happens on the way, and does nothing twice that was done', () => {
+describe('a job with random failures', () => {
+  it('completes each replica exactly once', () => {
     const events = fc.array(
       fc.record({ place: fc.nat(9), fate: fc.constantFrom('COMPLETE', 'FAILED', 'lost') }),
       { maxLength: 40 },
@@ -221,7 +236,7 @@ describe('any job', () => {
       fc.property(modes, events, ({ replicas, maxConcurrent }, history) => {
         const store = modelStore([jobOf({ kind: 'replicated-job', replicas, maxConcurrent }), node('n1')]);
         rest(store);
-        const look = () => assert.ok(wanted(store).length <= maxConcurrent);
+        const checkConcurrency = () => assert.ok(wanted(store).length <= maxConcurrent);
         for (const { place, fate } of [...history, ...Array(replicas).fill({ place: 0, fate: 'COMPLETE' })]) {
           const present = wanted(store);
           const task = present[place % Math.max(1, present.length)];
@@ -230,7 +245,7 @@ describe('any job', () => {
           else end(store, task, fate as TaskState);
           store.nowMs += 120_000;
           rest(store);
-          look();
+          checkConcurrency();
         }
         assert.equal(completed(store, 1), replicas);
         assert.equal(wanted(store).length, 0);

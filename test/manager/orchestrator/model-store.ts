@@ -3,6 +3,7 @@ import type { Change, Service, StoreObject, Task } from '../../../lib/domain/obj
 import { decideConstraints } from '../../../manager/orchestrator/constraint-enforcer.ts';
 import { decideGlobal } from '../../../manager/orchestrator/global.ts';
 import { decideOrphans, decideReaper } from '../../../manager/orchestrator/reaper.ts';
+import { decideReleases } from '../../../manager/orchestrator/releases.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
 import { decideUpdate } from '../../../manager/orchestrator/update.ts';
@@ -15,10 +16,11 @@ import {
 } from '../../../manager/store/core/memory-state.ts';
 import type { Decide, StoreView } from '../../../manager/store/store.ts';
 
-/** The order of manager/orchestrator/README.md. */
+/** The controllers in the order of manager/orchestrator/README.md. */
 export const CONTROLLERS: readonly Decide[] = [
   decideOrphans,
   decideConstraints,
+  decideReleases,
   decideUpdate,
   decideRestart,
   decideReplicated,
@@ -26,15 +28,15 @@ export const CONTROLLERS: readonly Decide[] = [
   decideReaper,
 ];
 
-/** More rounds than this without rest means that two controllers fight. */
+/** After more rounds than this, two controllers probably undo the changes of each other. */
 const MAX_ROUNDS = 200;
 
-/** A store without a log: enough to see what controllers make of a state. */
+/** A store without a log, to test the decisions of controllers. */
 export interface ModelStore {
   readonly state: MemoryState;
   readonly view: StoreView;
   nowMs: number;
-  /** Earliest wish of the last settle. */
+  /** The earliest time at which a controller asked to run again in the last call of `settle`. */
   wakeAtMs: number | undefined;
 }
 
@@ -43,7 +45,7 @@ export function modelStore(objects: readonly StoreObject[], nowMs = 0): ModelSto
   return { state, view: viewOfState(state), nowMs, wakeAtMs: undefined };
 }
 
-/** Writes an object as it is, as a test's own hand. */
+/** Writes an object without any checks. */
 export function setObject(store: ModelStore, object: StoreObject): void {
   restoreObjects(store.state, [object]);
 }
@@ -55,18 +57,19 @@ export function removeObject(store: ModelStore, objectKind: 'node' | 'service' |
 export function apply(store: ModelStore, changes: readonly Change[]): void {
   for (const change of changes) {
     if (change.kind === 'put') setObject(store, { ...change.object, updatedAtMs: store.nowMs });
-    else if (change.objectKind === 'task') removeObject(store, 'task', change.id);
+    else if (change.objectKind === 'task' || change.objectKind === 'service')
+      removeObject(store, change.objectKind, change.id);
   }
 }
 
 let lastId = 0;
-/** Ids are unique over a test file; nothing depends on their values. */
+/** Returns an id that is unique in a test file. */
 export function newId(): string {
   lastId++;
   return `task${lastId}`;
 }
 
-/** Asks one controller once, applies its answer, and returns the changes. */
+/** Runs one controller once, applies its changes, and returns them. */
 export function step(store: ModelStore, decide: Decide): readonly Change[] {
   const decision = decide(store.view, { nowMs: store.nowMs, newId });
   apply(store, decision.changes);
@@ -76,7 +79,7 @@ export function step(store: ModelStore, decide: Decide): readonly Change[] {
   return decision.changes;
 }
 
-/** Runs the controllers in their order until a whole round changes nothing; `watch` sees the state after each. */
+/** Runs the controllers until a whole round changes nothing. Calls `watch` after each of them. */
 export function settle(
   store: ModelStore,
   watch: () => void = () => {},
@@ -91,10 +94,10 @@ export function settle(
     }
     if (changed === 0) return;
   }
-  throw new Error('the controllers do not come to rest');
+  throw new Error('the controllers do not stop making changes');
 }
 
-/** The service that most tests are about. */
+/** Returns the service `web`, which most tests use. */
 export function webOf({ view }: ModelStore): Service {
   const found = view.services.get('web');
   assert(found !== undefined);

@@ -4,51 +4,51 @@ import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
 import { modelStore, setObject, step, tasksOf } from './model-store.ts';
-import { type NodeWish, node, type ServiceWish, service, task } from './objects.ts';
+import { type NodeOptions, node, type ServiceOptions, service, task } from './objects.ts';
 
 const NOW = 100_000;
 const REPLICAS = 4;
 
-function web(wish: ServiceWish = {}): Service {
-  return service({ mode: { kind: 'replicated', replicas: REPLICAS }, ...wish });
+function web(options: ServiceOptions = {}): Service {
+  return service({ mode: { kind: 'replicated', replicas: REPLICAS }, ...options });
 }
 
-/** All replicas run on n1, and n2 has their successors in this state, if any. */
-function drainedNode(owner: Service, wish: NodeWish, successors?: Partial<Task>) {
+/** Returns a store whose replicas run on n1, with replacements on n2 in the given state, if any. */
+function drainedNode(owner: Service, options: NodeOptions, replacements?: Partial<Task>) {
   const slots = Array.from({ length: REPLICAS }, (_, index) => index + 1);
   const tasks = slots.flatMap((slot) => {
     const old = task(`old${slot}`, owner, { slot });
-    if (successors === undefined) return [old];
+    if (replacements === undefined) return [old];
     const next = task(`next${slot}`, owner, { slot, nodeId: 'n2', state: 'READY', desired: 'READY' });
-    return [old, { ...next, ...successors }];
+    return [old, { ...next, ...replacements }];
   });
-  return modelStore([owner, node('n1', wish), node('n2'), ...tasks], NOW);
+  return modelStore([owner, node('n1', options), node('n2'), ...tasks], NOW);
 }
 
 const DRAIN = { availability: 'drain' } as const;
 const old = ({ id }: Task): boolean => id.startsWith('old');
 const isStopped = ({ desiredState }: Task): boolean => desiredState === 'SHUTDOWN';
 
-describe('the tasks of a drained node', () => {
-  const paces: readonly [string, ServiceWish, number][] = [
-    ['all at once by default', {}, REPLICAS],
-    ['as many at a time as the service is updated in', { update: { parallelism: 2 } }, 2],
-    ['one at a time when updates go so, with a pause', { update: { parallelism: 1, delayMs: 10_000 } }, 1],
-    ['one at a time in the order start-first', { update: { order: 'start-first' } }, 1],
-    ['one at a time within a budget', { minAvailable: '1' }, 1],
-    ['all at once when updates are so', { minAvailable: '1', update: { parallelism: 0 } }, REPLICAS],
+describe('tasks of a drained node', () => {
+  const paces: readonly [string, ServiceOptions, number][] = [
+    ['all at the same time by default', {}, REPLICAS],
+    ['with the parallelism of updates', { update: { parallelism: 2 } }, 2],
+    ['one at a time with an update delay', { update: { parallelism: 1, delayMs: 10_000 } }, 1],
+    ['one at a time with update order start-first', { update: { order: 'start-first' } }, 1],
+    ['one at a time with a disruption budget', { minAvailable: '1' }, 1],
+    ['all with parallelism 0', { minAvailable: '1', update: { parallelism: 0 } }, REPLICAS],
   ];
-  for (const [what, wish, count] of paces) {
-    it(`get successors ${what}`, () => {
-      const store = drainedNode(web(wish), DRAIN);
+  for (const [what, options, count] of paces) {
+    it(`get replacements ${what}`, () => {
+      const store = drainedNode(web(options), DRAIN);
       step(store, decideRestart);
       assert.equal(tasksOf(store).length, REPLICAS + count);
       assert(!tasksOf(store).some(isStopped));
-      assert.deepEqual(step(store, decideRestart), [], 'the others wait for their turn');
+      assert.deepEqual(step(store, decideRestart), [], 'the other tasks wait');
     });
   }
 
-  it('stop for successors that are prepared as far as the budget allows, and these say what they wait for', () => {
+  it('are replaced by ready tasks as far as the disruption budget allows, and waiting ones show the reason', () => {
     const store = drainedNode(web({ minAvailable: '75%' }), DRAIN, { inPlace: true });
     step(store, decideRestart);
     assert.equal(tasksOf(store).filter(isStopped).length, 1);
@@ -58,7 +58,7 @@ describe('the tasks of a drained node', () => {
     assert.deepEqual(step(store, decideRestart), []);
   });
 
-  it('stop as many at a time as the service is updated in, though all their successors are prepared', () => {
+  it('are replaced with the parallelism of updates, even if all replacements are ready', () => {
     const store = drainedNode(web({ update: { parallelism: 2 } }), DRAIN, { inPlace: true });
     step(store, decideRestart);
     assert.equal(tasksOf(store).filter(isStopped).length, 2);
@@ -69,7 +69,7 @@ describe('the tasks of a drained node', () => {
     assert.deepEqual(step(store, decideRestart), []);
   });
 
-  it('stop beside successors that run as far as the budget allows', () => {
+  it('do not stop while the disruption budget requires them, even if replacements run', () => {
     const owner = web({ minAvailable: '4', update: { order: 'start-first' } });
     const store = drainedNode(owner, DRAIN, {
       desiredState: 'RUNNING',
@@ -80,7 +80,7 @@ describe('the tasks of a drained node', () => {
     assert.match(tasksOf(store)[0]?.status.message ?? '', /web needs at least 4 available/);
   });
 
-  it('stop beside successors that run, also when an update has yet to come to both', () => {
+  it('stop when their replacements run, even if a later update will replace both', () => {
     const owner = web({ update: { order: 'start-first' } });
     const store = drainedNode(owner, DRAIN, {
       desiredState: 'RUNNING',
@@ -93,7 +93,7 @@ describe('the tasks of a drained node', () => {
     assert.deepEqual(tasksOf(store).filter(isStopped), tasksOf(store).filter(old));
   });
 
-  it('stop when the deadline of the drain is over, whatever that costs', () => {
+  it('stop at the deadline of the drain, regardless of the disruption budget', () => {
     const store = drainedNode(web({ minAvailable: '100%' }), { ...DRAIN, drainUntilMs: NOW + 5_000 });
     step(store, decideRestart);
     assert.equal(store.wakeAtMs, NOW + 5_000);
@@ -103,7 +103,7 @@ describe('the tasks of a drained node', () => {
     assert(tasksOf(store).filter(old).every(isStopped));
   });
 
-  it('run on when successors lose their node, and get others', () => {
+  it('continue to run if the node of their replacements fails, and get new ones', () => {
     const store = drainedNode(web(), DRAIN, { inPlace: true });
     setObject(store, node('n2', { state: 'down' }));
     step(store, decideRestart);
@@ -115,7 +115,7 @@ describe('the tasks of a drained node', () => {
     );
   });
 
-  it('run on within their budget when successors fail, which are tried again after a pause', () => {
+  it('continue to run if their replacements fail, and get new ones after a delay', () => {
     const status = { state: 'REJECTED', timestampMs: 0, message: '', error: 'no such image' } as const;
     const store = drainedNode(web({ minAvailable: '100%' }), DRAIN, { inPlace: true, status });
     step(store, decideRestart);
@@ -128,11 +128,11 @@ describe('the tasks of a drained node', () => {
   });
 });
 
-describe('a running replica whose node breaks its constraint', () => {
+describe('a running replica whose node no longer satisfies the constraints', () => {
   const owner = service({ constraints: ['node.labels.disk==ssd'] });
   const nodes = [node('n1', { labels: { disk: 'hdd' } }), node('n2', { labels: { disk: 'ssd' } })];
 
-  it('runs until it has a successor elsewhere, and says why it stopped', () => {
+  it('runs until it has a replacement on another node, and its status contains the reason', () => {
     const store = modelStore([owner, ...nodes, task('old', owner)], NOW);
     step(store, decideRestart);
     const [before, next] = tasksOf(store);
@@ -147,15 +147,15 @@ describe('a running replica whose node breaks its constraint', () => {
     assert.match(tasksOf(later)[0]?.status.message ?? '', /^stopped by the managers: its node no longer/);
   });
 
-  it('stays when its node fits again', () => {
-    const fitting = node('n1', { labels: { disk: 'ssd' } });
+  it('is not replaced if its node satisfies the constraints again', () => {
+    const suitable = node('n1', { labels: { disk: 'ssd' } });
     const next = task(
       'next',
       owner,
       { state: 'PREPARING', desired: 'READY', nodeId: 'n2' },
       { inPlace: true },
     );
-    const store = modelStore([owner, fitting, node('n2'), task('old', owner), next], NOW);
+    const store = modelStore([owner, suitable, node('n2'), task('old', owner), next], NOW);
     step(store, decideReplicated);
     assert.deepEqual(
       tasksOf(store).map(({ desiredState }) => desiredState),

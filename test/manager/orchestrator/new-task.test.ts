@@ -8,24 +8,24 @@ import { service } from '../api/cluster-samples.ts';
 const CONTEXT = { nowMs: 0, newId: () => 'task1' };
 const LABEL = '{{index .Service.Labels "team"}}';
 
-/** A new task of a service with this variable and the label `team`, as it comes off the wire. */
+/** Returns a new task, encoded and decoded, of a service with this variable and the label `team`. */
 function taskWith(variable: string) {
   const { spec } = service('web');
   const container = { ...spec.task.container, env: [variable] };
   const web = service('web', { labels: { team: 'bees' }, task: { ...spec.task, container } });
-  const wish = { service: web, slot: 1, nodeId: '', desiredState: 'RUNNING', message: 'created' } as const;
+  const options = { service: web, slot: 1, nodeId: '', desiredState: 'RUNNING', message: 'created' } as const;
   const codec = controlMethods.getTask.response;
-  return codec.decode(codec.encode(createTask(wish, CONTEXT)));
+  return codec.decode(codec.encode(createTask(options, CONTEXT)));
 }
 
 describe('a new task', () => {
-  it('keeps the labels of its service for the templates that speak of them', () => {
+  it('stores the labels of its service if its templates use them', () => {
     const task = taskWith(`TEAM=${LABEL}`);
     assert.deepEqual(task.serviceLabels, { items: { team: 'bees' } });
     assert.equal(expandTemplate(`TEAM=${LABEL}`, { task, nodeHostname: 'h1' }), 'TEAM=bees');
   });
 
-  it('is as small as ever without such templates', () => {
+  it('does not store them otherwise', () => {
     assert.equal('serviceLabels' in taskWith('ID={{.Task.ID}}'), false);
   });
 });

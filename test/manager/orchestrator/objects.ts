@@ -9,6 +9,7 @@ import type {
   NodeAvailability,
   NodeState,
   PartitionPolicy,
+  ReleasePolicy,
   Resources,
   RestartPolicy,
   Service,
@@ -25,24 +26,24 @@ import { nodeDescription } from '../../samples/node.ts';
 
 const META = { version: 0, createdAtMs: 0, updatedAtMs: 0 };
 
-export interface SpecWish {
+export interface SpecOptions {
   readonly image?: string;
   readonly restart?: Partial<RestartPolicy>;
   readonly constraints?: readonly string[];
   readonly reservations?: Resources;
 }
 
-/** A task specification that asks for nothing special. */
-export function taskSpec(wish: SpecWish = {}): TaskSpec {
+/** Returns a minimal task specification with the given fields. */
+export function taskSpec(options: SpecOptions = {}): TaskSpec {
   return {
-    ...blankTaskSpec(wish.image ?? 'web:1'),
-    reservations: wish.reservations ?? {},
-    restart: { ...DEFAULT_RESTART_POLICY, ...wish.restart },
-    placement: { constraints: wish.constraints ?? [], maxReplicasPerNode: 0 },
+    ...blankTaskSpec(options.image ?? 'web:1'),
+    reservations: options.reservations ?? {},
+    restart: { ...DEFAULT_RESTART_POLICY, ...options.restart },
+    placement: { constraints: options.constraints ?? [], maxReplicasPerNode: 0 },
   };
 }
 
-export interface ServiceWish extends SpecWish {
+export interface ServiceOptions extends SpecOptions {
   readonly id?: string;
   readonly mode?: ServiceMode;
   readonly update?: Partial<UpdatePolicy>;
@@ -50,35 +51,37 @@ export interface ServiceWish extends SpecWish {
   readonly minAvailable?: string | undefined;
   readonly rebalance?: 'auto';
   readonly onPartition?: PartitionPolicy;
+  readonly release?: ReleasePolicy | undefined;
 }
 
-export function serviceSpec(wish: ServiceWish = {}): ServiceSpec {
+export function serviceSpec(options: ServiceOptions = {}): ServiceSpec {
   return {
-    name: wish.id ?? 'web',
+    name: options.id ?? 'web',
     labels: {},
-    mode: wish.mode ?? { kind: 'replicated', replicas: 1 },
-    task: taskSpec(wish),
-    update: { ...DEFAULT_UPDATE_POLICY, ...wish.update },
-    rollback: { ...DEFAULT_UPDATE_POLICY, ...wish.rollback },
+    mode: options.mode ?? { kind: 'replicated', replicas: 1 },
+    task: taskSpec(options),
+    update: { ...DEFAULT_UPDATE_POLICY, ...options.update },
+    rollback: { ...DEFAULT_UPDATE_POLICY, ...options.rollback },
     endpoint: { mode: 'vip', ports: [] },
-    ...(wish.minAvailable === undefined ? {} : { minAvailable: wish.minAvailable }),
-    ...(wish.rebalance === undefined ? {} : { rebalance: wish.rebalance }),
-    ...(wish.onPartition === undefined ? {} : { onPartition: wish.onPartition }),
+    ...(options.minAvailable === undefined ? {} : { minAvailable: options.minAvailable }),
+    ...(options.rebalance === undefined ? {} : { rebalance: options.rebalance }),
+    ...(options.onPartition === undefined ? {} : { onPartition: options.onPartition }),
+    ...(options.release === undefined ? {} : { release: options.release }),
   };
 }
 
-export function service(wish: ServiceWish = {}, fields: Partial<Service> = {}): Service {
-  const id = wish.id ?? 'web';
-  return { kind: 'service', id, ...META, spec: serviceSpec(wish), specVersion: 1, ...fields };
+export function service(options: ServiceOptions = {}, fields: Partial<Service> = {}): Service {
+  const id = options.id ?? 'web';
+  return { kind: 'service', id, ...META, spec: serviceSpec(options), specVersion: 1, ...fields };
 }
 
-/** The service after its user changed the specification: what the API writes. */
-export function changed(old: Service, wish: ServiceWish): Service {
+/** Returns the service after an update by a user, as the API stores it. */
+export function changed(old: Service, options: ServiceOptions): Service {
   const { updateStatus: _, ...rest } = old;
-  return { ...rest, spec: serviceSpec(wish), previousSpec: old.spec, specVersion: old.specVersion + 1 };
+  return { ...rest, spec: serviceSpec(options), previousSpec: old.spec, specVersion: old.specVersion + 1 };
 }
 
-export interface NodeWish {
+export interface NodeOptions {
   readonly state?: NodeState;
   readonly availability?: NodeAvailability;
   readonly labels?: Readonly<Record<string, string>>;
@@ -88,25 +91,25 @@ export interface NodeWish {
   readonly drainUntilMs?: number;
 }
 
-export function node(id: string, wish: NodeWish = {}): Node {
+export function node(id: string, options: NodeOptions = {}): Node {
   return {
     kind: 'node',
     id,
     ...META,
-    updatedAtMs: wish.updatedAtMs ?? 0,
-    spec: { role: 'worker', availability: wish.availability ?? 'active', labels: wish.labels ?? {} },
+    updatedAtMs: options.updatedAtMs ?? 0,
+    spec: { role: 'worker', availability: options.availability ?? 'active', labels: options.labels ?? {} },
     description: nodeDescription(id, {
-      nanoCpus: wish.nanoCpus ?? 4e9,
-      memoryBytes: wish.memoryBytes ?? 8e9,
+      nanoCpus: options.nanoCpus ?? 4e9,
+      memoryBytes: options.memoryBytes ?? 8e9,
     }),
-    status: { state: wish.state ?? 'ready', message: '', address: '192.0.2.1' },
+    status: { state: options.state ?? 'ready', message: '', address: '192.0.2.1' },
     routerAddress: '',
     certificateExpiresAtMs: 0,
-    ...(wish.drainUntilMs === undefined ? {} : { drainUntilMs: wish.drainUntilMs }),
+    ...(options.drainUntilMs === undefined ? {} : { drainUntilMs: options.drainUntilMs }),
   };
 }
 
-export interface TaskWish {
+export interface TaskOptions {
   readonly state?: TaskState;
   readonly desired?: TaskState;
   readonly slot?: number;
@@ -114,22 +117,27 @@ export interface TaskWish {
   readonly message?: string;
 }
 
-/** A task of `owner`, RUNNING since moment 0 on node n1 in slot 1 unless wished otherwise. */
-export function task(id: string, owner: Service, wish: TaskWish = {}, fields: Partial<Task> = {}): Task {
+/** Returns a task of `owner`, which by default runs in slot 1 on node n1 since time 0. */
+export function task(
+  id: string,
+  owner: Service,
+  options: TaskOptions = {},
+  fields: Partial<Task> = {},
+): Task {
   const isGlobal = owner.spec.mode.kind === 'global';
-  const state = wish.state ?? 'RUNNING';
+  const state = options.state ?? 'RUNNING';
   return {
     kind: 'task',
     id,
     ...META,
     serviceId: owner.id,
     serviceName: owner.spec.name,
-    slot: isGlobal ? 0 : (wish.slot ?? 1),
-    nodeId: wish.nodeId ?? 'n1',
+    slot: isGlobal ? 0 : (options.slot ?? 1),
+    nodeId: options.nodeId ?? 'n1',
     spec: owner.spec.task,
     specVersion: owner.specVersion,
-    desiredState: wish.desired ?? 'RUNNING',
-    status: { state, timestampMs: 0, message: wish.message ?? '' },
+    desiredState: options.desired ?? 'RUNNING',
+    status: { state, timestampMs: 0, message: options.message ?? '' },
     statusAppliedAtMs: 0,
     attachments: [],
     ports: [],

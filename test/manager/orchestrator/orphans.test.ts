@@ -6,8 +6,8 @@ import { node, service, task } from './objects.ts';
 
 const WEB = service();
 
-describe('the tasks of a node that is away', () => {
-  it('are ORPHANED after it has been down for a day, not before', () => {
+describe('tasks of a node that is down', () => {
+  it('become ORPHANED after a day', () => {
     const store = modelStore([WEB, node('n1', { state: 'down', updatedAtMs: 1_000 }), task('a', WEB)], 5_000);
     assert.deepEqual(step(store, decideOrphans), []);
     assert.equal(store.wakeAtMs, 1_000 + NODE_DOWN_BEFORE_ORPHANS_MS);
@@ -18,7 +18,7 @@ describe('the tasks of a node that is away', () => {
     assert.deepEqual(step(store, decideOrphans), []);
   });
 
-  it('are ORPHANED at once when it was removed', () => {
+  it('become ORPHANED immediately if the node was removed', () => {
     const store = modelStore([WEB, task('a', WEB), task('b', WEB, { state: 'PENDING', nodeId: '' })], 5_000);
     step(store, decideOrphans);
     assert.deepEqual(

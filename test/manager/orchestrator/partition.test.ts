@@ -9,7 +9,7 @@ const LOST_MS = 100_000;
 const WAIT: PartitionPolicy = { action: 'wait', waitMs: 60_000 };
 const KEEP: PartitionPolicy = { action: 'keep' };
 
-/** A task on n1, which is down since `LOST_MS`, after so long. */
+/** Returns the result for a task on n1 when this node has been down for the given time. */
 function after(awayMs: number, onPartition: PartitionPolicy | undefined, mode?: ServiceMode) {
   const owner = service({ ...(onPartition && { onPartition }), ...(mode && { mode }) });
   const lost = node('n1', { state: 'down', updatedAtMs: LOST_MS });
@@ -24,22 +24,22 @@ const REPLACED = [
   [false, 'RUNNING'],
 ];
 
-describe('a task whose node is cut off', () => {
+describe('a task on a disconnected node', () => {
   const cases: readonly [string, PartitionPolicy | undefined, number, unknown][] = [
-    ['is replaced at once by default', undefined, 0, REPLACED],
-    ['is kept while its service waits', WAIT, 59_999, KEPT],
-    ['is replaced when that is over', WAIT, 60_000, REPLACED],
-    ['is kept for ever where asked', KEEP, 10 * NODE_DOWN_BEFORE_ORPHANS_MS, KEPT],
+    ['is replaced immediately by default', undefined, 0, REPLACED],
+    ['is kept during the configured waiting time', WAIT, 59_999, KEPT],
+    ['is replaced after the configured waiting time', WAIT, 60_000, REPLACED],
+    ['is always kept with action "keep"', KEEP, 10 * NODE_DOWN_BEFORE_ORPHANS_MS, KEPT],
   ];
   for (const [what, policy, awayMs, outcome] of cases) {
     it(what, () => assert.deepEqual(after(awayMs, policy).wanted, outcome));
   }
 
-  it('is looked at again when the wait is over', () => {
+  it('is checked again at the end of the waiting time', () => {
     assert.equal(after(0, WAIT).store.wakeAtMs, LOST_MS + 60_000);
   });
 
-  it('is waited for since the loss, whatever is changed of its node meanwhile', () => {
+  it('is replaced on time, even if the node is changed meanwhile', () => {
     const { store } = after(30_000, WAIT);
     const status = { state: 'down', message: 'no heartbeat', address: '', downSinceMs: LOST_MS } as const;
     const labelled = node('n1', { labels: { rack: '7' }, updatedAtMs: LOST_MS + 30_000 });
@@ -51,14 +51,14 @@ describe('a task whose node is cut off', () => {
     assert.equal(tasksOf(store)[0]?.desiredState, 'SHUTDOWN');
   });
 
-  it('is not waited for on a node that is drained', () => {
+  it('is replaced if the node is drained', () => {
     const { store } = after(0, KEEP);
     setObject(store, node('n1', { state: 'down', availability: 'drain', updatedAtMs: LOST_MS }));
     settle(store);
     assert.equal(tasksOf(store)[0]?.desiredState, 'SHUTDOWN');
   });
 
-  it('of a global service goes on when its node is back, if that was waited for', () => {
+  it('of a global service continues when its node returns, unless it was replaced', () => {
     for (const [policy, desired] of [
       [undefined, 'SHUTDOWN'],
       [WAIT, 'RUNNING'],

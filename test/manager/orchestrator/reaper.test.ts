@@ -19,13 +19,13 @@ function kept(objects: Parameters<typeof modelStore>[0]): readonly string[] {
 }
 
 describe('the reaper', () => {
-  it('keeps as many ended tasks of a slot as the history limit, the newest ones', () => {
+  it('keeps the latest ended tasks of a slot, up to the history limit', () => {
     const old = [ended('a'), ended('b'), ended('c')];
     assert.deepEqual(kept([cluster(2), WEB, ...old, task('now', WEB)]), ['b', 'c', 'now']);
     assert.deepEqual(kept([cluster(0), WEB, ...old, task('now', WEB)]), ['now']);
   });
 
-  it('counts each slot, and each node of a global service, by itself', () => {
+  it('applies the limit to each slot, and to each node of a global service', () => {
     const global = service({ id: 'agent', mode: { kind: 'global' } });
     const stopped = { state: 'FAILED', desired: 'SHUTDOWN' } as const;
     const tasks = [
@@ -37,7 +37,7 @@ describe('the reaper', () => {
     assert.deepEqual(kept([cluster(1), WEB, global, node('n1'), node('n2'), ...tasks]), ['a', 'b', 'c', 'd']);
   });
 
-  it('keeps the last task of a slot that ended for good, whatever the limit', () => {
+  it('keeps the last task of a slot that must not be restarted, regardless of the limit', () => {
     assert.deepEqual(kept([cluster(0), WEB, ended('a'), ended('b')]), ['b']);
   });
 
@@ -46,7 +46,7 @@ describe('the reaper', () => {
     assert.deepEqual(kept([cluster(0), WEB, node('n1'), stopping, task('now', WEB)]), ['a', 'now']);
   });
 
-  it('deletes a task to be removed once it has stopped, or when no agent ever had it', () => {
+  it('deletes a task with desired state REMOVE after it has stopped, or if it never had a node', () => {
     const tasks = [
       task('running', WEB, { desired: 'REMOVE' }),
       task('ended', WEB, { desired: 'REMOVE', state: 'SHUTDOWN' }),
@@ -55,13 +55,13 @@ describe('the reaper', () => {
     assert.deepEqual(kept([cluster(5), WEB, node('n1'), ...tasks]), ['running']);
   });
 
-  it('keeps a task to be removed while its node is down, and deletes it when the node is gone', () => {
+  it('keeps such a task while its node is down, and deletes it if the node was removed', () => {
     const leaving = task('a', WEB, { desired: 'REMOVE' });
     assert.deepEqual(kept([WEB, node('n1', { state: 'down' }), leaving]), ['a']);
     assert.deepEqual(kept([WEB, leaving]), []);
   });
 
-  it('spares what a moving update is judged by', () => {
+  it('keeps the tasks that an update in progress needs', () => {
     const next = changed(WEB, { image: 'web:2' });
     const moving = { ...next, updateStatus: { state: 'updating', startedAtMs: 0, message: '' } } as const;
     const failed = task('failed', next, { state: 'FAILED', desired: 'SHUTDOWN' });
@@ -70,7 +70,7 @@ describe('the reaper', () => {
     assert.deepEqual(kept([cluster(0), next, node('n1'), ...tasks]), ['again']);
   });
 
-  it('deletes a bounded number at a time', () => {
+  it('deletes a limited number of tasks in each pass', () => {
     const tasks = Array.from({ length: MAX_CHANGES_PER_PASS + 5 }, (_, index) => ended(`t${index}`));
     const store = modelStore([cluster(0), WEB, ...tasks, task('now', WEB)]);
     assert.equal(step(store, decideReaper).length, MAX_CHANGES_PER_PASS);

@@ -27,7 +27,7 @@ function decided(objects: Parameters<typeof modelStore>[0]): ModelStore {
 }
 
 describe('a replicated service', () => {
-  it('gets a new task for each replica', () => {
+  it('gets a task for each replica', () => {
     const store = decided([web(3)]);
     assert.deepEqual(wantedSlots(store), [1, 2, 3]);
     const first = tasksOf(store)[0];
@@ -37,13 +37,13 @@ describe('a replicated service', () => {
     assert.equal(first?.specVersion, 1);
   });
 
-  it('scales up into the lowest free slots', () => {
+  it('uses the lowest free slots when it is scaled up', () => {
     const owner = web(4);
     const store = decided([owner, task('a', owner, { slot: 2 }), task('b', owner, { slot: 5 })]);
     assert.deepEqual(wantedSlots(store), [1, 2, 3, 5]);
   });
 
-  it('is filled in bounded steps', () => {
+  it('gets a limited number of tasks in each pass', () => {
     const replicas = MAX_CHANGES_PER_PASS + 10;
     const store = modelStore([web(replicas)]);
     const first = step(store, decideReplicated).length;
@@ -51,27 +51,27 @@ describe('a replicated service', () => {
     assert.equal(step(store, decideReplicated).length, replicas - first);
   });
 
-  it('never decides more at once than one log entry holds, however large its specification', () => {
+  it('creates no more tasks in a pass than fit into a log entry, even with a large specification', () => {
     const owner = web(100);
     const { task: spec } = owner.spec;
     const env = [`TEXT=${'x'.repeat(100 * 1_024)}`];
     const large = { ...owner.spec, task: { ...spec, container: { ...spec.container, env } } };
     const store = modelStore([{ ...owner, spec: large }]);
     for (let round = 0; wantedSlots(store).length < 100; round++) {
-      assert.ok(round < 100, 'every round brings the service further');
+      assert.ok(round < 100, 'every pass creates tasks');
       const changes = step(store, decideReplicated);
       const { length } = transactionCodec.encode({ changes, proposedAtMs: 0 });
       assert.ok(length > 0 && length <= MAX_ENTRY_BYTES, `${length} bytes in one entry`);
     }
   });
 
-  it('refills a slot whose task was stopped for no fault of its own, under the same number', () => {
+  it('gets a new task in the same slot if the managers stopped the previous one', () => {
     const owner = web(2);
     const evicted = task('b', owner, { slot: 7, state: 'SHUTDOWN', desired: 'SHUTDOWN' });
     assert.deepEqual(wantedSlots(decided([owner, task('a', owner), evicted])), [1, 7]);
   });
 
-  it('does not refill a slot whose task ended for good', () => {
+  it('gets no new task in a slot whose task ended and must not be restarted', () => {
     const owner = service({
       mode: { kind: 'replicated', replicas: 2 },
       restart: { condition: 'on-failure' },
@@ -80,13 +80,13 @@ describe('a replicated service', () => {
     assert.deepEqual(wantedSlots(decided([owner, task('a', owner), done])), [1]);
   });
 
-  it('holds a new task back while an old one of its slot is stopping', () => {
+  it('starts a new task only after the old one in its slot has stopped', () => {
     const owner = web(1);
     const store = decided([owner, task('a', owner, { desired: 'REMOVE' })]);
     assert.equal(tasksOf(store)[1]?.desiredState, 'READY');
   });
 
-  it('gives up a slot with all its tasks when scaled to nothing', () => {
+  it('removes all tasks of a slot when it is scaled to zero', () => {
     const owner = web(0);
     const old = task('a', owner, { state: 'FAILED', desired: 'SHUTDOWN' });
     const store = decided([owner, old, task('b', owner)]);
@@ -100,7 +100,7 @@ describe('a replicated service', () => {
     readonly number[],
   ][] = [
     [
-      'the node with most replicas',
+      'a task from the node with most replicas',
       2,
       [
         [1, 'n1', 'RUNNING'],
@@ -110,7 +110,7 @@ describe('a replicated service', () => {
       [1, 3],
     ],
     [
-      'the highest slot when nodes are even',
+      'the highest slot if nodes have equal numbers of replicas',
       1,
       [
         [1, 'n1', 'RUNNING'],
@@ -119,7 +119,7 @@ describe('a replicated service', () => {
       [1],
     ],
     [
-      'the one that does not run when nodes are even',
+      'the task that does not run yet if nodes have equal numbers of replicas',
       1,
       [
         [1, 'n1', 'STARTING'],
@@ -128,7 +128,7 @@ describe('a replicated service', () => {
       [2],
     ],
     [
-      'the one that does not run on a node',
+      'the task that does not run yet on a node',
       1,
       [
         [1, 'n1', 'STARTING'],
@@ -137,7 +137,7 @@ describe('a replicated service', () => {
       [2],
     ],
     [
-      'the one without a node',
+      'the task without a node',
       2,
       [
         [1, '', 'PENDING'],
@@ -148,14 +148,14 @@ describe('a replicated service', () => {
     ],
   ];
   for (const [what, replicas, placed, kept] of scaleDowns) {
-    it(`scales down by taking ${what}`, () => {
+    it(`stops ${what}`, () => {
       const owner = web(replicas);
       const tasks = placed.map(([slot, nodeId, state]) => task(`t${slot}`, owner, { slot, nodeId, state }));
       assert.deepEqual(wantedSlots(decided([owner, ...tasks])), kept);
     });
   }
 
-  it('leaves one running task in a slot after a partition has healed, of the newest version', () => {
+  it('keeps only the task of the newest version in a slot after a network partition', () => {
     const before = web(1);
     const after = changed(before, { image: 'web:2' });
     const store = decided([after, task('old', before), task('new', after, { nodeId: 'n2' })]);
@@ -167,7 +167,7 @@ describe('a replicated service', () => {
     );
   });
 
-  it('lets the coming task of a start-first update be beside the running one, but not once it is paused', () => {
+  it('keeps both tasks of a start-first update, but only the old one if the update is paused', () => {
     const before = web(1);
     for (const [state, kept] of [
       ['updating', ['old', 'new']],
@@ -187,7 +187,7 @@ describe('a replicated service', () => {
     }
   });
 
-  it('that is removed has its tasks marked for removal', () => {
+  it('that was removed has tasks with desired state REMOVE', () => {
     const store = decided([task('a', web(1)), task('b', service({ mode: { kind: 'global' } }))]);
     assert(tasksOf(store).every((entry) => entry.desiredState === 'REMOVE'));
   });

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { RestartPolicy, Service, Task, TaskState } from '../../../lib/domain/objects.ts';
+import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { MAX_STOP_WAIT_MS } from '../../../manager/orchestrator/promotion.ts';
 import { MAX_DRAIN_WAIT_MS } from '../../../manager/orchestrator/rebalance.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
-import { mayRestart } from '../../../manager/orchestrator/restart-policy.ts';
 import { modelStore, setObject, step, tasksOf } from './model-store.ts';
-import { changed, type NodeWish, node, service, type TaskWish, task } from './objects.ts';
+import { changed, type NodeOptions, node, service, type TaskOptions, task } from './objects.ts';
 
 const NOW = 100_000;
 
@@ -14,9 +14,14 @@ function webWith(restart: Partial<RestartPolicy> = {}): Service {
   return service({ restart });
 }
 
-/** The old task and its replacement after one pass over an ended task. */
-function outcome(owner: Service, wish: TaskWish, fields: Partial<Task> = {}, nodeWish: NodeWish = {}) {
-  const store = modelStore([owner, node('n1', nodeWish), task('old', owner, wish, fields)], NOW);
+/** Returns the old task and its replacement after one pass of the controller. */
+function outcome(
+  owner: Service,
+  options: TaskOptions,
+  fields: Partial<Task> = {},
+  nodeOptions: NodeOptions = {},
+) {
+  const store = modelStore([owner, node('n1', nodeOptions), task('old', owner, options, fields)], NOW);
   step(store, decideRestart);
   assert.deepEqual(step(store, decideRestart), [], 'a second pass changes nothing');
   const [old, next] = tasksOf(store);
@@ -44,7 +49,7 @@ describe('the restart policy', () => {
     });
   }
 
-  it('holds the replacement at READY until the delay is over', () => {
+  it('starts the replacement after the delay', () => {
     const owner = webWith({ delayMs: 5_000 });
     const store = modelStore([owner, node('n1'), task('old', owner, { state: 'FAILED' })], NOW);
     step(store, decideRestart);
@@ -57,13 +62,13 @@ describe('the restart policy', () => {
     assert.equal(tasksOf(store)[1]?.desiredState, 'RUNNING');
   });
 
-  it('starts the replacement at once when the policy has no delay', () => {
+  it('starts the replacement immediately without a delay', () => {
     const { next } = outcome(webWith({ delayMs: 0 }), { state: 'FAILED' });
     assert.equal(next?.desiredState, 'RUNNING');
     assert.equal(next?.startNotBeforeMs, undefined);
   });
 
-  it('doubles the delay for each further quick failure, up to a minute', () => {
+  it('doubles the delay after each quick failure, up to a minute', () => {
     const owner = webWith({ delayMs: 5_000 });
     for (const [quickFailures, delayMs] of [
       [0, 5_000],
@@ -79,7 +84,7 @@ describe('the restart policy', () => {
     }
   });
 
-  it('forgets the back-off once a task has run for a while, or completed', () => {
+  it('resets the delay if the task ran for a while or completed', () => {
     const restarts = { count: 9, quickFailures: 4, recentAtMs: [] };
     const ranLong = { restarts, runningSinceMs: 1_000, statusAppliedAtMs: 20_000 };
     for (const [state, fields] of [
@@ -92,7 +97,7 @@ describe('the restart policy', () => {
     }
   });
 
-  it('stops after maxAttempts restarts', () => {
+  it('allows maxAttempts restarts', () => {
     const owner = webWith({ maxAttempts: 2 });
     const after = (count: number) =>
       outcome(owner, { state: 'FAILED' }, { restarts: { count, quickFailures: 0, recentAtMs: [] } }).next;
@@ -100,7 +105,7 @@ describe('the restart policy', () => {
     assert.equal(after(2), undefined);
   });
 
-  it('counts only the restarts within the window before the task ended', () => {
+  it('only counts restarts in the window before the end of the task', () => {
     const owner = webWith({ maxAttempts: 2, windowMs: 10_000 });
     const ended = (recentAtMs: readonly number[]) =>
       task(
@@ -116,7 +121,7 @@ describe('the restart policy', () => {
     assert.equal(mayRestart(ended([39_000, 45_000])), true);
   });
 
-  it('carries the moments of the last restarts along while there is a window, and no more than count', () => {
+  it('stores the times of the last restarts if there is a window, at most maxAttempts', () => {
     const owner = webWith({ maxAttempts: 2, windowMs: 10_000 });
     const restarts = { count: 2, quickFailures: 0, recentAtMs: [1, 2] };
     const { next } = outcome(owner, { state: 'FAILED' }, { restarts, statusAppliedAtMs: NOW });
@@ -124,19 +129,19 @@ describe('the restart policy', () => {
   });
 });
 
-describe('a task that loses its node', () => {
-  const cases: readonly [string, NodeWish][] = [
+describe('a task whose node is not available', () => {
+  const cases: readonly [string, NodeOptions][] = [
     ['down', { state: 'down' }],
     ['drained', { availability: 'drain' }],
   ];
-  for (const [what, wish] of cases) {
-    it(`is replaced without delay and without using up an attempt when the node is ${what}`, () => {
+  for (const [what, options] of cases) {
+    it(`is replaced without a delay, and without counting an attempt, if the node is ${what}`, () => {
       const restarts = { count: 1, quickFailures: 1, recentAtMs: [] };
       const { old, next } = outcome(
         webWith({ condition: 'on-failure', maxAttempts: 1 }),
         {},
         { restarts },
-        wish,
+        options,
       );
       assert.equal(old.desiredState, what === 'down' ? 'SHUTDOWN' : 'RUNNING');
       assert.equal(next?.startNotBeforeMs, undefined);
@@ -146,24 +151,24 @@ describe('a task that loses its node', () => {
     });
   }
 
-  it('is replaced when the node was removed', () => {
+  it('is replaced if the node was removed', () => {
     const { next } = outcome(webWith(), { nodeId: 'gone' });
     assert.equal(next?.desiredState, 'RUNNING');
   });
 
-  it('stays when the node is paused or its state is unknown', () => {
-    for (const wish of [
+  it('is not replaced if the node is paused, disconnected or in an unknown state', () => {
+    for (const options of [
       { availability: 'pause' },
       { state: 'unknown' },
       { state: 'disconnected' },
     ] as const) {
-      const { old, next } = outcome(webWith(), {}, {}, wish);
+      const { old, next } = outcome(webWith(), {}, {}, options);
       assert.equal(old.desiredState, 'RUNNING');
       assert.equal(next, undefined);
     }
   });
 
-  it('keeps waiting out a delay that it had begun', () => {
+  it('has a replacement that waits until the end of the current delay', () => {
     const fields = { startNotBeforeMs: NOW + 9_000, createdAtMs: NOW - 1_000 };
     const { next } = outcome(webWith(), { state: 'ASSIGNED', desired: 'READY' }, fields, { state: 'down' });
     assert.equal(next?.startNotBeforeMs, NOW + 9_000);
@@ -171,8 +176,8 @@ describe('a task that loses its node', () => {
   });
 });
 
-describe('a replacement', () => {
-  /** A task on a drained node with its replacement, which is in this state, after one pass. */
+describe('the replacement of a task', () => {
+  /** Returns the result of one pass with a task on a drained node, whose replacement is in this state. */
   function drained(state: TaskState, fields: Partial<Task> = {}, nowMs = NOW) {
     const owner = webWith();
     const next = task('next', owner, { state, desired: 'READY', nodeId: 'n2' }, { inPlace: true, ...fields });
@@ -182,7 +187,7 @@ describe('a replacement', () => {
     return { store, wanted: tasksOf(store).map(({ desiredState }) => desiredState) };
   }
 
-  it('gets ready while the task on the drained node runs, which then stops, before it starts', () => {
+  it('starts after the task on the drained node has stopped, which happens when the replacement is ready', () => {
     for (const state of ['NEW', 'PENDING', 'ASSIGNED', 'PREPARING'] as const) {
       assert.deepEqual(drained(state).wanted, ['RUNNING', 'READY'], state);
     }
@@ -197,7 +202,7 @@ describe('a replacement', () => {
     assert.equal(tasksOf(store)[1]?.desiredState, 'RUNNING');
   });
 
-  it('is not waited for on a drained node when it finds no node, fails, or takes too long', () => {
+  it('does not delay a drain if it finds no node, fails or takes too long', () => {
     const status = { state: 'PENDING', timestampMs: 0, message: 'no node', error: 'no node' } as const;
     assert.equal(drained('PENDING', { status }).wanted[0], 'SHUTDOWN');
     assert.equal(drained('REJECTED').wanted[0], 'SHUTDOWN');
@@ -205,14 +210,14 @@ describe('a replacement', () => {
     assert.equal(drained('PREPARING', {}, MAX_DRAIN_WAIT_MS).wanted[0], 'SHUTDOWN');
   });
 
-  it('gives up waiting for an old task that does not stop', () => {
+  it('starts after a timeout if the old task does not stop', () => {
     const { store } = drained('READY');
     store.nowMs = NOW + 12_000 + MAX_STOP_WAIT_MS;
     step(store, decideRestart);
     assert.equal(tasksOf(store)[1]?.desiredState, 'RUNNING');
   });
 
-  it('never runs with a port or an address that the old task still has: another is made then', () => {
+  it('is replaced itself if it has a port or address that the old task still uses', () => {
     const owner = webWith();
     const ports = [{ protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'host' }] as const;
     const attachments = [{ networkId: 'net', address: '10.0.0.9', aliases: [] }];
@@ -225,7 +230,7 @@ describe('a replacement', () => {
     }
   });
 
-  it('of an out-of-date task keeps the old version: versions are changed by the update alone', () => {
+  it('of an outdated task has the old version, because only updates change versions', () => {
     const before = webWith();
     const after: Service = {
       ...changed(before, { image: 'web:2' }),
@@ -237,7 +242,7 @@ describe('a replacement', () => {
     assert.equal(tasksOf(store)[1]?.specVersion, 1);
   });
 
-  it('is not made for a new task that failed beside a running old one once the update is paused', () => {
+  it('is not created for a failed new task of a paused update while the old task runs', () => {
     const before = webWith();
     const after = changed(before, { image: 'web:2' });
     for (const [state, count] of [
@@ -253,7 +258,7 @@ describe('a replacement', () => {
     }
   });
 
-  it('of a global task stays on its node', () => {
+  it('of a task of a global service runs on the same node', () => {
     const owner = service({ mode: { kind: 'global' } });
     const { next } = outcome(owner, { state: 'FAILED' });
     assert.equal(next?.nodeId, 'n1');

@@ -5,7 +5,7 @@ import { service, settle } from '../api/cluster-samples.ts';
 import { sampleObject } from '../store/store-samples.ts';
 
 describe('service revisions', () => {
-  it('go with their service, however it went', () => {
+  it('are removed with their service', () => {
     const revisions = ['web-1', 'web-2'].map((id) => sampleObject('revision', id, 'web'));
     const others = sampleObject('revision', 'gone-1', 'gone');
     const { view } = settle(decideRevisions, [service('web'), ...revisions, others]);

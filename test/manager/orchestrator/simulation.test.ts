@@ -5,6 +5,7 @@ import {
   type Change,
   hasReached,
   isTerminal,
+  type ReleasePolicy,
   type Service,
   TASK_STATE_ORDER,
   type Task,
@@ -12,6 +13,7 @@ import {
   type UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
 import { leastAvailable } from '../../../lib/services/disruption-budget.ts';
+import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { takesGlobal } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
 import { decideUpdate } from '../../../manager/orchestrator/update.ts';
@@ -28,29 +30,29 @@ import {
   tasksOf,
   webOf,
 } from './model-store.ts';
-import { changed, cluster, node, type ServiceWish, service } from './objects.ts';
+import { changed, cluster, node, type ServiceOptions, service } from './objects.ts';
 
 const NODE_IDS = ['n1', 'n2', 'n3', 'n4'];
 const AGENT_STEPS: readonly TaskState[] = ['ACCEPTED', 'PREPARING', 'READY', 'STARTING', 'RUNNING'];
 
 type Command =
   | { readonly kind: 'scale'; readonly replicas: number }
-  | { readonly kind: 'update'; readonly wish: ServiceWish }
+  | { readonly kind: 'update'; readonly options: ServiceOptions }
   | { readonly kind: 'rollback' }
   | { readonly kind: 'node'; readonly index: number; readonly to: 'down' | 'up' | 'drain' | 'label' }
   | { readonly kind: 'run'; readonly rounds: number };
 
-/** A world of its own: a store, agents that step their tasks, a user, and chance. */
-interface World {
+/** A simulation with a store, agents that run tasks, a user, and random failures. */
+interface Simulation {
   readonly store: ModelStore;
   readonly isGlobal: boolean;
-  /** 0…1. */
+  /** Returns a random number from 0 to 1. */
   readonly chance: () => number;
   isChaotic: boolean;
-  wish: ServiceWish;
+  options: ServiceOptions;
 }
 
-/** Park and Miller's generator: the world's chance repeats under its seed. */
+/** Returns a random number generator (Park-Miller) with a seed, so that a simulation can be repeated. */
 function chanceFrom(seed: number): () => number {
   let state = (seed % 2_147_483_646) + 1;
   return () => {
@@ -59,46 +61,46 @@ function chanceFrom(seed: number): () => number {
   };
 }
 
-function advanceTask(world: World, task: Task): Task | undefined {
+function advanceTask(sim: Simulation, task: Task): Task | undefined {
   const { state } = task.status;
   if (isTerminal(state)) return undefined;
   if (!hasReached(state, 'ASSIGNED'))
-    return hasReached('RUNNING', task.desiredState) ? place(world, task) : undefined;
-  if (world.store.view.nodes.get(task.nodeId)?.status.state !== 'ready') return undefined;
-  if (!hasReached('RUNNING', task.desiredState)) return observed(world, task, 'SHUTDOWN');
+    return hasReached('RUNNING', task.desiredState) ? place(sim, task) : undefined;
+  if (sim.store.view.nodes.get(task.nodeId)?.status.state !== 'ready') return undefined;
+  if (!hasReached('RUNNING', task.desiredState)) return observed(sim, task, 'SHUTDOWN');
   const isBad = task.spec.container.image === 'bad';
   if (state === 'RUNNING') {
-    if (isBad || (world.isChaotic && world.chance() < 0.05)) {
-      return observed(world, task, world.chance() < 0.3 ? 'COMPLETE' : 'FAILED');
+    if (isBad || (sim.isChaotic && sim.chance() < 0.05)) {
+      return observed(sim, task, sim.chance() < 0.3 ? 'COMPLETE' : 'FAILED');
     }
     return undefined;
   }
   if (task.spec.container.image === 'missing' && state === 'PREPARING')
-    return observed(world, task, 'REJECTED');
-  if (isBad && state === 'PREPARING' && world.chance() < 0.5) return observed(world, task, 'REJECTED');
+    return observed(sim, task, 'REJECTED');
+  if (isBad && state === 'PREPARING' && sim.chance() < 0.5) return observed(sim, task, 'REJECTED');
   const next = AGENT_STEPS.find((to) => TASK_STATE_ORDER[to] > TASK_STATE_ORDER[state]);
   const mayStep = next !== undefined && TASK_STATE_ORDER[state] < TASK_STATE_ORDER[task.desiredState];
-  return mayStep ? observed(world, task, next) : undefined;
+  return mayStep ? observed(sim, task, next) : undefined;
 }
 
-/** Allocator and scheduler in one: a task comes to a node that is ready and takes tasks. */
-function place(world: World, task: Task): Task | undefined {
-  if (task.status.state === 'NEW') return observed(world, task, 'PENDING');
-  const open = [...world.store.view.nodes.values()].filter(
+/** Replaces allocator and scheduler: assigns the task to a suitable node. */
+function place(sim: Simulation, task: Task): Task | undefined {
+  if (task.status.state === 'NEW') return observed(sim, task, 'PENDING');
+  const open = [...sim.store.view.nodes.values()].filter(
     (entry) =>
       entry.status.state === 'ready' &&
       entry.spec.availability === 'active' &&
       (task.nodeId === '' || task.nodeId === entry.id) &&
       (task.spec.placement.constraints.length === 0 || entry.spec.labels.disk === 'ssd'),
   );
-  const chosen = open[Math.floor(world.chance() * open.length)];
-  if (chosen !== undefined) return { ...observed(world, task, 'ASSIGNED'), nodeId: chosen.id };
+  const chosen = open[Math.floor(sim.chance() * open.length)];
+  if (chosen !== undefined) return { ...observed(sim, task, 'ASSIGNED'), nodeId: chosen.id };
   const message = 'no suitable node (none is open)';
   return task.status.message === message ? undefined : { ...task, status: { ...task.status, message } };
 }
 
-function observed(world: World, task: Task, state: TaskState): Task {
-  const { nowMs } = world.store;
+function observed(sim: Simulation, task: Task, state: TaskState): Task {
+  const { nowMs } = sim.store;
   return {
     ...task,
     status: { state, timestampMs: nowMs, message: state.toLowerCase() },
@@ -107,24 +109,24 @@ function observed(world: World, task: Task, state: TaskState): Task {
   };
 }
 
-const web = ({ store }: World): Service => webOf(store);
+const web = ({ store }: Simulation): Service => webOf(store);
 
-function obey(world: World, command: Command): void {
-  const { store } = world;
-  const current = web(world);
+function runCommand(sim: Simulation, command: Command): void {
+  const { store } = sim;
+  const current = web(sim);
   if (command.kind === 'run') {
-    for (let round = 0; round < command.rounds; round++) tick(world);
+    for (let round = 0; round < command.rounds; round++) tick(sim);
   } else if (command.kind === 'scale') {
-    if (world.isGlobal) return;
-    world.wish = { ...world.wish, mode: { kind: 'replicated', replicas: command.replicas } };
+    if (sim.isGlobal) return;
+    sim.options = { ...sim.options, mode: { kind: 'replicated', replicas: command.replicas } };
     const { updateStatus: _, ...rest } = current;
     setObject(store, {
       ...rest,
       spec: { ...current.spec, mode: { kind: 'replicated', replicas: command.replicas } },
     });
   } else if (command.kind === 'update') {
-    world.wish = { ...world.wish, ...command.wish };
-    setObject(store, changed(current, world.wish));
+    sim.options = { ...sim.options, ...command.options };
+    setObject(store, changed(current, sim.options));
   } else if (command.kind === 'rollback') {
     if (current.previousSpec === undefined) return;
     setObject(store, {
@@ -145,10 +147,10 @@ function obey(world: World, command: Command): void {
     const labels = { disk: command.to === 'label' ? 'hdd' : 'ssd' };
     setObject(store, node(id, { state, availability, labels, updatedAtMs: store.nowMs }));
   }
-  rest(world);
+  rest(sim);
 }
 
-/** Until the moment that the controllers asked to be woken at, time alone must not change their minds. */
+/** Advances the time. Checks that the controllers make no changes before the time at which they asked to run again. */
 function sleepUntil(store: ModelStore, atMs: number): void {
   const { wakeAtMs } = store;
   const lastQuietMs = wakeAtMs === undefined || wakeAtMs > atMs ? atMs : wakeAtMs - 1;
@@ -160,29 +162,29 @@ function sleepUntil(store: ModelStore, atMs: number): void {
   store.nowMs = atMs;
 }
 
-function tick(world: World): void {
-  const { store } = world;
+function tick(sim: Simulation): void {
+  const { store } = sim;
   sleepUntil(store, store.nowMs + 500);
   for (const task of [...store.view.tasks.values()]) {
-    if (world.isChaotic && world.chance() < 0.3) continue;
-    const next = advanceTask(world, task);
+    if (sim.isChaotic && sim.chance() < 0.3) continue;
+    const next = advanceTask(sim, task);
     if (next !== undefined) setObject(store, next);
   }
-  rest(world);
+  rest(sim);
 }
 
-/** First tasks of the present version that come up in a slot which another version held. */
-function countComing(world: World): number {
-  const current = web(world);
+/** Counts the slots whose first task of the current version, after another version, does not run yet. */
+function countStarting(sim: Simulation): number {
+  const current = web(sim);
   const { specVersion } = current;
   const placement = createPlacementCheck();
   const isClosed = (id: string): boolean => {
-    const found = world.store.view.nodes.get(id);
+    const found = sim.store.view.nodes.get(id);
     return found === undefined || !takesGlobal(current, found, placement);
   };
-  return [...groupSlots(tasksOf(world.store)).values()].filter(
+  return [...groupSlots(tasksOf(sim.store)).values()].filter(
     (slot) =>
-      !(world.isGlobal && isClosed(String(slot.key))) &&
+      !(sim.isGlobal && isClosed(String(slot.key))) &&
       slot.tasks.some((task) => task.specVersion !== specVersion) &&
       slot.wanted.some(
         (task) =>
@@ -194,7 +196,7 @@ function countComing(world: World): number {
   ).length;
 }
 
-/** Tasks that serve are told to stop only while more than enough of them do. Fewer replicas are the user's wish. */
+/** Checks that controllers only stop tasks if enough others are ready. Users can reduce the replicas themselves. */
 function checkBudget(view: StoreView, changes: readonly Change[]): void {
   const owner = view.services.get('web');
   if (owner?.spec.minAvailable === undefined) return;
@@ -207,7 +209,9 @@ function checkBudget(view: StoreView, changes: readonly Change[]): void {
         change.object.desiredState === 'SHUTDOWN',
     );
   const isUp = (task: Task): boolean => view.nodes.get(task.nodeId)?.status.state === 'ready';
-  const ready = view.tasksOfService('web').filter((task) => isRunning(task) && isUp(task));
+  const ready = view
+    .tasksOfService('web')
+    .filter((task) => isRunning(task) && isUp(task) && getsTraffic(owner, task));
   const stopped = ready.filter(isStopped);
   const { mode } = owner.spec;
   if (stopped.length === 0 || mode.kind !== 'replicated') return;
@@ -215,41 +219,45 @@ function checkBudget(view: StoreView, changes: readonly Change[]): void {
   assert(ready.length - stopped.length >= least, `${stopped.length} of ${ready.length} stop, ${least} stay`);
 }
 
-/** Runs the controllers to rest, and checks what must hold in between and at rest. */
-function rest(world: World): void {
-  const { store } = world;
+/** Runs the controllers until they make no more changes, and checks all rules. */
+function rest(sim: Simulation): void {
+  const { store } = sim;
   const guarded = CONTROLLERS.map((decide): typeof decide => {
     return (view, context) => {
       const decision = decide(view, context);
-      const comingBefore = countComing(world);
+      const startingBefore = countStarting(sim);
       for (const change of decision.changes) {
         if (change.kind !== 'put' || change.object.kind !== 'task') continue;
         const old = view.tasks.get(change.object.id);
         if (old === undefined) continue;
-        assert(hasReached(change.object.status.state, old.status.state), 'a state went back');
-        assert(hasReached(change.object.desiredState, old.desiredState), 'a desired state went back');
+        assert(hasReached(change.object.status.state, old.status.state), 'an earlier state');
+        assert(hasReached(change.object.desiredState, old.desiredState), 'an earlier desired state');
       }
       checkBudget(view, decision.changes);
       if (decide === decideUpdate) {
-        const { parallelism } = web(world).spec.update;
+        const { parallelism } = web(sim).spec.update;
         const created = decision.changes.filter(
           (change) =>
             change.kind === 'put' && change.object.kind === 'task' && !view.tasks.has(change.object.id),
         ).length;
         if (parallelism > 0 && created > 0)
-          assert(comingBefore + created <= parallelism, 'too many at a time');
+          assert(startingBefore + created <= parallelism, 'the update exceeds its parallelism');
       }
       return decision;
     };
   });
   settle(store, () => {}, guarded);
-  for (const decide of CONTROLLERS) assert.deepEqual(step(store, decide), [], 'changes at rest');
-  for (const slot of groupSlots(tasksOf(store)).values()) {
+  for (const decide of CONTROLLERS) assert.deepEqual(step(store, decide), [], 'a second pass makes changes');
+  const { release } = web(sim);
+  const isOfRelease = ({ specVersion }: Task) =>
+    release !== undefined && isReleasing({ release }) && specVersion >= release.newVersion;
+  const versions = [tasksOf(store).filter(isOfRelease), tasksOf(store).filter((task) => !isOfRelease(task))];
+  for (const slot of versions.flatMap((tasks) => [...groupSlots(tasks).values()])) {
     const running = slot.wanted.filter(isRunning);
     assert(slot.wanted.length <= 2, `slot ${slot.key} has ${slot.wanted.length} wanted tasks`);
-    // An old one may have to stay until enough others are ready.
-    const isHeldUp = running.some(({ status }) => status.waitsFor === 'budget');
-    assert(running.length <= 1 || isHeldUp, 'an overlap is one old, one coming');
+    // An old task may have to run until enough others are ready.
+    const isRequiredByBudget = running.some(({ status }) => status.waitsFor === 'budget');
+    assert(running.length <= 1 || isRequiredByBudget, 'two tasks of a slot run at the same time');
   }
 }
 
@@ -267,7 +275,7 @@ const policyArbitrary: fc.Arbitrary<Partial<UpdatePolicy>> = fc.record({
   order: fc.constantFrom('stop-first', 'start-first'),
 });
 
-function wishArbitrary(parallelism: number): fc.Arbitrary<ServiceWish> {
+function wishArbitrary(parallelism: number): fc.Arbitrary<ServiceOptions> {
   return fc.record({
     image: fc.constantFrom('web:1', 'web:2', 'bad'),
     constraints: fc.constantFrom<readonly string[]>([], ['node.labels.disk==ssd']),
@@ -281,6 +289,11 @@ function wishArbitrary(parallelism: number): fc.Arbitrary<ServiceWish> {
     update: policyArbitrary.map((policy) => ({ ...policy, parallelism })),
     rollback: policyArbitrary.map((policy) => ({ ...policy, parallelism })),
     minAvailable: fc.constantFrom(undefined, undefined, '1', '67%', '100%'),
+    release: fc.constantFrom<ReleasePolicy | undefined>(
+      ...[undefined, undefined],
+      { kind: 'canary', steps: [10, 50], pauseMs: 3_000 },
+      { kind: 'blue-green', steps: [], keepMs: 3_000 },
+    ),
   });
 }
 
@@ -296,7 +309,7 @@ function commandArbitrary(parallelism: number): fc.Arbitrary<Command> {
     },
     {
       weight: 2,
-      arbitrary: fc.record({ kind: fc.constant('update' as const), wish: wishArbitrary(parallelism) }),
+      arbitrary: fc.record({ kind: fc.constant('update' as const), options: wishArbitrary(parallelism) }),
     },
     { weight: 1, arbitrary: fc.constant<Command>({ kind: 'rollback' }) },
     {
@@ -323,100 +336,100 @@ const scenarioArbitrary = fc.constantFrom(0, 1, 2).chain((parallelism) =>
 
 type Scenario = typeof scenarioArbitrary extends fc.Arbitrary<infer T> ? T : never;
 
-function begin(scenario: Scenario): World {
+function begin(scenario: Scenario): Simulation {
   const mode = scenario.isGlobal
     ? ({ kind: 'global' } as const)
     : ({ kind: 'replicated', replicas: 3 } as const);
-  const wish: ServiceWish = { ...scenario.first, mode };
+  const options: ServiceOptions = { ...scenario.first, mode };
   const nodes = NODE_IDS.map((id) => node(id, { labels: { disk: 'ssd' } }));
-  const store = modelStore([cluster(scenario.historyLimit), service(wish), ...nodes], 1_000);
-  return { store, isGlobal: scenario.isGlobal, chance: chanceFrom(scenario.seed), isChaotic: true, wish };
+  const store = modelStore([cluster(scenario.historyLimit), service(options), ...nodes], 1_000);
+  return { store, isGlobal: scenario.isGlobal, chance: chanceFrom(scenario.seed), isChaotic: true, options };
 }
 
-function healNodes(world: World): void {
+function healNodes(sim: Simulation): void {
   for (const id of NODE_IDS)
-    setObject(world.store, node(id, { labels: { disk: 'ssd' }, updatedAtMs: world.store.nowMs }));
+    setObject(sim.store, node(id, { labels: { disk: 'ssd' }, updatedAtMs: sim.store.nowMs }));
 }
 
-/** Everything that the user of a scenario asked for was heard. */
-function afterCommands(scenario: Scenario): World {
-  const world = begin(scenario);
-  rest(world);
-  for (const command of scenario.commands) obey(world, command);
-  return world;
+/** Runs all commands of a scenario. */
+function afterCommands(scenario: Scenario): Simulation {
+  const sim = begin(scenario);
+  rest(sim);
+  for (const command of scenario.commands) runCommand(sim, command);
+  return sim;
 }
 
-describe('the orchestrator over a whole life of a service', () => {
-  it('keeps its rules at every rest, and explains every update that does not end', () => {
+describe('the orchestrator, during any sequence of commands and failures,', () => {
+  it('follows its rules after each change, and reports why an update does not end', () => {
     fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
-        const world = afterCommands(scenario);
-        world.isChaotic = false;
-        for (let round = 0; round < 400 && !isExplained(web(world)); round++) tick(world);
-        assert(isExplained(web(world)), `unexplained: ${JSON.stringify(web(world).updateStatus)}`);
+        const sim = afterCommands(scenario);
+        sim.isChaotic = false;
+        for (let round = 0; round < 400 && !isExplained(web(sim)); round++) tick(sim);
+        assert(isExplained(web(sim)), `unexplained: ${JSON.stringify(web(sim).updateStatus)}`);
       }),
       { numRuns: 60, seed: 20, includeErrorInReport: true },
     );
   });
 
-  it('runs every replica of the version that the user wants, once failures stop', () => {
+  it('runs all replicas of the latest version when failures have stopped', () => {
     fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
-        const world = afterCommands(scenario);
-        world.isChaotic = false;
-        healNodes(world);
-        // In the other order a budget may be one that can never be kept.
+        const sim = afterCommands(scenario);
+        sim.isChaotic = false;
+        healNodes(sim);
+        // With stop-first, an update can never respect a budget of 100%.
         const minAvailable = scenario.last.update?.order === 'start-first' ? '100%' : undefined;
-        obey(world, { kind: 'update', wish: { ...scenario.last, minAvailable, image: 'web:3' } });
-        for (let round = 0; round < 600; round++) tick(world);
-        const { mode } = web(world).spec;
-        const running = tasksOf(world.store).filter(isRunning);
+        runCommand(sim, { kind: 'update', options: { ...scenario.last, minAvailable, image: 'web:3' } });
+        for (let round = 0; round < 600; round++) tick(sim);
+        const { mode } = web(sim).spec;
+        const running = tasksOf(sim.store).filter(isRunning);
         assert.equal(running.length, 'replicas' in mode ? mode.replicas : NODE_IDS.length);
         assert(running.every((task) => task.spec.container.image === 'web:3'));
-        const state = web(world).updateStatus?.state;
+        const state = web(sim).updateStatus?.state;
         assert(state === undefined || state === 'completed', `ended as ${state}`);
       }),
       { numRuns: 40, seed: 21, includeErrorInReport: true },
     );
   });
 
-  it('stops nothing for an image that no node can have, whatever the policies', () => {
+  it('stops no task for an update with an unavailable image', () => {
     fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
-        const world = begin({ ...scenario, first: { ...scenario.first, image: 'web:1' } });
-        world.isChaotic = false;
-        rest(world);
-        const countRunning = (): number => tasksOf(world.store).filter(isRunning).length;
-        const all = world.isGlobal ? NODE_IDS.length : 3;
-        for (let round = 0; round < 20; round++) tick(world);
+        const sim = begin({ ...scenario, first: { ...scenario.first, image: 'web:1' } });
+        sim.isChaotic = false;
+        rest(sim);
+        const countRunning = (): number => tasksOf(sim.store).filter(isRunning).length;
+        const all = sim.isGlobal ? NODE_IDS.length : 3;
+        for (let round = 0; round < 20; round++) tick(sim);
         assert.equal(countRunning(), all);
-        obey(world, { kind: 'update', wish: { ...scenario.last, image: 'missing' } });
+        runCommand(sim, { kind: 'update', options: { ...scenario.last, image: 'missing' } });
         for (let round = 0; round < 60; round++) {
-          tick(world);
-          assert.equal(countRunning(), all, `${web(world).updateStatus?.message}`);
+          tick(sim);
+          assert.equal(countRunning(), all, `${web(sim).updateStatus?.message}`);
         }
-        obey(world, { kind: 'rollback' });
-        for (let round = 0; round < 30; round++) tick(world);
+        runCommand(sim, { kind: 'rollback' });
+        for (let round = 0; round < 30; round++) tick(sim);
         assert.equal(countRunning(), all);
       }),
       { numRuns: 25, seed: 23, includeErrorInReport: true },
     );
   });
 
-  it('deletes every task of a removed service, once it has stopped', () => {
+  it('deletes all tasks of a removed service after they have stopped', () => {
     fc.assert(
       fc.property(scenarioArbitrary, (scenario) => {
-        const world = afterCommands(scenario);
-        healNodes(world);
-        removeObject(world.store, 'service', 'web');
+        const sim = afterCommands(scenario);
+        healNodes(sim);
+        removeObject(sim.store, 'service', 'web');
         for (let round = 0; round < 20; round++) {
-          for (const task of [...world.store.view.tasks.values()]) {
-            const next = advanceTask(world, task);
-            if (next !== undefined) setObject(world.store, next);
+          for (const task of [...sim.store.view.tasks.values()]) {
+            const next = advanceTask(sim, task);
+            if (next !== undefined) setObject(sim.store, next);
           }
-          settle(world.store);
+          settle(sim.store);
         }
-        assert.equal(world.store.view.tasks.size, 0);
+        assert.equal(sim.store.view.tasks.size, 0);
       }),
       { numRuns: 25, seed: 22, includeErrorInReport: true },
     );

@@ -10,18 +10,18 @@ import {
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { sampleManager } from '../store/store-samples.ts';
 import { type ModelStore, modelStore, setObject, settle, tasksOf, webOf } from './model-store.ts';
-import { changed, node, type ServiceWish, service, task } from './objects.ts';
+import { changed, node, type ServiceOptions, service, task } from './objects.ts';
 import { updatedWeb } from './updated-web.ts';
 
 const START = 100_000;
 
-/** A service of three running replicas whose user has just asked for image web:2. */
+/** Returns a store with three running replicas and a new update to the image web:2. */
 function updated(
   update: Partial<UpdatePolicy>,
-  wish: ServiceWish = {},
+  options: ServiceOptions = {},
   fields: Partial<Service> = {},
 ): ModelStore {
-  return updatedWeb(START, { restart: { delayMs: 0 }, update, ...wish }, fields);
+  return updatedWeb(START, { restart: { delayMs: 0 }, update, ...options }, fields);
 }
 
 function status(store: ModelStore): [string | undefined, string | undefined] {
@@ -29,14 +29,14 @@ function status(store: ModelStore): [string | undefined, string | undefined] {
   return [updateStatus?.state, updateStatus?.message];
 }
 
-/** The newest task of a slot. */
+/** Returns the latest task of a slot. */
 function newest(store: ModelStore, slot: number): Task {
   const found = tasksOf(store).findLast((entry) => entry.slot === slot);
   assert(found !== undefined);
   return found;
 }
 
-/** Lets an agent report a state, then lets the controllers come to rest. */
+/** Reports the state of a task as its agent does, and runs the controllers. */
 function report(store: ModelStore, reported: Task, state: TaskState, error?: string): void {
   const { nowMs } = store;
   const current = store.view.tasks.get(reported.id) ?? reported;
@@ -56,7 +56,7 @@ function advance(store: ModelStore, byMs: number): void {
   settle(store);
 }
 
-/** Lets the new task of a slot get ready, and the old one stop when it is told to. */
+/** Reports that the new task of a slot is ready, and that the old one stops if it has to. */
 function prepare(store: ModelStore, slot: number): void {
   report(store, newest(store, slot), 'READY');
   const old = store.view.tasks.get(`old${slot}`);
@@ -75,7 +75,7 @@ function images(store: ModelStore): readonly string[] {
 }
 
 describe('a rolling update', () => {
-  it('changes as many slots at a time as its parallelism', () => {
+  it('replaces as many tasks at the same time as its parallelism', () => {
     for (const [parallelism, expected] of [
       [1, 1],
       [2, 2],
@@ -87,7 +87,7 @@ describe('a rolling update', () => {
     }
   });
 
-  it('goes slot by slot, watches one more monitor time, and completes', () => {
+  it('replaces one task after another, and is complete after the monitor period of the last one', () => {
     const store = updated({ monitorMs: 5_000 });
     for (const slot of [1, 2, 3]) replace(store, slot);
     assert.deepEqual(status(store), ['updating', 'update in progress']);
@@ -98,7 +98,7 @@ describe('a rolling update', () => {
     assert.deepEqual(images(store), ['web:2', 'web:2', 'web:2']);
   });
 
-  it('waits for its delay between two slots', () => {
+  it('waits for the configured delay between two slots', () => {
     const store = updated({ delayMs: 3_000 });
     replace(store, 1);
     assert.equal(newest(store, 2).id, 'old2');
@@ -107,7 +107,7 @@ describe('a rolling update', () => {
     assert.notEqual(newest(store, 2).id, 'old2');
   });
 
-  it('stop-first: stops the old task when the new one has its image, and starts that when it has stopped', () => {
+  it('with stop-first stops the old task when the new one is ready, which then starts', () => {
     const store = updated({});
     const next = newest(store, 1);
     const wanted = () => ['old1', next.id].map((id) => store.view.tasks.get(id)?.desiredState);
@@ -125,7 +125,7 @@ describe('a rolling update', () => {
     assert.deepEqual(wanted(), ['SHUTDOWN', 'RUNNING']);
   });
 
-  it('start-first: stops the old task only when the new one is RUNNING', () => {
+  it('with start-first stops the old task when the new one runs', () => {
     const store = updated({ order: 'start-first' });
     const next = newest(store, 1);
     assert.equal(next.desiredState, 'RUNNING');
@@ -136,7 +136,7 @@ describe('a rolling update', () => {
     assert.equal(newest(store, 2).spec.container.image, 'web:2');
   });
 
-  it('takes slots that serve nobody first', () => {
+  it('starts with slots whose task does not run', () => {
     const store = modelStore([]);
     const before = service({ mode: { kind: 'replicated', replicas: 2 } });
     for (const object of [
@@ -152,7 +152,7 @@ describe('a rolling update', () => {
     assert.equal(newest(store, 2).spec.container.image, 'web:2');
   });
 
-  it('replaces a task that had ended for good under the old version', () => {
+  it('replaces a task that ended and must not be restarted', () => {
     const before = service({ restart: { condition: 'none' } });
     const after = changed(before, { restart: { condition: 'none' }, image: 'web:2' });
     const done = task('old1', before, { state: 'COMPLETE', desired: 'SHUTDOWN' });
@@ -162,7 +162,7 @@ describe('a rolling update', () => {
     assert.equal(newest(store, 1).desiredState, 'RUNNING');
   });
 
-  it('is not begun by a change of replicas alone', () => {
+  it('does not start if only the number of replicas changes', () => {
     const before = service({ mode: { kind: 'replicated', replicas: 1 } });
     const after = changed(before, { mode: { kind: 'replicated', replicas: 2 } });
     const store = modelStore([after, node('n1'), task('old1', before)], START);
@@ -171,7 +171,7 @@ describe('a rolling update', () => {
     assert.equal(tasksOf(store).length, 2);
   });
 
-  it('says which task it waits for when no node is suitable', () => {
+  it('reports the task for which no node is suitable', () => {
     const store = updated({});
     const next = newest(store, 1);
     const message = 'no suitable node (insufficient memory on 3 nodes)';
@@ -182,7 +182,7 @@ describe('a rolling update', () => {
     assert.deepEqual(status(store), ['updating', 'update in progress']);
   });
 
-  it('still counts what is under way when its user scales the service meanwhile', () => {
+  it('respects its parallelism if the service is scaled meanwhile', () => {
     const store = updated({});
     const { updateStatus: _, ...rest } = webOf(store);
     store.nowMs += 1_000;
@@ -194,7 +194,7 @@ describe('a rolling update', () => {
     assert.equal(newest(store, 4).spec.container.image, 'web:2');
   });
 
-  it('tries a slot again whose new task was evicted before it ran', () => {
+  it('creates another task if the new one was stopped before it ran', () => {
     const store = updated({ order: 'start-first' });
     const next = newest(store, 1);
     setObject(store, { ...next, desiredState: 'SHUTDOWN' });
@@ -204,7 +204,7 @@ describe('a rolling update', () => {
     assert.equal(store.view.tasks.get('old1')?.desiredState, 'RUNNING');
   });
 
-  it('begins afresh when the specification changes on the way', () => {
+  it('starts again if the specification changes meanwhile', () => {
     const store = updated({});
     const { updateStatus: _, ...rest } = webOf(store);
     const outdated = newest(store, 1);
@@ -217,8 +217,8 @@ describe('a rolling update', () => {
   });
 });
 
-describe('a failing update', () => {
-  it('pauses, naming the task', () => {
+describe('an update with a failed task', () => {
+  it('pauses and reports the task', () => {
     const store = updated({});
     const next = newest(store, 1);
     report(store, next, 'REJECTED', 'image web:2 could not be had');
@@ -227,14 +227,14 @@ describe('a failing update', () => {
     assert.equal(newest(store, 2).id, 'old2');
   });
 
-  it('keeps the old task of a slot running when the new one fails before it is up, start-first', () => {
+  it('keeps the old task with start-first if the new one fails before it runs', () => {
     const store = updated({ order: 'start-first' });
     report(store, newest(store, 1), 'FAILED');
     assert.equal(status(store)[0], 'paused');
     assert.deepEqual(images(store), ['web:1', 'web:1', 'web:1']);
   });
 
-  it('counts a task that ends within the monitor time, and not one that ends later', () => {
+  it('only counts failures within the monitor period', () => {
     for (const [afterMs, state] of [
       [4_999, 'paused'],
       [5_000, 'updating'],
@@ -248,7 +248,7 @@ describe('a failing update', () => {
     }
   });
 
-  it('does not count programs that did their work, and completes when all have', () => {
+  it('does not count completed tasks as failures, and is complete when all are', () => {
     for (const condition of ['none', 'on-failure'] as const) {
       const store = updated({ monitorMs: 5_000 }, { restart: { condition, delayMs: 0 } });
       for (const slot of [1, 2, 3]) {
@@ -260,7 +260,7 @@ describe('a failing update', () => {
     }
   });
 
-  it('bears as many failures as its ratio allows', () => {
+  it('accepts failures up to the maximum ratio', () => {
     const store = updated({ maxFailureRatio: 0.4 });
     report(store, newest(store, 1), 'FAILED');
     assert.equal(status(store)[0], 'updating');
@@ -268,7 +268,7 @@ describe('a failing update', () => {
     assert.equal(status(store)[0], 'paused');
   });
 
-  it('goes on to the end when told to continue, without watching', () => {
+  it('replaces the remaining tasks with failure action "continue"', () => {
     const store = updated({ failureAction: 'continue' });
     for (const slot of [1, 2, 3]) {
       prepare(store, slot);
@@ -277,13 +277,13 @@ describe('a failing update', () => {
     assert.deepEqual(status(store), ['completed', 'update completed']);
   });
 
-  it('rolls back: the previous specification is taken and used up', () => {
+  it('returns to the previous specification with failure action "rollback"', () => {
     const store = updated({ failureAction: 'rollback' });
     const next = newest(store, 1);
     prepare(store, 1);
     report(store, next, 'FAILED', 'exit 1');
-    const why = 'update rolled back: web.1 failed: exit 1';
-    assert.deepEqual(status(store), ['rollback_started', why]);
+    const reason = 'update rolled back: web.1 failed: exit 1';
+    assert.deepEqual(status(store), ['rollback_started', reason]);
     assert.equal(webOf(store).spec.task.container.image, 'web:1');
     assert.equal(webOf(store).previousSpec, undefined);
     assert.equal(webOf(store).specVersion, 3);
@@ -293,11 +293,11 @@ describe('a failing update', () => {
     report(store, back, 'READY');
     report(store, back, 'RUNNING');
     advance(store, 5_000);
-    assert.deepEqual(status(store), ['rollback_completed', why]);
+    assert.deepEqual(status(store), ['rollback_completed', reason]);
     assert.deepEqual(images(store), ['web:1', 'web:1', 'web:1']);
   });
 
-  it('rolls back in a revision of its own, which tells of the failure', () => {
+  it('creates a revision for an automatic rollback', () => {
     const store = updated({ failureAction: 'rollback' });
     setObject(store, sampleManager('m1', LOG_FORMAT));
     prepare(store, 1);
@@ -312,7 +312,7 @@ describe('a failing update', () => {
     );
   });
 
-  it('pauses a rollback that fails too', () => {
+  it('pauses if the rollback fails too', () => {
     const store = updated({ failureAction: 'rollback' }, { rollback: { failureAction: 'rollback' } });
     prepare(store, 1);
     report(store, newest(store, 1), 'FAILED');
@@ -321,7 +321,7 @@ describe('a failing update', () => {
     assert.deepEqual(status(store), ['rollback_paused', 'rollback paused: web.1 failed']);
   });
 
-  it('pauses when there is nothing to roll back to', () => {
+  it('pauses if there is no previous specification', () => {
     const store = updated({ failureAction: 'rollback' });
     const { previousSpec: _, ...rest } = webOf(store);
     setObject(store, rest);
@@ -330,7 +330,7 @@ describe('a failing update', () => {
     assert.match(status(store)[1] ?? '', /no earlier version of the service ran/);
   });
 
-  it('is not blamed on a node that goes down', () => {
+  it('does not count the failure of a node', () => {
     const store = updated({});
     report(store, newest(store, 1), 'PREPARING');
     setObject(store, node('n1', { state: 'down', updatedAtMs: START }));
@@ -339,7 +339,7 @@ describe('a failing update', () => {
     assert.equal(newest(store, 1).status.state, 'NEW');
   });
 
-  it('goes on after a pause once the user updates again', () => {
+  it('continues when the user starts another update', () => {
     const store = updated({});
     report(store, newest(store, 1), 'FAILED');
     const paused = webOf(store);
@@ -350,8 +350,8 @@ describe('a failing update', () => {
   });
 });
 
-describe('a rollback by the user', () => {
-  it('follows the rollback policy', () => {
+describe('an update, or a rollback that a user requests,', () => {
+  it('follows the policy for its kind', () => {
     const status0 = {
       state: 'rollback_started',
       startedAtMs: START,
@@ -362,10 +362,10 @@ describe('a rollback by the user', () => {
     assert.deepEqual(status(store), ['rollback_started', 'rollback in progress']);
   });
 
-  it('ends when a new task is not up in time, with the reason, as the policy for failures says', () => {
+  it('fails if a new task does not start before the deadline', () => {
     const late = updated({ parallelism: 1 });
-    const waits = newest(late, 1);
-    setObject(late, { ...waits, status: { ...waits.status, message: 'no suitable node (1 node full)' } });
+    const waiting = newest(late, 1);
+    setObject(late, { ...waiting, status: { ...waiting.status, message: 'no suitable node (1 node full)' } });
     advance(late, 9 * 60_000);
     assert.equal(status(late)[0], 'updating');
     advance(late, 2 * 60_000);
@@ -376,15 +376,15 @@ describe('a rollback by the user', () => {
       tasksOf(late)
         .filter(isWanted)
         .some(({ id }) => id === 'old1'),
-      'the old task runs on',
+      'the old task continues to run',
     );
 
-    const patient = updated({ parallelism: 1, deadlineMs: 0 });
-    advance(patient, 24 * 3_600_000);
-    assert.equal(status(patient)[0], 'updating');
+    const withoutDeadline = updated({ parallelism: 1, deadlineMs: 0 });
+    advance(withoutDeadline, 24 * 3_600_000);
+    assert.equal(status(withoutDeadline)[0], 'updating');
   });
 
-  it('waits no longer for a new task that its user scaled the service beside', () => {
+  it('has the same deadline if the service is scaled meanwhile', () => {
     const store = updated({});
     const { updateStatus: _, ...rest } = webOf(store);
     store.nowMs += 1_000;
@@ -394,7 +394,7 @@ describe('a rollback by the user', () => {
     assert.match(status(store).join(), /^paused,update paused: web\.1 did not start in time/);
   });
 
-  it('is not held up for ever by one that takes the place of a task that ran and lost its node', () => {
+  it('is complete at the deadline even if an updated task lost its node and has no new one yet', () => {
     const store = updated({});
     for (const slot of [1, 2, 3]) replace(store, slot);
     setObject(store, node('n1', { state: 'down' }));

@@ -1,10 +1,14 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { type ModelStore, modelStore, settle } from './model-store.ts';
-import { changed, node, type ServiceWish, service, task } from './objects.ts';
+import { changed, node, type ServiceOptions, service, task } from './objects.ts';
 
-/** Three replicas of web:1 that run when their user asks for web:2, and what the controllers make of that first. */
-export function updatedWeb(startMs: number, wish: ServiceWish, fields: Partial<Service> = {}): ModelStore {
-  const full: ServiceWish = { mode: { kind: 'replicated', replicas: 3 }, ...wish };
+/** Returns a store with three running replicas of web:1 after the first pass of an update to web:2. */
+export function updatedWeb(
+  startMs: number,
+  options: ServiceOptions,
+  fields: Partial<Service> = {},
+): ModelStore {
+  const full: ServiceOptions = { mode: { kind: 'replicated', replicas: 3 }, ...options };
   const before = service(full);
   const tasks = [1, 2, 3].map((slot) => task(`old${slot}`, before, { slot, nodeId: `n${slot}` }));
   const after: Service = { ...changed(before, { ...full, image: 'web:2' }), ...fields };

@@ -10,13 +10,13 @@ import {
 } from '../../../manager/api/core/backup-rules.ts';
 import { decideBackups, endRun } from '../../../manager/orchestrator/volume-backups.ts';
 import { decideHolds } from '../../../manager/orchestrator/volumes.ts';
-import { beginHold, endHolds, userOfHeld } from '../../../manager/store/core/volume-holds.ts';
+import { beginHold, endHolds, serviceUsingVolume } from '../../../manager/store/core/volume-holds.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { apply, CONTROLLERS, type ModelStore, modelStore, newId, step, tasksOf } from './model-store.ts';
 import { cluster, node, service, task } from './objects.ts';
 
 const HOUR_MS = 3_600_000;
-/** An hour before three o'clock. */
+/** One hour before the scheduled time. */
 const NOW = Date.UTC(2026, 11, 21, 2);
 
 const DATA: Volume = {
@@ -65,7 +65,7 @@ function result(endedAtMs: number, problem?: string): BackupResult {
 }
 
 describe('scheduled backups', () => {
-  it('begin once when they are due, also under a new leader and after a long time without one', () => {
+  it('start once at each scheduled time, including under a new leader and after a long time without one', () => {
     const store = storeWith();
     stored(store);
     step(store, decideBackups);
@@ -75,7 +75,7 @@ describe('scheduled backups', () => {
     const { run, nextAtMs } = backupIn(store);
     assert.equal(run?.startedAtMs, NOW + HOUR_MS);
     assert.equal(nextAtMs, NOW + 25 * HOUR_MS);
-    // Another leader sees the run, and waits for its end.
+    // Another leader finds the run, and waits for its end.
     store.nowMs = NOW + 100 * HOUR_MS;
     assert.deepEqual(step(store, decideBackups), []);
     apply(store, endRun(store.view, run?.id ?? '', result(store.nowMs)));
@@ -84,7 +84,7 @@ describe('scheduled backups', () => {
     assert.equal(backupIn(store).nextAtMs, NOW + 121 * HOUR_MS);
   });
 
-  it('wait for a volume on its way to another node', () => {
+  it('wait for the end of a move of the volume', () => {
     const move = { id: 'm', toNodeId: 'n2', phase: 'copying', startedAtMs: 0, phaseAtMs: 0 } as const;
     const store = storeWith({ ...DATA, move });
     stored(store);
@@ -95,7 +95,7 @@ describe('scheduled backups', () => {
     assert.notEqual(backupIn(store).run, undefined);
   });
 
-  it('remember the last success beside a later failure', () => {
+  it('store the last successful result in addition to a later failure', () => {
     const store = storeWith();
     for (const problem of [undefined, 'full', 'still full', undefined]) {
       const { run } = stored(store, true);
@@ -108,8 +108,8 @@ describe('scheduled backups', () => {
   });
 });
 
-describe('the key of backups', () => {
-  it('is made once, and stays while it opens backups', () => {
+describe('the encryption key of backups', () => {
+  it('is generated once, and cannot be replaced while backups use it', () => {
     const store = storeWith();
     const context = { nowMs: NOW, newId };
     const request = { spec: SPEC, environment: {}, now: true };
@@ -125,14 +125,14 @@ describe('the key of backups', () => {
   });
 });
 
-describe('the backups of a stack', () => {
+describe('the scheduled backups of a stack', () => {
   const deploy = (store: ModelStore, specs: readonly BackupSpec[]) => {
     const outcome = stackBackupsRule(store.view, { nowMs: store.nowMs, newId }, 'shop', specs);
     apply(store, outcome.changes);
     return outcome;
   };
 
-  it('are those of its file, and no others', () => {
+  it('are updated to those of its file, and other backups do not change', () => {
     const store = storeWith();
     const other = stored(store);
     assert.equal(
@@ -155,21 +155,21 @@ describe('the backups of a stack', () => {
   });
 });
 
-describe('a held volume', () => {
-  it('stops its service, which starts again only afterwards', () => {
+describe('a hold on a volume', () => {
+  it('stops the service that uses it, which starts again after the hold', () => {
     const store = storeWith();
     apply(store, beginHold(store.view, 'data', 'h1', 'volume data is being backed up', NOW));
     step(store, decideHolds);
     const [stopped] = tasksOf(store);
     assert.equal(stopped?.desiredState, 'SHUTDOWN');
     assert.match(stopped?.status.message ?? '', /being backed up/);
-    assert.equal(userOfHeld(store.view, 'data'), 'web');
+    assert.equal(serviceUsingVolume(store.view, 'data'), 'web');
     const ended: Task = {
       ...(stopped as Task),
       status: { state: 'SHUTDOWN', timestampMs: NOW, message: '' },
     };
     apply(store, [{ kind: 'put', object: ended }]);
-    assert.equal(userOfHeld(store.view, 'data'), undefined);
+    assert.equal(serviceUsingVolume(store.view, 'data'), undefined);
     for (const decide of CONTROLLERS) assert.deepEqual(step(store, decide), [], decide.name);
     apply(
       store,
@@ -179,7 +179,7 @@ describe('a held volume', () => {
     assert.equal(tasksOf(store).filter(({ desiredState }) => desiredState === 'RUNNING').length, 1);
   });
 
-  it('is held by one at a time', () => {
+  it('is exclusive', () => {
     const store = storeWith();
     apply(store, beginHold(store.view, 'data', 'h1', 'a', NOW));
     assert.deepEqual(beginHold(store.view, 'data', 'h1', 'a', NOW), []);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { StoreObject, Task } from '../../../lib/domain/objects.ts';
-import { explainTask, findTaskOfPlace } from '../../../manager/plan/explain-task.ts';
+import { explainTask, findTaskOfSlot } from '../../../manager/plan/explain-task.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { GIB, NOW_MS, node, service, task, taskSpec } from '../api/cluster-samples.ts';
@@ -10,27 +10,27 @@ function viewOf(...objects: readonly StoreObject[]) {
   return viewOfState(stateFromObjects(objects, 1));
 }
 
-/** What is said of task t1 among these. */
+/** Returns the explanation for task t1 in a state with these objects. */
 function explained(...objects: readonly StoreObject[]) {
   const view = viewOf(...objects);
-  return explainTask(view, findTaskOfPlace(view, 't1'), NOW_MS);
+  return explainTask(view, findTaskOfSlot(view, 't1'), NOW_MS);
 }
 
 const pending = (changes: Partial<Task> = {}) => task('t1', 'web', 'PENDING', changes);
-const labelled = (id: string, labels: Record<string, string>, memory = 4) =>
+const nodeWith = (id: string, labels: Record<string, string>, memory = 4) =>
   node(id, { spec: { labels }, description: { hostname: id, memoryBytes: memory * GIB } });
 
-describe('the explanation of a task that waits for a node', () => {
-  it('names for each filter how many nodes it refuses, one of them, and what would help', () => {
+describe('explainTask, for a task without a node,', () => {
+  it('returns for each filter the number of refused nodes, an example and a solution', () => {
     const spec = taskSpec({
       reservations: { memoryBytes: 2 * GIB },
       placement: { constraints: ['node.labels.zone==eu'], maxReplicasPerNode: 0 },
     });
     const { reasons, nodes, fitting, filters } = explained(
       ...[
-        labelled('n1', { zone: 'us' }),
-        labelled('n2', { zone: 'us' }),
-        labelled('n3', { zone: 'eu' }, 1.5),
+        nodeWith('n1', { zone: 'us' }),
+        nodeWith('n2', { zone: 'us' }),
+        nodeWith('n3', { zone: 'eu' }, 1.5),
       ],
       node('n4', {
         spec: { labels: { zone: 'eu' }, availability: 'drain' },
@@ -51,81 +51,81 @@ describe('the explanation of a task that waits for a node', () => {
     ]);
   });
 
-  it('names the label that nodes lack, with the command that gives it', () => {
+  it('returns the missing label with a command that adds it', () => {
     const spec = taskSpec({ placement: { constraints: ['node.labels.disk==ssd'], maxReplicasPerNode: 0 } });
-    const { filters } = explained(labelled('n1', {}), labelled('n2', {}), service('web'), pending({ spec }));
+    const { filters } = explained(nodeWith('n1', {}), nodeWith('n2', {}), service('web'), pending({ spec }));
     assert.equal(
       filters.find(({ filter }) => filter === 'constraints')?.remedy,
       '2 nodes without the label "disk"; skep node update --label-add disk=ssd NODE',
     );
   });
 
-  it('says so when a node has become free meanwhile', () => {
-    const { reasons, fitting } = explained(labelled('n1', {}), service('web'), pending());
+  it('reports that a node is now suitable', () => {
+    const { reasons, fitting } = explained(nodeWith('n1', {}), service('web'), pending());
     assert.equal(fitting, 1);
     assert.deepEqual(reasons, ['about to be placed on n1, the only suitable node']);
   });
 
-  it('of a global service looks at its own node alone', () => {
+  it('only considers the node of a task of a global service', () => {
     const own = pending({
       slot: 0,
       nodeId: 'n1',
       spec: taskSpec({ reservations: { memoryBytes: 5 * GIB } }),
     });
-    const { nodes, filters } = explained(labelled('n1', {}), labelled('n2', {}, 8), service('web'), own);
+    const { nodes, filters } = explained(nodeWith('n1', {}), nodeWith('n2', {}, 8), service('web'), own);
     assert.equal(nodes, 1);
     assert.equal(filters.find(({ filter }) => filter === 'memory')?.exampleNodeId, 'n1');
   });
 });
 
-describe('the explanation of a task that waits for somebody else', () => {
-  it('tells the reason of the allocator', () => {
+describe('explainTask, for another waiting task,', () => {
+  it('returns the reason from the allocator', () => {
     const status = { state: 'NEW', timestampMs: 0, message: 'x', error: 'network back is full' } as const;
-    const { reasons } = explained(labelled('n1', {}), service('web'), task('t1', 'web', 'NEW', { status }));
+    const { reasons } = explained(nodeWith('n1', {}), service('web'), task('t1', 'web', 'NEW', { status }));
     assert.equal(reasons[0], 'waiting for an address or a port: network back is full');
   });
 
-  it('tells how long the pause before a restart lasts', () => {
+  it('returns the remaining delay before a restart', () => {
     const held = { desiredState: 'READY', nodeId: 'n1', startNotBeforeMs: NOW_MS + 4_200 } as const;
-    const { reasons } = explained(labelled('n1', {}), service('web'), task('t1', 'web', 'READY', held));
+    const { reasons } = explained(nodeWith('n1', {}), service('web'), task('t1', 'web', 'READY', held));
     assert.equal(reasons[0], 'starts in 5s, after the restart delay (--restart-delay)');
   });
 
-  it('names the task that has yet to stop', () => {
+  it('returns the task that has to stop first', () => {
     const { reasons } = explained(
-      ...[labelled('n1', {}), service('web')],
+      ...[nodeWith('n1', {}), service('web')],
       task('t0', 'web', 'RUNNING', { nodeId: 'n1', desiredState: 'SHUTDOWN' }),
       task('t1', 'web', 'READY', { nodeId: 'n1', desiredState: 'READY' }),
     );
     assert.equal(reasons[0], 'starts when web.1.t0 has stopped');
   });
 
-  it('has the last words of one that has ended, and asks no node', () => {
+  it('returns the last error of an ended task, without any nodes', () => {
     const status = { state: 'FAILED', timestampMs: 0, message: 'started', error: 'exit code 1' } as const;
     const { reasons, filters } = explained(
-      ...[labelled('n1', {}), service('web')],
+      ...[nodeWith('n1', {}), service('web')],
       task('t1', 'web', 'FAILED', { nodeId: 'n1', status }),
     );
     assert.deepEqual([reasons, filters], [['ended (failed): exit code 1'], []]);
   });
 });
 
-describe('the explanation of a task that has a node', () => {
+describe('explainTask, for a task on a node,', () => {
   const running = task('t1', 'web', 'RUNNING', { nodeId: 'n1' });
   const other = (id: string, nodeId: string, owner = 'web') =>
     task(id, owner, 'RUNNING', { nodeId, slot: Number(id.slice(1)) });
 
-  it('says what puts that before the next, without regard to the task itself', () => {
+  it('explains why this node is preferred, without counting the task itself', () => {
     const { reasons } = explained(
-      ...[labelled('n1', {}), labelled('n2', {}), service('web')],
+      ...[nodeWith('n1', {}), nodeWith('n2', {}), service('web')],
       ...[running, other('t2', 'n2'), other('t3', 'n1', 'db')],
     );
     assert.deepEqual(reasons, ['placed on n1, which has the fewest tasks of this service (0; n2 has 1)']);
   });
 
-  it('says when it would go elsewhere by now', () => {
+  it('reports that a new task would run on another node', () => {
     const { reasons } = explained(
-      ...[labelled('n1', {}), labelled('n2', {}), service('web'), running, other('t2', 'n1')],
+      ...[nodeWith('n1', {}), nodeWith('n2', {}), service('web'), running, other('t2', 'n1')],
     );
     assert.match(
       reasons.join(),
@@ -134,20 +134,20 @@ describe('the explanation of a task that has a node', () => {
   });
 });
 
-describe('a task to be explained', () => {
+describe('findTaskOfSlot', () => {
   const view = viewOf(
-    ...[labelled('n1', {}), service('web'), service('agent', { mode: { kind: 'global' } })],
+    ...[nodeWith('n1', {}), service('web'), service('agent', { mode: { kind: 'global' } })],
     task('old', 'web', 'FAILED', { slot: 2, desiredState: 'SHUTDOWN' }),
     task('new', 'web', 'PENDING', { slot: 2 }),
     task('own', 'agent', 'RUNNING', { slot: 0, nodeId: 'n1' }),
   );
 
-  it('is found by its place, its id or its full name', () => {
-    const found = ['web.2', 'old', 'web.2.old', 'agent.n1'].map((name) => findTaskOfPlace(view, name).id);
+  it('finds a task by its slot, id or full name', () => {
+    const found = ['web.2', 'old', 'web.2.old', 'agent.n1'].map((name) => findTaskOfSlot(view, name).id);
     assert.deepEqual(found, ['new', 'old', 'old', 'own']);
   });
 
-  it('is refused when there is none', () => {
-    assert.throws(() => findTaskOfPlace(view, 'web.3'), refusal('NOT_FOUND', /No such task: web.3/));
+  it('refuses an unknown task', () => {
+    assert.throws(() => findTaskOfSlot(view, 'web.3'), refusal('NOT_FOUND', /No such task: web.3/));
   });
 });

@@ -7,8 +7,13 @@ import { updateNodeRule } from '../../../manager/api/core/node-rules.ts';
 import { createServiceRule, updateServiceRule } from '../../../manager/api/core/service-rules.ts';
 import type { Rule } from '../../../manager/api/rule.ts';
 import { CONTROLLERS } from '../../../manager/controllers.ts';
-import { type Forecast, forecastChange } from '../../../manager/plan/forecast.ts';
-import { type PlacedTask, placedTasks, taskMoves } from '../../../manager/plan/task-moves.ts';
+import {
+  type Forecast,
+  forecastChange,
+  type PlacedTask,
+  placedTasks,
+  taskMoves,
+} from '../../../manager/plan/forecast.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { node, service, serviceSpec, taskSpec } from '../api/cluster-samples.ts';
 import { clusterObject, nextId } from '../dispatcher/cluster-fixture.ts';
@@ -17,7 +22,7 @@ import { liveCluster } from './live-cluster.ts';
 const START_MS = 1_700_000_000_000;
 const context = { nowMs: START_MS, newId: nextId };
 
-function lookAhead<T>(view: StoreView, rule: Rule<T>): Forecast<T> {
+function runForecast<T>(view: StoreView, rule: Rule<T>): Forecast<T> {
   const steps = forecastChange(view, rule, CONTROLLERS, context);
   for (;;) {
     const step = steps.next();
@@ -33,7 +38,7 @@ const updating =
   (view) =>
     updateServiceRule(view, context, { reference, version: 0, rollback: false, spec });
 
-/** Who is where, without the ids that chance gives. */
+/** Returns the nodes of tasks, without random ids. */
 const places = (tasks: readonly PlacedTask[]) =>
   tasks.map(({ serviceName, slot, nodeId, reason }) => `${serviceName}.${slot} ${nodeId || reason}`).sort();
 
@@ -42,8 +47,8 @@ const actions = ({ before, after }: Forecast<unknown>) =>
     ({ serviceName, slot, fromNodeId, toNodeId }) => `${serviceName}.${slot} ${fromNodeId}→${toNodeId}`,
   );
 
-describe('a look ahead', () => {
-  it('tells which tasks an update replaces, after the end of it, and changes nothing', async () => {
+describe('the forecast of a change', () => {
+  it('lists the tasks that an update replaces, and does not change the store', async () => {
     const web = service('web', { mode: { kind: 'replicated', replicas: 3 } });
     const cluster = await clusterOf(node('n1'), node('n2'), web);
     try {
@@ -53,7 +58,7 @@ describe('a look ahead', () => {
         ...web.spec,
         task: taskSpec({ container: { ...web.spec.task.container, args: ['-v'] } }),
       };
-      const forecast = lookAhead(cluster.store.view(), updating('web', spec));
+      const forecast = runForecast(cluster.store.view(), updating('web', spec));
       assert.deepEqual(
         actions(forecast).map((action) => action.replace(/ n(\d)→n\1$/, ' stays')),
         ['web.1 stays', 'web.2 stays', 'web.3 stays'],
@@ -62,22 +67,22 @@ describe('a look ahead', () => {
       assert.equal(cluster.store.view().index, index);
       const scaled = { ...web.spec, mode: { kind: 'replicated', replicas: 4 } } as const;
       assert.match(
-        actions(lookAhead(cluster.store.view(), updating('web', scaled))).join(),
+        actions(runForecast(cluster.store.view(), updating('web', scaled))).join(),
         /^web\.4 →n[12]$/,
       );
-      assert.deepEqual(actions(lookAhead(cluster.store.view(), updating('web', web.spec))), []);
+      assert.deepEqual(actions(runForecast(cluster.store.view(), updating('web', web.spec))), []);
     } finally {
       cluster.close();
     }
   });
 
-  it('tells where the tasks of a drained node go, and why one has nowhere to go', async () => {
+  it('shows where tasks of a drained node move, and why a task cannot move', async () => {
     const pinned = taskSpec({ placement: { constraints: ['node.id==n1'], maxReplicasPerNode: 0 } });
     const cluster = await clusterOf(node('n1'), node('n2'), service('web'), service('db', { task: pinned }));
     try {
       await cluster.rest();
       const drain = { role: 'worker', availability: 'drain', labels: {} } as const;
-      const forecast = lookAhead(cluster.store.view(), (view) =>
+      const forecast = runForecast(cluster.store.view(), (view) =>
         updateNodeRule(view, { reference: 'n1', version: 0, spec: drain }, 0),
       );
       const left = taskMoves(forecast.before, forecast.after);
@@ -91,12 +96,12 @@ describe('a look ahead', () => {
     }
   });
 
-  it('refuses what the change itself would refuse', async () => {
+  it('is refused if the change is invalid', async () => {
     const cluster = await clusterOf(node('n1'), service('web'));
     try {
       const taken = serviceSpec({ name: 'web' });
       assert.throws(
-        () => lookAhead(cluster.store.view(), (view) => createServiceRule(view, context, taken)),
+        () => runForecast(cluster.store.view(), (view) => createServiceRule(view, context, taken)),
         /web/,
       );
     } finally {
@@ -132,7 +137,7 @@ describe('a look ahead', () => {
   };
   type Sample = typeof specs extends fc.Arbitrary<infer T> ? T : never;
 
-  it('comes to what then happens', async () => {
+  it('matches the actual result of the change', async () => {
     const clusters = fc.record({
       nodes: fc.integer({ min: 1, max: 4 }),
       services: fc.array(specs, { minLength: 1, maxLength: 3 }),
@@ -155,7 +160,7 @@ describe('a look ahead', () => {
           isNewImage ? 'new' : '',
         );
         const rule = updating('s0', wanted);
-        const forecast = lookAhead(cluster.store.view(), rule);
+        const forecast = runForecast(cluster.store.view(), rule);
         await cluster.store.update((view) => rule(view).changes);
         await cluster.rest();
         assert.deepEqual(places(forecast.after), places(placedTasks(cluster.store.view())));

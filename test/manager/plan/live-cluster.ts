@@ -12,16 +12,16 @@ import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { steppedClock } from '../../harness/stepped-clock.ts';
 import { createTestStore, nextId, put, settle } from '../dispatcher/cluster-fixture.ts';
 
-/** The leader's own loop over its own store, with agents that answer at once, on a clock that leaps. */
+/** The control loop of a leader with its store, simulated agents, and a clock that skips waiting times. */
 export interface LiveCluster {
   readonly store: ReplicatedStore;
-  /** Lets everything happen that happens by itself within the next hour. */
+  /** Runs everything that happens in the next hour without further requests. */
   rest(): Promise<void>;
   close(): void;
 }
 
-/** What lies further ahead than this is not waited for: tasks of lost nodes that are given up, say. */
-const PATIENCE_MS = 3_600_000;
+/** Later events are ignored, such as the end of tasks on nodes that are down. */
+const MAX_WAIT_MS = 3_600_000;
 
 export async function liveCluster(objects: readonly StoreObject[], startMs: number): Promise<LiveCluster> {
   const { clock, timers, advance } = steppedClock(startMs);
@@ -30,12 +30,12 @@ export async function liveCluster(objects: readonly StoreObject[], startMs: numb
   const log = () => undefined;
   const loop = startControlLoop({
     ...{ store, controllers: CONTROLLERS, clock, newId: nextId, log },
-    auditPeriodMs: 100 * PATIENCE_MS,
+    auditPeriodMs: 100 * MAX_WAIT_MS,
   });
   return {
     store,
     async rest() {
-      const untilMs = clock.nowMs() + PATIENCE_MS;
+      const untilMs = clock.nowMs() + MAX_WAIT_MS;
       while (clock.nowMs() < untilMs) {
         await settle();
         await store.update((view) =>
@@ -52,13 +52,13 @@ export async function liveCluster(objects: readonly StoreObject[], startMs: numb
 
 function reports(tasks: Iterable<Task>, timestampMs: number) {
   return [...tasks].flatMap((task) => {
-    const state = reached(task);
+    const state = nextState(task);
     const status = { state, timestampMs, message: '' };
     return state === task.status.state ? [] : [{ nodeId: task.nodeId, taskId: task.id, status }];
   });
 }
 
-function reached({ desiredState, status }: Task): TaskState {
+function nextState({ desiredState, status }: Task): TaskState {
   if (!hasReached(status.state, 'ASSIGNED') || isTerminal(status.state)) return status.state;
   if (hasReached(desiredState, 'COMPLETE')) return 'SHUTDOWN';
   return hasReached(status.state, desiredState) ? status.state : desiredState;

@@ -12,80 +12,80 @@ import { CLUSTER, createModelQuorum, type ModelQuorum, managerNode } from './quo
 
 const NODES = ['a', 'b', 'c', 'd', 'e'];
 
-interface World {
+interface Simulation {
   readonly store: ReplicatedStore;
   readonly quorum: ModelQuorum;
   readonly time: ReturnType<typeof createManualClock>;
-  /** Runs on the leader's node while it leads. */
+  /** The loop on the leader. */
   loop: ReturnType<typeof startQuorumLoop>;
   leader: string;
 }
 
-/** Four managers take part; `e` is a worker. */
-async function openWorld(): Promise<World> {
+/** Returns a cluster with four managers, and the worker `e`. */
+async function startSimulation(): Promise<Simulation> {
   const time = createManualClock();
   const store = createTestStore(time.clock.nowMs);
   const quorum = createModelQuorum({ raftId: 1, nodeId: 'a' });
   const managers = ['a', 'b', 'c', 'd'].map((id, index) => managerNode(id, index + 1));
   for (const { id, manager } of managers.slice(1)) quorum.put(manager?.raftId ?? 0, id, true);
   await put(store, { ...CLUSTER, lastRaftId: 4 }, ...managers, nodeObject('e'));
-  const world = { store, quorum, time, leader: 'a' };
-  return { ...world, loop: startQuorumLoop({ ...world, quorum: quorum.control, nodeId: 'a', ...time, log }) };
+  const sim = { store, quorum, time, leader: 'a' };
+  return { ...sim, loop: startQuorumLoop({ ...sim, quorum: quorum.control, nodeId: 'a', ...time, log }) };
 }
 
 const log = (): void => undefined;
 
-/** The loop of a leader that lost the lead ends, and another one begins where the lead is now. */
-function followLead(world: World): void {
-  const { nodeId = '' } = world.quorum.members.get(world.quorum.control.raftId) ?? {};
-  if (nodeId === world.leader) return;
-  world.loop.close();
-  world.leader = nodeId;
-  const { store, quorum, time } = world;
-  world.loop = startQuorumLoop({ store, quorum: quorum.control, nodeId, ...time, log });
+/** Moves the loop to the new leader after a change. */
+function followLeader(sim: Simulation): void {
+  const { nodeId = '' } = sim.quorum.members.get(sim.quorum.control.raftId) ?? {};
+  if (nodeId === sim.leader) return;
+  sim.loop.close();
+  sim.leader = nodeId;
+  const { store, quorum, time } = sim;
+  sim.loop = startQuorumLoop({ store, quorum: quorum.control, nodeId, ...time, log });
 }
 
-async function passTime(world: World, forMs: number): Promise<void> {
+async function passTime(sim: Simulation, forMs: number): Promise<void> {
   for (let passedMs = 0; passedMs < forMs; passedMs += 500) {
-    await world.time.advance(500);
-    followLead(world);
+    await sim.time.advance(500);
+    followLeader(sim);
   }
 }
 
-function memberOf({ store, quorum }: World, id: string) {
+function memberOf({ store, quorum }: Simulation, id: string) {
   return quorum.members.get(store.view().nodes.get(id)?.manager?.raftId ?? 0);
 }
 
-/** Those that no majority is left without; the lead goes to another voter when it was lost. */
-function goDown(world: World, id: string): void {
-  const member = memberOf(world, id);
+/** Stops the member, unless the quorum would be lost. If it was the leader, another voter becomes the leader. */
+function goDown(sim: Simulation, id: string): void {
+  const member = memberOf(sim, id);
   if (member === undefined) return;
   member.isUp = false;
-  if (!world.quorum.hasQuorum()) {
+  if (!sim.quorum.hasQuorum()) {
     member.isUp = true;
     return;
   }
-  if (member.raftId !== world.quorum.control.raftId) return;
-  const next = [...world.quorum.members.values()].find(({ isUp, isVoter }) => isUp && isVoter);
-  world.quorum.lead(next?.raftId ?? 0);
-  followLead(world);
+  if (member.raftId !== sim.quorum.control.raftId) return;
+  const next = [...sim.quorum.members.values()].find(({ isUp, isVoter }) => isUp && isVoter);
+  sim.quorum.lead(next?.raftId ?? 0);
+  followLeader(sim);
 }
 
-async function join(world: World, id: string): Promise<void> {
-  const { store, quorum, time, leader } = world;
+async function join(sim: Simulation, id: string): Promise<void> {
+  const { store, quorum, time, leader } = sim;
   const managers = createManagers({ store, quorum: quorum.control, nodeId: leader, ...time, log });
   const joined = managers.join(id, { address: `${id}:2377`, raftAddress: `${id}:2378` });
-  await Promise.allSettled([joined, passTime(world, 1_000)]);
+  await Promise.allSettled([joined, passTime(sim, 1_000)]);
 }
 
 type Event =
   | { readonly kind: 'role'; readonly id: string; readonly role: Node['spec']['role'] }
   | { readonly kind: 'down' | 'up' | 'wiped' | 'removed' | 'joins'; readonly id: string };
 
-async function happen(world: World, event: Event): Promise<void> {
-  const { store } = world;
+async function applyEvent(sim: Simulation, event: Event): Promise<void> {
+  const { store } = sim;
   const { id } = event;
-  const member = memberOf(world, id);
+  const member = memberOf(sim, id);
   const node = store.view().nodes.get(id);
   if (node === undefined) return;
   switch (event.kind) {
@@ -99,17 +99,17 @@ async function happen(world: World, event: Event): Promise<void> {
       await store.update((view) => removeNodeRule(view, id, true).changes);
       return;
     case 'down':
-      goDown(world, id);
+      goDown(sim, id);
       return;
     case 'up':
       if (member !== undefined) member.isUp = true;
       return;
     case 'joins':
-      await join(world, id);
+      await join(sim, id);
       return;
     case 'wiped':
-      goDown(world, id);
-      if (member?.isUp === false) await join(world, id);
+      goDown(sim, id);
+      if (member?.isUp === false) await join(sim, id);
       return;
   }
 }
@@ -124,38 +124,38 @@ const anyEvent: fc.Arbitrary<Event> = fc.oneof(
   fc.record({ kind: fc.constantFrom('down', 'up', 'wiped', 'removed', 'joins'), id: anyNode }),
 );
 
-/** Everything that can come back does; a manager without a part in the quorum, or with a dead one, joins. */
-async function heal(world: World): Promise<void> {
-  const { store, quorum } = world;
+/** Starts all stopped members, and lets managers that are not members join. */
+async function recover(sim: Simulation): Promise<void> {
+  const { store, quorum } = sim;
   for (const { id, spec } of [...store.view().nodes.values()]) {
-    const member = memberOf(world, id);
+    const member = memberOf(sim, id);
     if (member !== undefined) member.isUp = true;
-    else if (spec.role === 'manager') await join(world, id);
+    else if (spec.role === 'manager') await join(sim, id);
   }
   assert.ok(quorum.hasQuorum());
-  await passTime(world, 30_000);
+  await passTime(sim, 30_000);
 }
 
-/** Other ones each time: many commits try many. */
+/** Each run uses random events, so that many runs of the tests cover more cases. */
 const RUNS = 60;
 
 describe('the quorum', () => {
-  it('never loses its majority by a step of its own, and becomes exactly the managers of the store', async () => {
+  it('never loses its majority through a change by the leader, and finally contains exactly the managers of the store', async () => {
     let steps = 0;
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.tuple(anyEvent, fc.constantFrom(0, 500, 4_000)), { maxLength: 14 }),
         async (events) => {
-          const world = await openWorld();
-          const { store, quorum } = world;
-          await passTime(world, 1_000);
+          const sim = await startSimulation();
+          const { store, quorum } = sim;
+          await passTime(sim, 1_000);
           for (const [event, pauseMs] of events) {
-            // Refusals are part of it: the last manager, too few that answer, the leader itself.
-            await happen(world, event).catch((thrown: unknown) => assert.ok(thrown instanceof SkepError));
-            await passTime(world, pauseMs);
+            // Some events are refused, such as the removal of the last manager.
+            await applyEvent(sim, event).catch((thrown: unknown) => assert.ok(thrown instanceof SkepError));
+            await passTime(sim, pauseMs);
           }
-          await heal(world);
-          world.loop.close();
+          await recover(sim);
+          sim.loop.close();
           assert.deepEqual(quorum.violations, []);
           const nodes = [...store.view().nodes.values()];
           const wanted = nodes.filter(({ spec }) => spec.role === 'manager');
@@ -167,7 +167,7 @@ describe('the quorum', () => {
             assert.equal(manager !== undefined, spec.role === 'manager');
             if (manager === undefined) continue;
             assert.equal(manager.reachability, 'reachable');
-            assert.equal(manager.leader, id === world.leader);
+            assert.equal(manager.leader, id === sim.leader);
           }
           steps += quorum.steps.length;
         },

@@ -44,52 +44,52 @@ type Case = readonly [
 
 const three = [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')];
 const cases: readonly Case[] = [
-  ['nothing when all is as it should be', [A, B, C], three, []],
+  ['makes no change if the members match the managers', [A, B, C], three, []],
   [
-    'promote a learner that caught up',
+    'promotes a learner that is up to date',
     [A, B],
     [voter(1, 'a'), voter(2, 'b', { isVoter: false })],
     ['promote 2'],
   ],
   [
-    'wait for a learner that is behind',
+    'waits for a learner that is behind',
     [A, B],
     [voter(1, 'a'), voter(2, 'b', { isVoter: false, isCaughtUp: false })],
     [],
   ],
   [
-    'wait for a learner that does not answer',
+    'waits for an unreachable learner',
     [A, B],
     [voter(1, 'a'), voter(2, 'b', { isVoter: false, ...silent })],
     [],
   ],
-  ['remove the member of a node that was demoted', [A, demoted(B), C], three, ['remove 2']],
-  ['remove the member of a node that is gone', [A, C], three, ['remove 2']],
-  ['hand over the lead when this one was demoted', [demoted(A), B, C], three, ['transfer 2']],
-  ['hand over the lead to one that stays', [demoted(A), demoted(B), C], three, ['remove 2', 'transfer 3']],
+  ['removes the member of a demoted node', [A, demoted(B), C], three, ['remove 2']],
+  ['removes the member of a removed node', [A, C], three, ['remove 2']],
+  ['transfers leadership if this node was demoted', [demoted(A), B, C], three, ['transfer 2']],
+  ['transfers leadership to a manager', [demoted(A), demoted(B), C], three, ['remove 2', 'transfer 3']],
   [
-    'remove the former member of a node that came back',
+    'removes the previous member of a node that joined again',
     [A, B, { ...C, manager: managerNode('c', 7).manager as NonNullable<Node['manager']> }],
     [...three.slice(0, 2), voter(3, 'c', silent), voter(7, 'c', { isVoter: false })],
     ['remove 3', 'promote 7'],
   ],
-  ['leave alone a member newer than what is known here', [A, B], [...three.slice(0, 2), voter(10, 'c')], []],
-  ['know its member by the id alone', [A, B], [voter(1, 'a'), voter(2, '', { raftAddress: 'b:2378' })], []],
+  ['keeps a member that is newer than the stored state', [A, B], [...three.slice(0, 2), voter(10, 'c')], []],
+  ['identifies members by Raft id', [A, B], [voter(1, 'a'), voter(2, '', { raftAddress: 'b:2378' })], []],
   [
-    'tell the others of a new address',
+    'announces a new address of a member',
     [A, managerNode('b', 2, { raftAddress: 'elsewhere:1' })],
     three.slice(0, 2),
     ['announce 2 elsewhere:1'],
   ],
   [
-    'announce no address that is not known',
+    'does not announce an unknown address',
     [A, managerNode('b', 2, { raftAddress: '' })],
     three.slice(0, 2),
     [],
   ],
 ];
 
-describe('the quorum is decided to', () => {
+describe('decideQuorum', () => {
   for (const [title, nodes, members, steps] of cases) {
     it(title, () => {
       const decision = decide(nodes, members);
@@ -98,7 +98,7 @@ describe('the quorum is decided to', () => {
     });
   }
 
-  it('keep a member without which too few voters would answer, and say so', () => {
+  it('keeps a member whose removal would leave too few reachable voters, and reports this', () => {
     const decision = decide([A, demoted(B), C], [voter(1, 'a'), voter(2, 'b'), voter(3, 'c', silent)]);
     assert.deepEqual(decision.steps, []);
     assert.match(
@@ -107,13 +107,13 @@ describe('the quorum is decided to', () => {
     );
   });
 
-  it('wait without a word when a voter seems silent for a moment', () => {
+  it('waits without a message if a voter is unreachable for a moment', () => {
     const members = [voter(1, 'a'), voter(2, 'b'), voter(3, 'c', { isReachable: false })];
     const { steps, blocked } = decide([A, demoted(B), C], members);
     assert.deepEqual([steps, blocked], [[], []]);
   });
 
-  it('count no one who was not heard of yet', () => {
+  it('does not count voters in an unknown state as reachable', () => {
     const members = [
       voter(1, 'a'),
       voter(2, 'b'),
@@ -122,20 +122,20 @@ describe('the quorum is decided to', () => {
     assert.deepEqual(decide([A, demoted(B), C], members).steps, []);
   });
 
-  it('keep the last voter', () => {
+  it('keeps the last voter', () => {
     const decision = decide([demoted(A), B], [voter(1, 'a'), voter(2, 'b', { isVoter: false, ...silent })]);
     assert.deepEqual(decision.steps, []);
     assert.equal(decision.blocked.length, 1);
   });
 
-  it('remove a learner even when a voter could not go', () => {
+  it('removes a learner even if a voter cannot be removed', () => {
     const members = [voter(1, 'a'), voter(2, 'b', { isVoter: false }), voter(3, 'c', silent), voter(4, 'd')];
     assert.deepEqual(decide([A, demoted(B), C, managerNode('d', 4)], members).steps, ['remove 2']);
   });
 });
 
-describe("the managers' status", () => {
-  it('follows the members', () => {
+describe('the stored status of managers', () => {
+  it('contains the leader and which members are reachable', () => {
     const members = [voter(1, 'a'), voter(2, 'b'), voter(3, 'c', silent)];
     const { managers } = decide([managerNode('a', 1), managerNode('b', 2, { leader: true }), C], members);
     assert.equal(managers.a?.leader, true);
@@ -144,25 +144,25 @@ describe("the managers' status", () => {
     assert.deepEqual(decide([A, B, C], three).managers, {});
   });
 
-  it('is what the last leader knew until this one has heard of a member', () => {
-    const unheard = voter(3, 'c', { reachability: 'unknown', isReachable: false });
-    assert.deepEqual(decide([A, B, C], [...three.slice(0, 2), unheard]).managers, {});
+  it('is kept until this leader has contacted the member', () => {
+    const unknown = voter(3, 'c', { reachability: 'unknown', isReachable: false });
+    assert.deepEqual(decide([A, B, C], [...three.slice(0, 2), unknown]).managers, {});
     const lost = managerNode('c', 3, { reachability: 'unreachable' });
-    assert.deepEqual(decide([A, B, lost], [...three.slice(0, 2), unheard]).managers, {});
+    assert.deepEqual(decide([A, B, lost], [...three.slice(0, 2), unknown]).managers, {});
   });
 
-  it('is unknown for one that is no member', () => {
+  it('is unknown for a manager that is not a member', () => {
     assert.equal(decide([A, B, C], three.slice(0, 2)).managers.c?.reachability, 'unknown');
   });
 
-  it('ends with the last member of a node that was demoted', () => {
+  it('is removed with the last member of a demoted node', () => {
     assert.deepEqual(decide([A, demoted(B)], three.slice(0, 2)).managers, {});
     assert.deepEqual(decide([A, demoted(B)], [voter(1, 'a'), voter(8, 'b')]).managers.b?.raftId, 2);
     const gone = decide([A, demoted(B)], three.slice(0, 1)).managers;
     assert.ok('b' in gone && gone.b === undefined);
   });
 
-  it('comes from the sessions of the agents where etcd keeps the state', () => {
+  it('is derived from the sessions of agents if etcd stores the state', () => {
     const withState = (id: string, state: Node['status']['state']): Node => ({
       ...managerNode(id, 0, { reachability: 'unknown' }),
       status: { state, message: '', address: '' },
@@ -186,25 +186,28 @@ describe("the managers' status", () => {
   });
 });
 
-describe('a member', () => {
-  const look = (isReachable: boolean, earlier: Parameters<typeof observeMembers>[0], nowMs: number) => {
+describe('observeMembers', () => {
+  const observe = (isReachable: boolean, earlier: Parameters<typeof observeMembers>[0], nowMs: number) => {
     const observed = observeMembers(earlier, [voter(2, 'b', { isReachable })], nowMs);
-    return { sightings: observed.sightings, reachability: observed.members[0]?.reachability };
+    return { lastContacts: observed.lastContacts, reachability: observed.members[0]?.reachability };
   };
 
-  it('is unreachable only after a while of silence, and reachable at once', () => {
-    const heard = look(true, new Map(), 1_000);
-    assert.equal(heard.reachability, 'reachable');
-    const missed = look(false, heard.sightings, 1_000 + UNREACHABLE_AFTER_MS - 1);
+  it('sets a member to unreachable after some time without contact, and to reachable immediately', () => {
+    const reached = observe(true, new Map(), 1_000);
+    assert.equal(reached.reachability, 'reachable');
+    const missed = observe(false, reached.lastContacts, 1_000 + UNREACHABLE_AFTER_MS - 1);
     assert.equal(missed.reachability, 'reachable');
-    const silent = look(false, missed.sightings, 1_000 + UNREACHABLE_AFTER_MS);
+    const silent = observe(false, missed.lastContacts, 1_000 + UNREACHABLE_AFTER_MS);
     assert.equal(silent.reachability, 'unreachable');
-    assert.equal(look(true, silent.sightings, 9_000).reachability, 'reachable');
+    assert.equal(observe(true, silent.lastContacts, 9_000).reachability, 'reachable');
   });
 
-  it('is unknown until it was heard of, or silent for long enough', () => {
-    const first = look(false, new Map(), 1_000);
+  it('sets a new member to unknown until the first contact or a timeout', () => {
+    const first = observe(false, new Map(), 1_000);
     assert.equal(first.reachability, 'unknown');
-    assert.equal(look(false, first.sightings, 1_000 + UNREACHABLE_AFTER_MS).reachability, 'unreachable');
+    assert.equal(
+      observe(false, first.lastContacts, 1_000 + UNREACHABLE_AFTER_MS).reachability,
+      'unreachable',
+    );
   });
 });

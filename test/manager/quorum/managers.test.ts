@@ -21,7 +21,7 @@ const { manager: _none, ...NEWCOMER } = managerNode('n', 0);
 const ENDPOINTS = { address: 'n:2377', raftAddress: '[2001:db8::1]:2378' };
 const busy = () => new SkepError('UNAVAILABLE', 'another change is under way, try again in a moment');
 
-/** Managers a (which leads), b and c; `n` is a manager that has not joined, `w` a worker. */
+/** Starts managers a (the leader), b and c. `n` is a manager that has not joined yet, and `w` a worker. */
 async function open(options: { readonly etcd?: boolean } = {}) {
   const time = createManualClock();
   const store = createTestStore(time.clock.nowMs);
@@ -38,7 +38,7 @@ async function open(options: { readonly etcd?: boolean } = {}) {
 }
 
 describe('a manager that joins', () => {
-  it('is given a new id and the address of every member, and is a learner', async () => {
+  it('gets a new Raft id and the addresses of all members, and becomes a learner', async () => {
     const { store, quorum, managers } = await open();
     const joined = await managers.join('n', ENDPOINTS);
     assert.equal(joined.raftId, 10);
@@ -58,14 +58,14 @@ describe('a manager that joins', () => {
     });
   });
 
-  it('is not let in by managers whose log it cannot read, until it is upgraded', async () => {
+  it('is refused while it does not support the log format of the others', async () => {
     const { store, managers } = await open();
     const described = (node: Node): Node => ({
       ...node,
       description: { ...descriptionOf(node.id), logFormat: LOG_FORMAT },
     });
     await put(store, ...['a', 'b'].map((id, index) => described(managerNode(id, index + 1))));
-    // The third is of the earlier version too: all of them write what it reads.
+    // The third manager runs an earlier version too, so that all of them write its format.
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 10);
     await put(store, described(managerNode('c', 3)), { ...NEWCOMER, description: descriptionOf('n') });
     await assert.rejects(managers.join('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /earlier version/));
@@ -73,7 +73,7 @@ describe('a manager that joins', () => {
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 11);
   });
 
-  it('is not let in where it cannot read an object that is stored, whatever the others say of themselves', async () => {
+  it('is refused if it does not support stored objects, even if another manager has an earlier version too', async () => {
     const { store, managers } = await open();
     const described = (node: Node, logFormat: number): Node => ({
       ...node,
@@ -88,7 +88,7 @@ describe('a manager that joins', () => {
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 10);
   });
 
-  it('gets an id above every one that is in use, whatever the cluster remembers', async () => {
+  it('gets a Raft id above all that are in use, even if the cluster does not know them', async () => {
     const { store, quorum, managers } = await open();
     quorum.put(20, 'z', false);
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 21);
@@ -96,14 +96,14 @@ describe('a manager that joins', () => {
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 41);
   });
 
-  it('and asks again gets another id, and its former member goes first', async () => {
+  it('again gets another id after its previous member is removed', async () => {
     const { quorum, managers } = await open();
     await managers.join('n', ENDPOINTS);
     await managers.join('n', ENDPOINTS);
     assert.deepEqual(quorum.steps, ['add 10', 'remove 10', 'add 11']);
   });
 
-  it('after losing its disk replaces its former self, unless too few would answer meanwhile', async () => {
+  it('without its previous data replaces its member, unless too few members would be reachable', async () => {
     const { store, quorum, managers } = await open();
     await put(store, managerNode('d', 4));
     await managers.join('b', ENDPOINTS);
@@ -117,7 +117,7 @@ describe('a manager that joins', () => {
     assert.deepEqual(quorum.violations, []);
   });
 
-  it('waits, bounded, while another change is under way', async () => {
+  it('waits for another membership change, up to a timeout', async () => {
     const { time, quorum, managers } = await open();
     quorum.refuse(busy(), busy(), busy());
     const joined = managers.join('n', ENDPOINTS);
@@ -129,13 +129,13 @@ describe('a manager that joins', () => {
     await refused;
   });
 
-  it('goes on when an attempt that seemed to fail has added it', async () => {
+  it('succeeds if an earlier attempt already added it', async () => {
     const { quorum, managers } = await open();
     quorum.refuse(new SkepError('ALREADY_EXISTS', 'member 10 is one already'));
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 10);
   });
 
-  it('gives way to a later attempt of the same node', async () => {
+  it('is refused if a later attempt of the same node has started', async () => {
     const { time, store, quorum, managers } = await open();
     quorum.refuse(busy());
     const first = assert.rejects(managers.join('n', ENDPOINTS), refusal('CONFLICT', /another Raft ID/));
@@ -146,7 +146,7 @@ describe('a manager that joins', () => {
     assert.deepEqual(quorum.steps, []);
   });
 
-  it('is refused when it is a worker, was removed, leads, or says no address', async () => {
+  it('is refused if it is a worker, removed, the leader, or has an invalid address', async () => {
     const { quorum, managers } = await open();
     await assert.rejects(
       managers.join('w', ENDPOINTS),
@@ -163,7 +163,7 @@ describe('a manager that joins', () => {
     assert.deepEqual(quorum.steps, []);
   });
 
-  it('has no part in a quorum where etcd keeps the state', async () => {
+  it('does not become a member if etcd stores the state', async () => {
     const { store, quorum, managers } = await open({ etcd: true });
     const joined = await managers.join('n', { address: 'n:2377', raftAddress: '' });
     assert.deepEqual([joined.raftId, joined.peers, joined.storeAddress], [0, [], 'etcd://e:2379']);
@@ -173,8 +173,8 @@ describe('a manager that joins', () => {
   });
 });
 
-describe('a manager that leaves', () => {
-  it('is a worker, and gone from the quorum when it is told so', async () => {
+describe('a manager that leaves the cluster', () => {
+  it('becomes a worker and leaves the quorum before the response', async () => {
     const { time, store, quorum, managers, dependencies } = await open();
     const loop = startQuorumLoop(dependencies);
     const left = managers.leave('b');
@@ -187,7 +187,7 @@ describe('a manager that leaves', () => {
     loop.close();
   });
 
-  it('is told when that takes too long, and may ask again', async () => {
+  it('gets an error after a timeout, and can repeat the request', async () => {
     const { time, managers, dependencies } = await open();
     const refused = assert.rejects(managers.leave('b'), refusal('UNAVAILABLE', /still part of the quorum/));
     await time.advance(LEAVE_TIMEOUT_MS + 500);
@@ -199,7 +199,7 @@ describe('a manager that leaves', () => {
     loop.close();
   });
 
-  it('does not leave as the last one, nor when too few of the others answer', async () => {
+  it('is refused if it is the last one, or if too few of the others are reachable', async () => {
     const { store, managers } = await open();
     await put(store, managerNode('b', 2, { reachability: 'unreachable' }));
     await assert.rejects(
@@ -212,8 +212,8 @@ describe('a manager that leaves', () => {
   });
 });
 
-describe('a manager that moved', () => {
-  it('is found at its new address by all', async () => {
+describe('a manager with a new address', () => {
+  it('announces it to all members once', async () => {
     const { store, quorum, managers } = await open();
     await managers.announce('b', { address: 'new:1', raftAddress: 'new:2' });
     await managers.announce('b', { address: 'new:1', raftAddress: 'new:2' });
@@ -222,7 +222,7 @@ describe('a manager that moved', () => {
     assert.deepEqual([address, raftAddress, raftId], ['new:1', 'new:2', 2]);
   });
 
-  it('is refused when it never joined', async () => {
+  it('is refused if it has never joined', async () => {
     const { managers } = await open();
     await assert.rejects(managers.announce('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /not joined/));
     await assert.rejects(managers.announce('w', ENDPOINTS), refusal('FAILED_PRECONDITION', /a worker/));

@@ -9,7 +9,7 @@ const A = managerNode('a', 1, { leader: true });
 const B = managerNode('b', 2);
 const C = managerNode('c', 3);
 
-/** Three managers that vote, and a loop on the first of them. */
+/** Starts three voting managers, with the loop on the first one. */
 async function openLoop() {
   const time = createManualClock();
   const record = createLogRecord();
@@ -18,22 +18,22 @@ async function openLoop() {
   quorum.put(2, 'b', true);
   quorum.put(3, 'c', true);
   await put(store, CLUSTER, A, B, C);
-  let looks = 0;
+  let reads = 0;
   const control = {
     ...quorum.control,
     members: () => {
-      looks++;
+      reads++;
       return quorum.control.members();
     },
   };
   const loop = startQuorumLoop({ store, quorum: control, nodeId: 'a', log: record.log, ...time });
-  return { time, store, quorum, loop, record, looks: () => looks };
+  return { time, store, quorum, loop, record, reads: () => reads };
 }
 
 const failure = (code: ErrorCode) => new SkepError(code, `refused as ${code}`);
 
 describe('the quorum loop', () => {
-  it('takes one step after the other until the members are the managers', async () => {
+  it('makes one change after another until the members match the managers', async () => {
     const { time, store, quorum, loop } = await openLoop();
     await put(store, demoted(B), managerNode('d', 4));
     quorum.put(4, 'd', false);
@@ -44,20 +44,20 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('rests when there is nothing to do, whatever else changes in the store', async () => {
-    const { time, store, quorum, loop, looks } = await openLoop();
+  it('rarely reads the members when other objects in the store change', async () => {
+    const { time, store, quorum, loop, reads } = await openLoop();
     await time.advance(1_000);
-    const before = looks();
+    const before = reads();
     for (let change = 0; change < 100; change++) {
       await put(store, { ...CLUSTER, routerSubnet: `10.0.${change}.0/24` });
       await time.advance(10);
     }
-    assert.ok(looks() - before <= 3, `${looks() - before} looks in a second`);
+    assert.ok(reads() - before <= 3, `${reads() - before} looks in a second`);
     assert.deepEqual(quorum.steps, []);
     loop.close();
   });
 
-  it('tries again what failed, later and later, and warns once when it stays so', async () => {
+  it('repeats a failed change with increasing delays, and logs one warning', async () => {
     const { time, store, quorum, loop, record } = await openLoop();
     quorum.refuse(...Array.from({ length: 6 }, () => failure('FAILED_PRECONDITION')));
     await put(store, demoted(B));
@@ -71,7 +71,7 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('says nothing aloud when leadership moves, or another change is under way', async () => {
+  it('logs no warning if leadership moves or another change is in progress', async () => {
     const { time, store, quorum, loop, record } = await openLoop();
     quorum.refuse(...Array.from({ length: 5 }, () => failure('UNAVAILABLE')), failure('NOT_LEADER'));
     await put(store, demoted(B));
@@ -81,7 +81,7 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('does not wait for one step that fails with another that would not', async () => {
+  it('continues with another change if one fails', async () => {
     const { time, store, quorum, loop } = await openLoop();
     quorum.refuse(failure('FAILED_PRECONDITION'));
     quorum.put(4, 'd', false);
@@ -93,7 +93,7 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('does not spin on a step that comes to nothing', async () => {
+  it('limits repeated changes that have no effect', async () => {
     const { time, store, quorum, loop, record } = await openLoop();
     const transfers = () =>
       record.lines.filter(({ message }) => message.includes('Transferred leadership')).length;
@@ -101,7 +101,7 @@ describe('the quorum loop', () => {
     const { control } = quorum;
     await time.advance(100);
     assert.deepEqual(quorum.steps, ['transfer 2']);
-    // The lead comes back each time, as though the transfer had been for nothing.
+    // The first manager becomes the leader again after each transfer.
     for (let round = 0; round < 20; round++) {
       quorum.lead(1);
       await time.advance(100);
@@ -111,7 +111,7 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('says once that a member has to stay', async () => {
+  it('logs once that a member cannot be removed yet', async () => {
     const { time, store, quorum, loop, record } = await openLoop();
     const member = quorum.members.get(3);
     assert.ok(member !== undefined);
@@ -131,7 +131,7 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('takes a member that is gone already for removed', async () => {
+  it('accepts that a member was already removed', async () => {
     const { time, store, quorum, loop, record } = await openLoop();
     quorum.refuse(failure('NOT_FOUND'));
     await put(store, demoted(B));
@@ -141,13 +141,13 @@ describe('the quorum loop', () => {
     loop.close();
   });
 
-  it('does nothing any more once it is closed', async () => {
-    const { time, store, quorum, loop, looks } = await openLoop();
+  it('makes no changes after it is closed', async () => {
+    const { time, store, quorum, loop, reads } = await openLoop();
     loop.close();
-    const before = looks();
+    const before = reads();
     await put(store, demoted(B));
     await time.advance(10_000);
-    assert.equal(looks(), before);
+    assert.equal(reads(), before);
     assert.deepEqual(quorum.steps, []);
   });
 });

@@ -6,7 +6,7 @@ import { clusterObject, nodeObject } from '../dispatcher/cluster-fixture.ts';
 
 export const CLUSTER: Cluster = { ...clusterObject(), lastRaftId: 9 };
 
-/** A manager's node that has the part `raftId` in the quorum. */
+/** Returns the node of a manager with this Raft id. */
 export function managerNode(id: string, raftId: number, status: Partial<ManagerStatus> = {}): Node {
   return nodeObject(id, {
     spec: { role: 'manager', availability: 'active', labels: {} },
@@ -21,12 +21,11 @@ export function managerNode(id: string, raftId: number, status: Partial<ManagerS
   });
 }
 
-/** The node after its demotion. */
 export function demoted(node: Node): Node {
   return { ...node, spec: { ...node.spec, role: 'worker' } };
 }
 
-/** A voter that answers. */
+/** Returns a reachable voter. */
 export function voter(raftId: number, nodeId: string, changes: Partial<ObservedMember> = {}): ObservedMember {
   return {
     raftId,
@@ -49,26 +48,26 @@ interface ModelMember {
 }
 
 /**
- * Members as Raft would keep them. What must never happen is collected in `violations`: a step that leaves the voters
- * that are up without a quorum, an id given twice, a leader that removes itself, a lead given to one who cannot take it.
+ * Simulates the members of Raft. `violations` lists errors: a change without a quorum of running voters afterwards, a
+ * repeated id, a leader that removes itself, or a transfer of leadership to a member that cannot lead.
  */
 export function createModelQuorum(own: { readonly raftId: number; readonly nodeId: string }) {
   const members = new Map<number, ModelMember>();
   const steps: string[] = [];
   const violations: string[] = [];
-  const mustHold = (holds: boolean, what: string): void => {
+  const check = (holds: boolean, what: string): void => {
     if (!holds) violations.push(what);
   };
-  const given: number[] = [];
+  const usedIds: number[] = [];
   let refusals: SkepError[] = [];
   const put = (raftId: number, nodeId: string, isVoter: boolean): void => {
-    mustHold(!given.includes(raftId), `raft id ${raftId} is given once`);
-    given.push(raftId);
+    check(!usedIds.includes(raftId), `raft id ${raftId} is used once`);
+    usedIds.push(raftId);
     members.set(raftId, { raftId, nodeId, raftAddress: `${nodeId}:2378`, isVoter, isUp: true });
   };
   const find = (raftId: number): ModelMember => {
     const member = members.get(raftId);
-    if (member === undefined) throw new SkepError('NOT_FOUND', `member ${raftId} is not one`);
+    if (member === undefined) throw new SkepError('NOT_FOUND', `member ${raftId} does not exist`);
     return member;
   };
   const hasQuorum = (): boolean => {
@@ -80,7 +79,7 @@ export function createModelQuorum(own: { readonly raftId: number; readonly nodeI
     if (refusal !== undefined) throw refusal;
     change();
     steps.push(text);
-    mustHold(hasQuorum(), `there is a quorum after: ${steps.join(', ')}`);
+    check(hasQuorum(), `a quorum remains after: ${steps.join(', ')}`);
   };
   put(own.raftId, own.nodeId, true);
   let leader = own.raftId;
@@ -105,7 +104,7 @@ export function createModelQuorum(own: { readonly raftId: number; readonly nodeI
       }),
     remove: async (raftId) =>
       step(`remove ${raftId}`, () => {
-        mustHold(raftId !== leader, 'the leader does not remove itself');
+        check(raftId !== leader, 'the leader does not remove itself');
         find(raftId);
         members.delete(raftId);
       }),
@@ -115,7 +114,7 @@ export function createModelQuorum(own: { readonly raftId: number; readonly nodeI
       }),
     transfer: async (raftId = 0) =>
       step(`transfer ${raftId}`, () => {
-        mustHold(find(raftId).isVoter && find(raftId).isUp, 'it goes to a voter that is up');
+        check(find(raftId).isVoter && find(raftId).isUp, 'leadership moves to a running voter');
         leader = raftId;
       }),
   };
@@ -129,7 +128,7 @@ export function createModelQuorum(own: { readonly raftId: number; readonly nodeI
     lead(raftId: number) {
       leader = raftId;
     },
-    /** The next steps fail so. */
+    /** The next changes fail with these errors. */
     refuse(...errors: readonly SkepError[]) {
       refusals = [...refusals, ...errors];
     },

@@ -25,7 +25,7 @@ interface Manager {
   close(): Promise<void>;
 }
 
-/** A member with its store, and the quorum loop while it leads. */
+/** Starts a member with its store, which runs the quorum loop while it is the leader. */
 async function startManager(
   folder: string,
   own: { readonly nodeId: string; readonly raftId: number; readonly listen: string },
@@ -38,7 +38,7 @@ async function startManager(
   const follow = (isLeader: boolean): void => {
     loop?.close();
     loop = undefined;
-    // It may lead before the start is over, and is looked at again then.
+    // The member can become the leader before its start is complete. `follow` is then called again.
     if (!isLeader || started === undefined) return;
     const quorum = quorumControlOf(started, raftId);
     loop = startQuorumLoop({ store, quorum, nodeId, clock: systemClock, log });
@@ -73,7 +73,7 @@ async function startManager(
   };
 }
 
-/** Lets a node join as a manager would: the leader gives it an id, and it starts with that. */
+/** Adds a node as a new manager does: the leader assigns an id, with which the member starts. */
 async function join(folder: string, leader: Manager, nodeId: string): Promise<Manager> {
   const { manager: _none, ...node } = managerNode(nodeId, 0);
   await put(leader.store, node);
@@ -102,34 +102,34 @@ function nodeOf({ store }: Manager, id: string): Node {
   return node;
 }
 
-describe('managers with a quorum of their own', { skip: SKIP_REASON }, () => {
-  it('join as learners, vote once they caught up, and leave when they are demoted, the leader too', async () => {
+describe('managers with Raft', { skip: SKIP_REASON }, () => {
+  it('join as learners, become voters when they are up to date, and leave when they are demoted', async () => {
     const folder = makeFolder();
     const started: Manager[] = [];
     try {
       const listen = `127.0.0.1:${await freePort()}`;
       const a = await startManager(folder, { nodeId: 'a', raftId: 1, listen }, {});
       started.push(a);
-      await eventually('the first one leads', () => a.member.leadership().isLeader || undefined);
+      await eventually('the first manager is the leader', () => a.member.leadership().isLeader || undefined);
       const first = managerNode('a', 1, { raftAddress: listen, reachability: 'unknown' });
       await put(a.store, { ...CLUSTER, lastRaftId: 1 }, first);
       const b = await join(folder, a, 'b');
       started.push(b);
       const c = await join(folder, a, 'c');
       started.push(c);
-      await eventually('all vote', async () => (await votersSeenBy(a)) === 'a b c' || undefined);
+      await eventually('three voters', async () => (await votersSeenBy(a)) === 'a b c' || undefined);
       await eventually(
-        'all are seen',
+        'all reachable',
         () => nodeOf(c, 'b').manager?.reachability === 'reachable' || undefined,
       );
       assert.deepEqual([nodeOf(a, 'a').manager?.leader, nodeOf(a, 'b').manager?.leader], [true, false]);
 
       await put(a.store, demoted(nodeOf(a, 'b')));
-      await eventually('b is out', () => nodeOf(a, 'b').manager === undefined || undefined);
+      await eventually('b has left', () => nodeOf(a, 'b').manager === undefined || undefined);
       assert.equal(await votersSeenBy(a), 'a c');
 
       await put(a.store, demoted(nodeOf(a, 'a')));
-      await eventually('a is out', () => nodeOf(c, 'a').manager === undefined || undefined);
+      await eventually('a has left', () => nodeOf(c, 'a').manager === undefined || undefined);
       assert.equal(await votersSeenBy(c), 'c');
       assert.equal(nodeOf(c, 'c').manager?.leader, true);
       assert.equal(nodeOf(c, 'c').manager?.raftId, 3);

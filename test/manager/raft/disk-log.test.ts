@@ -6,7 +6,7 @@ import { withFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { entriesOf, filesOf, flipEachByte, KEY, openLog, textsOf } from './raft-samples.ts';
 
-/** A log of three entries in two batches; returns its one file, closed. */
+/** Writes a log with three entries in two batches, and returns its file. */
 async function writeSmallLog(folder: string): Promise<string> {
   const { diskLog } = await openLog(folder);
   await diskLog.append(entriesOf(1, ['one', 'two']));
@@ -17,7 +17,7 @@ async function writeSmallLog(folder: string): Promise<string> {
   return file;
 }
 
-/** For each segment of the folder that this process has open: whether writes to it wait for the disk. */
+/** Returns for each open segment of the folder whether writes to it wait for the disk. */
 async function writeThrough(folder: string): Promise<boolean[]> {
   const found: boolean[] = [];
   for (const descriptor of await readdir('/proc/self/fd')) {
@@ -30,7 +30,7 @@ async function writeThrough(folder: string): Promise<boolean[]> {
 }
 
 describe('the log on disk', () => {
-  it('replays what was appended, in order', () =>
+  it('replays its entries in order', () =>
     withFolder(async (folder) => {
       await writeSmallLog(folder);
       const { diskLog, replayed, lines } = await openLog(folder);
@@ -39,7 +39,7 @@ describe('the log on disk', () => {
       await diskLog.close();
     }));
 
-  it('writes through to the disk, also after a restart and in the next segment', () =>
+  it('writes synchronously, also after a restart and in the next segment', () =>
     withFolder(async (folder) => {
       const first = await openLog(folder);
       assert.deepEqual(await writeThrough(folder), [true]);
@@ -52,7 +52,7 @@ describe('the log on disk', () => {
       await diskLog.close();
     }));
 
-  it('that was torn anywhere calls nothing committed that it does not hold', () =>
+  it('has no commit index above its last entry after an incomplete write', () =>
     withFolder(async (folder) => {
       const file = await writeSmallLog(folder);
       const { diskLog } = await openLog(folder);
@@ -69,7 +69,7 @@ describe('the log on disk', () => {
       }
     }));
 
-  it('holds no payload in the clear', () =>
+  it('encrypts its entries', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       await diskLog.append(entriesOf(1, ['a secret that nobody may read']));
@@ -80,7 +80,7 @@ describe('the log on disk', () => {
       }
     }));
 
-  it('cut anywhere in its last record goes on after the record before it, and says so', () =>
+  it('discards an incomplete last record with a warning, and continues after the previous one', () =>
     withFolder(async (folder) => {
       const file = await writeSmallLog(folder);
       const whole = await readFile(file);
@@ -101,14 +101,14 @@ describe('the log on disk', () => {
       }
     }));
 
-  it('with a bit flipped anywhere does not open, and names file and offset', () =>
+  it('refuses to open after any change of a bit, and the error contains file and offset', () =>
     withFolder(async (folder) => {
       const file = await writeSmallLog(folder);
       const named = refusal('DATA_LOSS', /log-0000000000000001\.segment at offset \d+: /);
       await flipEachByte(file, (offset) => assert.rejects(openLog(folder), named, `byte ${offset}`));
     }));
 
-  it('under another key does not open', () =>
+  it('refuses to open with another key', () =>
     withFolder(async (folder) => {
       await writeSmallLog(folder);
       await assert.rejects(
@@ -118,7 +118,7 @@ describe('the log on disk', () => {
       await assert.rejects(openLog(folder, { key: new Uint8Array(5) }), refusal('INVALID_ARGUMENT'));
     }));
 
-  it('goes on in a new segment when one is full', () =>
+  it('starts a new segment when the current one is full', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { segmentBytes: 200 });
       for (let index = 1; index <= 12; index++) await diskLog.append(entriesOf(index, [`entry ${index}`]));
@@ -132,7 +132,7 @@ describe('the log on disk', () => {
       await again.close();
     }));
 
-  it('without a segment in the middle, or with one cut short, does not open', () =>
+  it('refuses to open if a segment is missing, or is incomplete before another one', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { segmentBytes: 1 });
       for (let index = 1; index <= 4; index++) await diskLog.append(entriesOf(index, ['text']));
@@ -147,7 +147,7 @@ describe('the log on disk', () => {
       await assert.rejects(openLog(folder), refusal('DATA_LOSS', /entries 3 to 3 are missing/));
     }));
 
-  it('drops the segments that a snapshot covers, and begins after it', () =>
+  it('removes segments that a snapshot covers, and replays the entries after it', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { segmentBytes: 1 });
       for (let index = 1; index <= 5; index++) await diskLog.append(entriesOf(index, [`entry ${index}`]));
@@ -161,7 +161,7 @@ describe('the log on disk', () => {
       await assert.rejects(openLog(folder, { afterIndex: 9 }), refusal('DATA_LOSS', /before the snapshot/));
     }));
 
-  it('may be empty after all its entries were covered', () =>
+  it('can be empty after a snapshot covered all entries', () =>
     withFolder(async (folder) => {
       const first = await openLog(folder);
       await first.diskLog.append(entriesOf(1, ['one']));
@@ -178,7 +178,7 @@ describe('the log on disk', () => {
       await third.diskLog.close();
     }));
 
-  it('throws away a segment that was not put in place', () =>
+  it('removes an incomplete segment', () =>
     withFolder(async (folder) => {
       const file = await writeSmallLog(folder);
       const leftOver = file.replace('01.segment', '04.segment.tmp');
@@ -188,7 +188,7 @@ describe('the log on disk', () => {
       assert.deepEqual(await filesOf(folder, ''), [file]);
     }));
 
-  it('refuses an entry that does not continue it, and everything after that', () =>
+  it('refuses an entry after a gap, and all further entries', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { key: KEY });
       await assert.rejects(diskLog.append(entriesOf(2, ['gap'])), refusal('UNAVAILABLE'));
@@ -197,7 +197,7 @@ describe('the log on disk', () => {
     }));
 });
 
-/** The last record begins at the last batch mark: "SR" and flag 1. */
+/** The last record begins with the last marker of a batch: "SR" and flag 1. */
 function lengthWithoutLastRecord(segment: Buffer): number {
   return segment.lastIndexOf(Buffer.from([0x53, 0x52, 1]));
 }

@@ -42,7 +42,7 @@ async function replayedIn(folder: string): Promise<LogEntry[]> {
   return replayed.map((entry) => ({ ...entry, payload: new Uint8Array(entry.payload) }));
 }
 
-/** Row by row what the log then is: each write continues it, or replaces its end. */
+/** Several writes with the resulting log: each write continues the log, or replaces its end. */
 const writes = fc
   .array(
     fc.record({
@@ -60,7 +60,7 @@ const writes = fc
     let term = 1;
     const rows = plans.map(({ back, isNewTerm, payloads }) => {
       const first = Math.max(0, expected.length - back);
-      // What replaces an end is of a later term; so may be what follows within a row.
+      // Entries that replace others have a later term. The term can also increase within a write.
       if (isNewTerm || first < expected.length) term++;
       const row = payloads.map(([payload, kind], place): LogEntry => {
         if (kind === 2) term++;
@@ -73,8 +73,8 @@ const writes = fc
     return { rows, expected };
   });
 
-describe('payloads in a group', () => {
-  it('come back as they were', () => {
+describe('payloads of several entries in one record', () => {
+  it('are decoded without a change', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 20 }), (payloads) => {
         const split = splitPayloads(joinPayloads(payloads));
@@ -86,7 +86,7 @@ describe('payloads in a group', () => {
     );
   });
 
-  it('that end early are none', () => {
+  it('are refused if they are truncated', () => {
     const joined = joinPayloads([new Uint8Array(3), new Uint8Array(5)]);
     const whole = new Set([0, 7, joined.byteLength]);
     for (let end = 0; end <= joined.byteLength; end++) {
@@ -96,7 +96,7 @@ describe('payloads in a group', () => {
 });
 
 describe('entries of one write', () => {
-  it('are one record where they are ordinary and of one term', () =>
+  it('share a record if they are normal entries of the same term', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       const change: LogEntry = { index: 4, term: 1, payload: Buffer.from('four'), type: 'EntryConfChange' };
@@ -120,7 +120,7 @@ describe('entries of one write', () => {
       assert.equal((await replayedIn(folder)).length, 9);
     }));
 
-  it('come back whatever their kinds, terms and places are', () =>
+  it('are replayed in order, regardless of their types, terms and positions', () =>
     fc.assert(
       fc.asyncProperty(writes, ({ rows, expected }) =>
         withFolder(async (folder) => {
@@ -133,7 +133,7 @@ describe('entries of one write', () => {
       { numRuns: 40 },
     ));
 
-  it('cut anywhere in their record are all gone, and the log goes on before them', () =>
+  it('are all discarded if their record is truncated, and the log continues before them', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       await diskLog.append(entriesOf(1, ['one', 'two']));
@@ -149,7 +149,7 @@ describe('entries of one write', () => {
       }
     }));
 
-  it('fill several records when they are many', () =>
+  it('are divided into several records if they are large', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       const payload = new Uint8Array(400 * 1024);

@@ -10,7 +10,7 @@ import {
   RECORD_HEADER_BYTES,
 } from '../../../manager/raft/core/log-segment.ts';
 
-/** Payloads look sealed here: random bytes, never empty. */
+/** Returns bytes that are never zero, like encrypted payloads. */
 function payloadOf(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, place) => (place * 37 + seed * 101 + 13) % 255 || 1);
 }
@@ -20,7 +20,7 @@ function record(index: number, startsBatch: boolean, length = 40): LogRecord {
 }
 
 describe('a log record', () => {
-  it('comes back as it was written', () => {
+  it('is decoded without a change', () => {
     fc.assert(
       fc.property(
         fc.record({
@@ -43,7 +43,7 @@ describe('a log record', () => {
     );
   });
 
-  it('that ends early anywhere is torn', () => {
+  it('is torn if it is truncated at any position', () => {
     const bytes = Buffer.from(encodeRecord(record(1, true)));
     for (let length = 1; length < bytes.byteLength; length++) {
       assert.equal(decodeRecordAt(bytes.subarray(0, length), 0).kind, 'torn', `${length} bytes`);
@@ -51,7 +51,7 @@ describe('a log record', () => {
     assert.equal(decodeRecordAt(bytes.subarray(0, 0), 0).kind, 'end');
   });
 
-  it('with any bit flipped is corrupt, not torn: also when the bit is in its length', () => {
+  it('is corrupt after any change of a bit, including one in its length', () => {
     const bytes = Buffer.from(encodeRecord(record(1, true, 1_500)));
     for (let bit = 0; bit < bytes.byteLength * 8; bit++) {
       const flipped = Buffer.from(bytes);
@@ -60,7 +60,7 @@ describe('a log record', () => {
     }
   });
 
-  it('of which a whole sector never reached the disk is torn', () => {
+  it('is torn if any of its sectors was not written', () => {
     const bytes = Buffer.from(encodeRecord(record(1, true, 3_000)));
     for (let sector = 0; sector * 512 < bytes.byteLength; sector++) {
       const torn = Buffer.from(bytes).fill(0, sector * 512, Math.min((sector + 1) * 512, bytes.byteLength));
@@ -69,7 +69,7 @@ describe('a log record', () => {
     assert.equal(decodeRecordAt(Buffer.alloc(bytes.byteLength), 0).kind, 'torn');
   });
 
-  it('with a lost sector is torn when the rest of its own batch is there, and corrupt when a later batch is', () => {
+  it('with a missing sector is torn before records of the same batch, and corrupt before another batch', () => {
     const damaged = Buffer.from(encodeRecord(record(1, true, 3_000))).fill(0, 512, 1_024);
     const sameBatch = Buffer.concat([damaged, encodeRecord(record(2, false))]);
     assert.equal(decodeRecordAt(sameBatch, 0).kind, 'torn');
@@ -77,7 +77,7 @@ describe('a log record', () => {
     assert.equal(decodeRecordAt(laterBatch, 0).kind, 'corrupt');
   });
 
-  it('has a header of a fixed size', () => {
+  it('has a header with a fixed size', () => {
     assert.equal(encodeRecord(record(1, true, 40)).byteLength, RECORD_HEADER_BYTES + 40);
   });
 });
@@ -85,7 +85,7 @@ describe('a log record', () => {
 describe('a segment header', () => {
   const header = { salt: payloadOf(32, 1), keyCheck: payloadOf(16, 2), firstIndex: 123_456_789 };
 
-  it('comes back as it was written', () => {
+  it('is decoded without a change', () => {
     const found = decodeSegmentHeader(Buffer.from(encodeSegmentHeader(header)));
     assert.ok(found !== undefined);
     assert.equal(found.firstIndex, header.firstIndex);
@@ -93,7 +93,7 @@ describe('a segment header', () => {
     assert.deepEqual(new Uint8Array(found.keyCheck), header.keyCheck);
   });
 
-  it('with any bit flipped, or cut short, is refused', () => {
+  it('is refused after any change of a bit, or if it is truncated', () => {
     const bytes = Buffer.from(encodeSegmentHeader(header));
     for (let bit = 0; bit < bytes.byteLength * 8; bit++) {
       const flipped = Buffer.from(bytes);

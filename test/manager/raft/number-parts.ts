@@ -1,6 +1,6 @@
 const NUMBERS_PER_PART = 7;
 
-/** A list of numbers as the parts of a snapshot: of what it is now, however late they are read. */
+/** Returns the parts of a snapshot of these numbers, without later changes. */
 export function numberParts(numbers: readonly number[]): Iterable<Uint8Array> {
   const taken = [...numbers];
   return (function* () {
@@ -10,7 +10,7 @@ export function numberParts(numbers: readonly number[]): Iterable<Uint8Array> {
   })();
 }
 
-/** The numbers of one part. */
+/** Returns the numbers of one part. */
 export function numbersOfPart(part: Uint8Array): readonly number[] {
   return JSON.parse(Buffer.from(part).toString()) as number[];
 }

@@ -11,7 +11,7 @@ export interface OpenedLog {
   readonly lines: { readonly message: string; readonly fields: LogFields | undefined }[];
 }
 
-/** Opens the log of a folder and keeps what it replays and says. */
+/** Opens the log of a folder, and records its replayed entries and messages. */
 export async function openLog(
   folder: string,
   options: { readonly afterIndex?: number; readonly segmentBytes?: number; readonly key?: Uint8Array } = {},
@@ -29,17 +29,17 @@ export async function openLog(
   return { diskLog, replayed, lines };
 }
 
-/** Entries `first`… with the texts given, of term 1. */
+/** Returns entries of term 1 with these texts, starting at index `first`. */
 export function entriesOf(first: number, texts: readonly string[]): LogEntry[] {
   return texts.map((text, place) => ({ index: first + place, term: 1, payload: Buffer.from(text) }));
 }
 
-/** The payloads as texts. */
+/** Returns the payloads as text. */
 export function textsOf(entries: readonly { readonly payload: Uint8Array }[]): string[] {
   return entries.map(({ payload }) => Buffer.from(payload).toString());
 }
 
-/** The files of a folder whose names begin so, with their folder, in order. */
+/** Returns the sorted paths of files whose names start with the prefix. */
 export async function filesOf(folder: string, prefix: string): Promise<string[]> {
   const names = await readdir(folder);
   return names
@@ -48,7 +48,7 @@ export async function filesOf(folder: string, prefix: string): Promise<string[]>
     .map((name) => path.join(folder, name));
 }
 
-/** Flips one bit of every byte of a file in turn; `check` hears where. */
+/** Changes one bit of each byte of a file in turn, and calls `check` with its offset. */
 export async function flipEachByte(file: string, check: (offset: number) => Promise<void>): Promise<void> {
   const whole = await readFile(file);
   for (let offset = 0; offset < whole.byteLength; offset++) {

@@ -27,8 +27,8 @@ async function openAfter(
   return { diskLog, replayed };
 }
 
-describe('a log whose end is replaced', () => {
-  it('replays what replaced it, also across segments', () =>
+describe('a log whose last entries are replaced', () => {
+  it('replays the new entries, also across segments', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { segmentBytes: 150 });
       for (let index = 1; index <= 6; index++) await diskLog.append(entriesOf(index, [`old ${index}`]));
@@ -41,7 +41,7 @@ describe('a log whose end is replaced', () => {
       await again.diskLog.close();
     }));
 
-  it('keeps the kind of each entry, and the last hard state, also when old segments are gone', () =>
+  it('keeps the types of entries and the last hard state, also after a removal of old segments', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder, { segmentBytes: 1 });
       const hardState = { term: 4, vote: 2, commit: 1 };
@@ -62,7 +62,7 @@ describe('a log whose end is replaced', () => {
       await again.diskLog.close();
     }));
 
-  it('replays as a list would be, whatever is appended, replaced and removed', async () => {
+  it('replays the same entries as a list, after any sequence of changes', async () => {
     const step = fc.record({
       back: fc.nat({ max: 4 }),
       count: fc.integer({ min: 1, max: 4 }),
@@ -84,7 +84,7 @@ describe('a log whose end is replaced', () => {
             });
             expected.splice(first - 1, expected.length, ...texts);
             if (!drop) continue;
-            // A snapshot covers committed entries, which are never replaced.
+            // A snapshot only contains committed entries, which are never replaced.
             covered = Math.max(covered, expected.length - 2);
             await diskLog.removeThrough(covered);
           }
@@ -98,7 +98,7 @@ describe('a log whose end is replaced', () => {
     );
   });
 
-  it('with a bit flipped anywhere does not open', () =>
+  it('refuses to open after any change of a bit', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       await diskLog.append(entriesOf(1, ['one', 'two']), { term: 1, vote: 1, commit: 0 });
@@ -116,8 +116,8 @@ describe('a log whose end is replaced', () => {
     }));
 });
 
-describe('a log that goes on after a received snapshot', () => {
-  it('has only what came after it', () =>
+describe('a log after a received snapshot', () => {
+  it('only contains later entries', () =>
     withFolder(async (folder) => {
       const { diskLog } = await openLog(folder);
       await diskLog.append(entriesOf(1, ['one', 'two', 'three']), { term: 1, vote: 1, commit: 2 });
@@ -132,7 +132,7 @@ describe('a log that goes on after a received snapshot', () => {
       assert.equal((await filesOf(folder, 'log-')).length, 1);
     }));
 
-  it('is restarted when it opens, if a crash came between the snapshot and that', () =>
+  it('is restarted when it opens if a crash prevented this before', () =>
     withFolder(async (folder) => {
       for (const received of [
         { index: 2, term: 5 },

@@ -6,8 +6,8 @@ import { crc32 } from 'node:zlib';
 import fc from 'fast-check';
 import { EMPTY_CONF_STATE } from '../../../manager/raft/core/message.ts';
 import {
-  CHUNKED_HEADER_BYTES,
   MAX_PART_BYTES,
+  SNAPSHOT_HEADER_BYTES,
   type SnapshotDescription,
 } from '../../../manager/raft/snapshot-envelope.ts';
 import {
@@ -36,7 +36,7 @@ function texts(...content: readonly string[]): Uint8Array[] {
   return content.map((text) => Buffer.from(text));
 }
 
-/** The newest snapshot of the folder, read to its end. */
+/** Returns the newest snapshot of the folder with all parts. */
 async function readAll(folder: string, key = KEY) {
   const reader = await openNewestSnapshot(folder, key);
   if (reader === undefined) return undefined;
@@ -56,10 +56,10 @@ async function onlyFile(folder: string): Promise<string> {
   return files[0] ?? '';
 }
 
-/** Where each chunk begins and ends in a file. */
+/** Returns the start and end of each chunk in a file. */
 function chunkRanges(bytes: Buffer): (readonly [number, number])[] {
   const ranges: (readonly [number, number])[] = [];
-  let at = CHUNKED_HEADER_BYTES;
+  let at = SNAPSHOT_HEADER_BYTES;
   while (at < bytes.byteLength) {
     const end = at + 5 + bytes.readUInt32LE(at + 1);
     ranges.push([at, end]);
@@ -69,7 +69,7 @@ function chunkRanges(bytes: Buffer): (readonly [number, number])[] {
 }
 
 describe('a snapshot on disk', () => {
-  it('comes back as it was written, part by part, the newest one only', () =>
+  it('is read in parts without a change, and replaces the previous one', () =>
     withFolder(async (folder) => {
       assert.equal(await readAll(folder), undefined);
       await writeSnapshot(folder, KEY, headAt(9), texts('older'));
@@ -81,7 +81,7 @@ describe('a snapshot on disk', () => {
       await onlyFile(folder);
     }));
 
-  it('has any number of parts of any size', () =>
+  it('can have any number of parts of any size', () =>
     withFolder((folder) =>
       fc.assert(
         fc.asyncProperty(fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 9 }), async (parts) => {
@@ -97,7 +97,7 @@ describe('a snapshot on disk', () => {
       ),
     ));
 
-  it('with a bit flipped anywhere is refused, with file and offset', () =>
+  it('is refused after any change of a bit, with file and offset', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(3), texts('content', 'more'));
       const file = await onlyFile(folder);
@@ -109,7 +109,7 @@ describe('a snapshot on disk', () => {
       });
     }));
 
-  it('that is cut anywhere, or goes on after its end, is refused', () =>
+  it('is refused if it is truncated, or has data after its end', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(3), texts('content', 'more'));
       const file = await onlyFile(folder);
@@ -122,14 +122,14 @@ describe('a snapshot on disk', () => {
       await assert.rejects(readAll(folder), refusal('DATA_LOSS', /after its end/));
     }));
 
-  it('whose chunks were swapped, dropped, doubled or taken from another one is refused', () =>
+  it('is refused if chunks are exchanged, removed, repeated or from another snapshot', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(2), texts('a', 'b'));
       const other = await readFile(await onlyFile(folder));
       await writeSnapshot(folder, KEY, headAt(3), texts('a', 'b'));
       const file = await onlyFile(folder);
       const whole = await readFile(file);
-      const pieces = [whole.subarray(0, CHUNKED_HEADER_BYTES)];
+      const pieces = [whole.subarray(0, SNAPSHOT_HEADER_BYTES)];
       for (const [from, to] of chunkRanges(whole)) pieces.push(whole.subarray(from, to));
       const [foreignFrom, foreignTo] = chunkRanges(other)[1] ?? [0, 0];
       const foreign = other.subarray(foreignFrom, foreignTo);
@@ -149,32 +149,32 @@ describe('a snapshot on disk', () => {
       const asEnd = Buffer.from(one);
       asEnd[0] = end[0] ?? 0;
       await writeFile(file, Buffer.concat([header, description, asEnd]));
-      await assert.rejects(readAll(folder), refusal('DATA_LOSS', /at offset/), 'a part is no end');
+      await assert.rejects(readAll(folder), refusal('DATA_LOSS', /at offset/), 'a part cannot be the end');
       await writeFile(file, Buffer.concat(pieces));
       assert.deepEqual((await readAll(folder))?.parts, ['a', 'b']);
     }));
 
-  it('passed off as one of another index, term or origin is refused', () =>
+  it('is refused if the index, term or origin in its header was modified', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(3), texts('a'));
       const file = await onlyFile(folder);
       const whole = await readFile(file);
-      // Origin, index and term stand at the end of the header, before its checksum.
+      // Origin, index and term are at the end of the header, before its checksum.
       for (const offset of [56, 57, 65]) {
         const changed = Buffer.from(whole);
         changed[offset] = (changed[offset] ?? 0) ^ 3;
-        const crcAt = CHUNKED_HEADER_BYTES - 4;
+        const crcAt = SNAPSHOT_HEADER_BYTES - 4;
         changed.writeUInt32LE(crc32(changed.subarray(0, crcAt)), crcAt);
         await writeFile(file, changed);
         await assert.rejects(
           readAll(folder),
-          refusal('DATA_LOSS', new RegExp(`offset ${CHUNKED_HEADER_BYTES}`)),
+          refusal('DATA_LOSS', new RegExp(`offset ${SNAPSHOT_HEADER_BYTES}`)),
           `byte ${offset}`,
         );
       }
     }));
 
-  it('under another key is refused', () =>
+  it('is refused with another key', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(3), texts('content'));
       await assert.rejects(
@@ -183,7 +183,7 @@ describe('a snapshot on disk', () => {
       );
     }));
 
-  it('counts only once it is published, and an unfinished one is thrown away', () =>
+  it('can be read after it is published, and is removed if it is incomplete', () =>
     withFolder(async (folder) => {
       const writer = await createSnapshot(folder, KEY, headAt(5));
       await writer.add(Buffer.from('half'));
@@ -200,7 +200,7 @@ describe('a snapshot on disk', () => {
       await second.discard();
     }));
 
-  it('leaves nothing behind when its parts cannot be had, or are too large', () =>
+  it('leaves no file if its parts cannot be read or are too large', () =>
     withFolder(async (folder) => {
       const failing = (function* () {
         yield Buffer.from('one');
@@ -212,7 +212,7 @@ describe('a snapshot on disk', () => {
       assert.deepEqual(await filesOf(folder, ''), []);
     }));
 
-  it('can be read to its end while a newer one takes its place', () =>
+  it('can be read completely while a newer one replaces it', () =>
     withFolder(async (folder) => {
       await writeSnapshot(folder, KEY, headAt(3), texts('a', 'b'));
       const reader = await openSnapshot(folder, KEY, 3);

@@ -1,4 +1,4 @@
-// What Docker's swarm mode promises of placement. Where Skep differs, the test holds Skep's rule and says so.
+// Tests the placement rules of Docker's swarm mode. Titles mention where Skep differs.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { StoreObject, Task } from '../../../lib/domain/objects.ts';
@@ -11,14 +11,14 @@ const pending = (id: string, changes: Partial<Task> = {}) => task(id, 'web', 'PE
 const on = (nodeId: string, id: string, serviceId: string, changes: Partial<Task> = {}) =>
   task(id, serviceId, 'RUNNING', { nodeId, ...changes });
 
-/** The node of task t1, or why it has none. */
+/** Returns the node of task t1, or the reason why it has none. */
 function placeOf(...objects: readonly StoreObject[]): string {
   const found = settle(decideScheduling, objects).view.tasks.get('t1');
   return found?.nodeId || (found?.status.message ?? '');
 }
 
 describe('the scheduler', () => {
-  it('gives a task its node once, and leaves it there though another would be better later', () => {
+  it('assigns a task to a node once, even if another node is preferable later', () => {
     const trial = startTrial(
       { mode: { kind: 'replicated', replicas: 3 } },
       node('n3', { spec: { availability: 'pause' } }),
@@ -30,7 +30,7 @@ describe('the scheduler', () => {
     assert.deepEqual(places(), before);
   });
 
-  it('names the first filter that refuses a node: ready, resources, constraints, ports, replicas per node', () => {
+  it('reports the first filter that excludes a node: availability, resources, constraints, ports, replicas per node', () => {
     const ports = [port(80, { publishMode: 'host' })];
     const spec = taskSpec({
       reservations: { memoryBytes: 4 * GIB },
@@ -51,13 +51,13 @@ describe('the scheduler', () => {
     for (const [reason, objects] of steps) assert.match(placeOf(...objects, t1), reason);
   });
 
-  it('refuses nodes whose kernel lacks what a network needs, as Docker does those without its driver', () => {
+  it('excludes nodes whose kernel does not support encryption for an encrypted network', () => {
     const spec = taskSpec({ networks: [{ target: 'back', aliases: [] }] });
     const secret = network('back', { encrypted: true });
     assert.match(placeOf(node('n1'), secret, pending('t1', { spec })), /1 node without WireGuard/);
   });
 
-  it('refuses nodes of the first version for tasks with secrets, which they would start without', () => {
+  it('excludes nodes of the first version for tasks with secrets, which these nodes would ignore', () => {
     const items = [{ id: 's1', name: 'pass', target: 'pass', uid: '0', gid: '0', mode: 0o444 }];
     const spec = taskSpec({ container: { ...taskSpec().container, secrets: { items } } });
     const t1 = pending('t1', { spec });
@@ -65,7 +65,7 @@ describe('the scheduler', () => {
     assert.equal(placeOf(node('n1', { description: { logFormat: LOG_FORMAT } }), t1), 'n1');
   });
 
-  it('refuses nodes of an earlier version for tasks with a profile or label, which they would start without', () => {
+  it('excludes nodes of an earlier version for tasks with security profiles, which these nodes would ignore', () => {
     const spec = taskSpec({ container: { ...taskSpec().container, apparmorProfile: 'strict' } });
     const t1 = pending('t1', { spec });
     const earlier = node('n1', { description: { logFormat: 0 } });
@@ -73,7 +73,7 @@ describe('the scheduler', () => {
     assert.equal(placeOf(node('n1', { description: { logFormat: SECOND_FORMAT } }), t1), 'n1');
   });
 
-  it('says of how many nodes each reason is true, the most frequent first', () => {
+  it('reports the number of nodes for each reason, starting with the highest', () => {
     const spec = taskSpec({ placement: { constraints: ['node.role==manager'], maxReplicasPerNode: 0 } });
     assert.equal(
       placeOf(
@@ -86,7 +86,7 @@ describe('the scheduler', () => {
     );
   });
 
-  it('takes the node with fewest tasks of the service, then with fewest in all, whatever they use', () => {
+  it('prefers the node with the fewest tasks of the service, and then with the fewest tasks', () => {
     const heavy = { spec: taskSpec({ reservations: { memoryBytes: 6 * GIB } }) };
     const nodes = [node('n1'), node('n2')];
     const others = [on('n1', 'a1', 'other'), on('n1', 'a2', 'other')];
@@ -94,13 +94,13 @@ describe('the scheduler', () => {
     assert.equal(placeOf(...nodes, ...others, on('n2', 'b1', 'big', heavy), pending('t1')), 'n2');
   });
 
-  it('takes, unlike Docker, the node with more left when the counts are the same', () => {
+  it('prefers, unlike Docker, the node with more free memory if these numbers are equal', () => {
     const heavy = { spec: taskSpec({ reservations: { memoryBytes: 6 * GIB } }) };
     const objects = [node('n1'), node('n2'), on('n1', 'a1', 'big', heavy), on('n2', 'b1', 'small')];
     assert.equal(placeOf(...objects, pending('t1')), 'n2');
   });
 
-  it('leaves a node for last where the service failed five times in five minutes', () => {
+  it('avoids a node on which the service failed five times in five minutes', () => {
     const failed = (id: string, statusAppliedAtMs = NOW_MS) =>
       task(id, 'web', 'FAILED', { nodeId: 'n1', desiredState: 'SHUTDOWN', statusAppliedAtMs });
     const objects = [node('n1'), node('n2'), on('n2', 'b1', 'web'), pending('t1')];
@@ -110,7 +110,7 @@ describe('the scheduler', () => {
     assert.equal(placeOf(...objects, ...four, failed('f5', NOW_MS - 6 * 60_000)), 'n1');
   });
 
-  it('evicts tasks whose node no longer satisfies their constraints, and finds them another', () => {
+  it('moves tasks if their node no longer satisfies the constraints', () => {
     const ssd = { spec: { labels: { disk: 'ssd' } } };
     const placement = { constraints: ['node.labels.disk==ssd'], maxReplicasPerNode: 0 };
     const trial = startTrial(

@@ -16,7 +16,7 @@ import { cluster, node, service, taskSpec } from '../api/cluster-samples.ts';
 import { type ControlPlane, createControlPlane, type Writer } from '../control-plane.ts';
 import { createModelAgents, type ModelAgents, type Program } from '../model-agents.ts';
 
-/** The state machine of a task: who writes each state. */
+/** The controllers that can set each state of a task. */
 const OWNERS: Readonly<Record<TaskState, readonly Writer[]>> = {
   NEW: ['update', 'restart', 'replicated', 'global', 'jobs'],
   PENDING: ['allocation'],
@@ -34,27 +34,27 @@ const OWNERS: Readonly<Record<TaskState, readonly Writer[]>> = {
   ORPHANED: ['orphans'],
 };
 
-/** Where each state may be left to; agents report in batches, so that the store may miss some on the way. */
+/** The required previous state. Others can be missing, because agents combine several changes. */
 const FIRST_STATES: Readonly<Partial<Record<TaskState, TaskState>>> = { PENDING: 'NEW', ASSIGNED: 'PENDING' };
 
-/** Throws unless the writer may change the task so. */
+/** Asserts that this writer is allowed to change the task in this way. */
 function checkStep(writer: Writer, before: Task | undefined, after: Task): void {
   const [from, to] = [before?.status.state, after.status.state];
-  const said = `${writer}: ${from} → ${to}`;
-  if (from !== to) assert.ok(OWNERS[to].includes(writer), `${said} is not its to write`);
+  const step = `${writer}: ${from} → ${to}`;
+  if (from !== to) assert.ok(OWNERS[to].includes(writer), `${step} is not allowed for this writer`);
   if (before === undefined) return;
-  assert.ok(from !== undefined && hasReached(to, from), `${said} goes back`);
-  if (from !== to && to in FIRST_STATES) assert.equal(from, FIRST_STATES[to], said);
-  assert.ok(from === to || !isTerminal(from), `${said} after its end`);
-  assert.ok(hasReached(after.desiredState, before.desiredState), `${said}: its desired state goes back`);
-  if (writer === 'agent') assert.equal(after.desiredState, before.desiredState, said);
+  assert.ok(from !== undefined && hasReached(to, from), `${step} returns to an earlier state`);
+  if (from !== to && to in FIRST_STATES) assert.equal(from, FIRST_STATES[to], step);
+  assert.ok(from === to || !isTerminal(from), `${step} after the end of the task`);
+  assert.ok(hasReached(after.desiredState, before.desiredState), `${step}: an earlier desired state`);
+  if (writer === 'agent') assert.equal(after.desiredState, before.desiredState, step);
   const { slot, serviceId, spec, specVersion } = after;
   assert.deepEqual(
     { slot, serviceId, spec, specVersion },
     { slot: before.slot, serviceId: before.serviceId, spec: before.spec, specVersion: before.specVersion },
-    'a task stays what it is',
+    'slot, service and specification of a task do not change',
   );
-  if (before.nodeId !== after.nodeId) assert.deepEqual([before.nodeId, writer], ['', 'scheduling'], said);
+  if (before.nodeId !== after.nodeId) assert.deepEqual([before.nodeId, writer], ['', 'scheduling'], step);
 }
 
 const PROGRAMS: Readonly<Record<string, Program>> = {
@@ -89,7 +89,6 @@ const anyTaskSpec = fc
   });
 
 const place = fc.nat(3);
-/** One thing that happens. */
 type Event =
   | { readonly kind: 'managers' | 'agents' }
   | { readonly kind: 'time'; readonly ms: number }
@@ -130,7 +129,7 @@ const anyEvent: fc.Arbitrary<Event> = fc.oneof(
   },
 );
 
-function happen(plane: ControlPlane, agents: ModelAgents, event: Event): void {
+function applyEvent(plane: ControlPlane, agents: ModelAgents, event: Event): void {
   switch (event.kind) {
     case 'managers':
       plane.settle();
@@ -145,7 +144,7 @@ function happen(plane: ControlPlane, agents: ModelAgents, event: Event): void {
       changeService(plane, event);
       return;
     case 'removal': {
-      const found = serviceCalled(plane, `s${event.place}`);
+      const found = serviceNamed(plane, `s${event.place}`);
       if (found !== undefined) plane.apply([{ kind: 'remove', objectKind: 'service', id: found.id }]);
       return;
     }
@@ -159,30 +158,30 @@ function happen(plane: ControlPlane, agents: ModelAgents, event: Event): void {
   }
 }
 
-function serviceCalled(plane: ControlPlane, name: string): Service | undefined {
+function serviceNamed(plane: ControlPlane, name: string): Service | undefined {
   return [...plane.view.services.values()].find(({ spec }) => spec.name === name);
 }
 
-/** Makes a service, or gives it another specification as the control interface does. */
-function changeService(plane: ControlPlane, wish: Extract<Event, { readonly kind: 'service' }>): void {
-  const name = `s${wish.place}`;
-  const found = serviceCalled(plane, name);
+/** Creates a service, or updates its specification as the API does. */
+function changeService(plane: ControlPlane, event: Extract<Event, { readonly kind: 'service' }>): void {
+  const name = `s${event.place}`;
+  const found = serviceNamed(plane, name);
   if (found === undefined) {
-    // No id is ever given again.
+    // An id is never used again.
     const id = `${name}-${plane.view.index}`;
-    plane.apply([{ kind: 'put', object: service(id, { name, mode: wish.mode, task: wish.task }) }]);
+    plane.apply([{ kind: 'put', object: service(id, { name, mode: event.mode, task: event.task }) }]);
     return;
   }
   const { updateStatus: _, ...rest } = found;
-  // The kind of a service never changes.
-  const mode = wish.mode.kind === found.spec.mode.kind ? wish.mode : found.spec.mode;
-  const spec = { ...found.spec, mode, task: wish.task };
+  // The mode of a service cannot change.
+  const mode = event.mode.kind === found.spec.mode.kind ? event.mode : found.spec.mode;
+  const spec = { ...found.spec, mode, task: event.task };
   const object = { ...rest, spec, previousSpec: found.spec, specVersion: found.specVersion + 1 };
   plane.apply([{ kind: 'put', object }]);
 }
 
-describe('the state of a task', () => {
-  it('never goes back, and each state is written by its owner alone, in any history', () => {
+describe('the state of a task, after any sequence of events,', () => {
+  it('never returns to an earlier one, and is only changed by the responsible controller', () => {
     const written = new Set<TaskState>();
     fc.assert(
       fc.property(fc.array(anyEvent, { minLength: 20, maxLength: 60 }), (events) => {
@@ -192,11 +191,11 @@ describe('the state of a task', () => {
           written.add(after.status.state);
         });
         const agents = createModelAgents(plane, (image) => PROGRAMS[image] ?? {});
-        for (const event of events) happen(plane, agents, event);
+        for (const event of events) applyEvent(plane, agents, event);
       }),
       { numRuns: 80, seed: 22, includeErrorInReport: true },
     );
     const possible = Object.entries(OWNERS).flatMap(([state, owners]) => (owners.length > 0 ? [state] : []));
-    assert.deepEqual([...written].sort(), possible.sort(), 'every state was come by');
+    assert.deepEqual([...written].sort(), possible.sort(), 'every state has occurred');
   });
 });

@@ -1,5 +1,4 @@
-// What Docker's swarm mode promises of tasks, tried on the managers' controllers and the agents' own steps, in memory.
-// test/manager/rules/task-life.test.ts shows the first two for any history.
+// Tests the rules for tasks of Docker's swarm mode with the real controllers, and simulated containers.
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { runs, startTrial } from './trial.ts';
@@ -8,7 +7,7 @@ const HOUR_MS = 3_600_000;
 const replicas = (count: number) => ({ mode: { kind: 'replicated', replicas: count } as const });
 
 describe('a task', () => {
-  it('is bound to one node, and a restart is another task in the same slot', () => {
+  it('is bound to one node, and a restart creates another task in the same slot', () => {
     const trial = startTrial({ ...replicas(1), task: runs('crash:1') });
     trial.run(350);
     const [first, second] = trial.tasks();
@@ -16,7 +15,7 @@ describe('a task', () => {
     assert.deepEqual([second?.slot, second?.id === first?.id], [1, false]);
   });
 
-  it('pauses at READY until it is wanted RUNNING: its restart delay is over', () => {
+  it('waits in state READY until the end of its restart delay', () => {
     const restart = { ...runs('crash:1').restart, delayMs: 5_000 };
     const trial = startTrial({ ...replicas(1), task: runs('crash:1', { restart }) });
     trial.run(4_000);
@@ -26,18 +25,18 @@ describe('a task', () => {
     assert.notEqual(trial.plane.view.tasks.get(next?.id ?? '')?.runningSinceMs, undefined);
   });
 
-  it('whose image cannot be had is tried again as seldom as one that fails', () => {
+  it('with a missing image is restarted with the same increasing delays as one that fails', () => {
     const trial = startTrial({ ...replicas(1), task: runs('missing:1') });
-    const tries = new Set<string>();
+    const attempts = new Set<string>();
     for (let second = 0; second < 60; second++) {
-      for (const { id } of trial.tasks()) tries.add(id);
+      for (const { id } of trial.tasks()) attempts.add(id);
       trial.run(1_000);
     }
-    // After 1 s, 2 s, 4 s, … up to a minute.
-    assert.ok(tries.size >= 5 && tries.size <= 8, `${tries.size} tries`);
+    // The delays are 1 s, 2 s, 4 s, and so on, up to a minute.
+    assert.ok(attempts.size >= 5 && attempts.size <= 8, `${attempts.size} tries`);
   });
 
-  it('is REJECTED when it cannot be prepared, and FAILED when it ends with an error after that', () => {
+  it('is REJECTED if it cannot be prepared, and FAILED if its container ends with an error', () => {
     const never = { ...runs('web:1').restart, condition: 'none' } as const;
     for (const [image, state] of [
       ['missing:1', 'REJECTED'],
@@ -53,7 +52,7 @@ describe('a task', () => {
     }
   });
 
-  it('that shall stop ends as SHUTDOWN, and is deleted when its service has fewer replicas', () => {
+  it('becomes SHUTDOWN when it is stopped, and is deleted when its service is scaled down', () => {
     const trial = startTrial(replicas(2));
     const ids = trial.tasks().map(({ id }) => id);
     trial.update((spec) => ({ ...spec, ...replicas(1) }));
@@ -63,14 +62,14 @@ describe('a task', () => {
   });
 });
 
-describe('a node that is lost', () => {
-  it('keeps its tasks running, while others take their place at once; when it is back the surplus ends', () => {
+describe('a node that is down', () => {
+  it('keeps its tasks, which are replaced immediately, and stops them when it returns', () => {
     const trial = startTrial(replicas(3));
     const [old] = trial.plane.view.tasksOfNode('n1');
     assert.ok(old !== undefined);
     trial.setNode('n1', { state: 'down' });
     assert.deepEqual(trial.agents.runningOn('n1'), [old.id]);
-    assert.equal(trial.plane.view.tasks.get(old.id)?.status.state, 'RUNNING', 'as far as anybody knows');
+    assert.equal(trial.plane.view.tasks.get(old.id)?.status.state, 'RUNNING', 'the last known state');
     assert.equal(trial.running().filter(({ nodeId }) => nodeId !== 'n1').length, 3);
     trial.setNode('n1', { state: 'ready' });
     trial.run(1_000);
@@ -78,7 +77,7 @@ describe('a node that is lost', () => {
     assert.equal(trial.running().length, 3);
   });
 
-  it('has its tasks ORPHANED after a day', () => {
+  it('has ORPHANED tasks after a day', () => {
     const trial = startTrial(replicas(3));
     const [old] = trial.plane.view.tasksOfNode('n1');
     trial.setNode('n1', { state: 'down' });
@@ -89,7 +88,7 @@ describe('a node that is lost', () => {
     assert.equal(state(), 'ORPHANED');
   });
 
-  it('whose state a new leader does not know yet keeps its tasks', () => {
+  it('keeps its tasks while a new leader does not know its state', () => {
     const trial = startTrial(replicas(3));
     const before = trial.wanted();
     for (const id of ['n1', 'n2', 'n3']) trial.setNode(id, { state: 'unknown' });

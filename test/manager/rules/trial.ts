@@ -17,7 +17,7 @@ import { cluster, counter, node, serviceSpec, taskSpec } from '../api/cluster-sa
 import { type ControlPlane, createControlPlane } from '../control-plane.ts';
 import { createModelAgents, type ModelAgents, type Program } from '../model-agents.ts';
 
-/** What images do that some services of these tests run; all others serve until they are stopped. */
+/** The behaviour of some images. Containers of all others run until they are stopped. */
 const PROGRAMS: Readonly<Record<string, Program>> = {
   'missing:1': { isMissing: true },
   'crash:1': { endsAfterMs: 100, exitCode: 1 },
@@ -25,25 +25,25 @@ const PROGRAMS: Readonly<Record<string, Program>> = {
   'work:1': { endsAfterMs: 1_000 },
 };
 
-/** A cluster whose managers and agents do what they do, one service, and a user who changes it. */
+/** A cluster with real controllers, simulated containers, and one service. */
 export interface Trial {
   readonly plane: ControlPlane;
   readonly agents: ModelAgents;
   service(): Service;
-  /** All tasks that the store has, oldest first. */
+  /** Returns all tasks of the service, oldest first. */
   tasks(): readonly Task[];
   wanted(): readonly Task[];
   running(): readonly Task[];
-  /** Lets so much time pass, and everybody do what is due. */
+  /** Runs managers and agents for this time. */
   run(ms: number): void;
-  /** What `service update` does. */
+  /** Updates the service like `service update`. */
   update(change: (spec: ServiceSpec) => ServiceSpec): void;
-  /** What `service rollback` does. */
+  /** Rolls the service back like `service rollback`. */
   rollBack(): void;
   setNode(id: string, change: { readonly state?: NodeState; readonly spec?: Partial<NodeSpec> }): void;
 }
 
-/** A task that runs the image, and is started again a second after it ended. */
+/** Returns a task specification with this image and a restart delay of one second. */
 export function runs(image: string, rest: Partial<TaskSpec> = {}): TaskSpec {
   const blank = taskSpec();
   return {
@@ -55,7 +55,7 @@ export function runs(image: string, rest: Partial<TaskSpec> = {}): TaskSpec {
   };
 }
 
-/** Three nodes, other objects, and a service that has come up. */
+/** Starts a cluster with three nodes, the given objects, and a running service. */
 export function startTrial(spec: Partial<ServiceSpec>, ...others: readonly StoreObject[]): Trial {
   const nodes = ['n1', 'n2', 'n3']
     .map((id) => node(id))
@@ -64,8 +64,8 @@ export function startTrial(spec: Partial<ServiceSpec>, ...others: readonly Store
   const agents = createModelAgents(plane, (image) => PROGRAMS[image] ?? {});
   const newId = counter('service');
   const context = () => ({ nowMs: plane.nowMs(), newId });
-  const wish = serviceSpec({ task: runs('web:1'), ...spec });
-  const created = createServiceRule(plane.view, context(), wish);
+  const requested = serviceSpec({ task: runs('web:1'), ...spec });
+  const created = createServiceRule(plane.view, context(), requested);
   plane.apply(created.changes);
   const { id } = created.result.service;
   const service = (): Service => {
@@ -105,7 +105,7 @@ export function startTrial(spec: Partial<ServiceSpec>, ...others: readonly Store
   };
 }
 
-/** The same service with another image. */
+/** Returns a change of the image, for `update`. */
 export function withImage(image: string) {
   return (spec: ServiceSpec): ServiceSpec => ({
     ...spec,
@@ -113,7 +113,7 @@ export function withImage(image: string) {
   });
 }
 
-/** An update policy that is watched for a second. */
+/** Returns an update policy with a monitor period of one second. */
 export function policy(change: Partial<UpdatePolicy>): UpdatePolicy {
   return { ...serviceSpec().update, monitorMs: 1_000, ...change };
 }

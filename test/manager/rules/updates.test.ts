@@ -1,5 +1,4 @@
-// What Docker's swarm mode promises of updates. Where Skep differs (manager/orchestrator/README.md), the test holds
-// Skep's rule and says so.
+// Tests the rules for updates of Docker's swarm mode. Titles mention differences (manager/orchestrator/README.md).
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { UpdatePolicy } from '../../../lib/domain/objects.ts';
@@ -11,7 +10,7 @@ const imagesOf = (trial: Trial): readonly string[] =>
 const updatedCount = (trial: Trial): number => imagesOf(trial).filter((image) => image !== 'web').length;
 const stateOf = (trial: Trial) => trial.service().updateStatus?.state;
 
-/** Three replicas of web:1 under this policy, and an update to another image that has just begun. */
+/** Starts an update of three replicas of web:1 to another image with this policy. */
 function updating(image: string, change: Partial<UpdatePolicy>, rollback: Partial<UpdatePolicy> = {}): Trial {
   const trial = startTrial({ ...replicas(3), update: policy(change), rollback: policy(rollback) });
   trial.run(2_000);
@@ -20,7 +19,7 @@ function updating(image: string, change: Partial<UpdatePolicy>, rollback: Partia
 }
 
 describe('an update', () => {
-  it('replaces no task for constraints alone that its node satisfies', () => {
+  it('does not replace tasks if only constraints change, which their nodes satisfy', () => {
     const trial = startTrial(replicas(3));
     const before = trial.running().map(({ id }) => id);
     trial.update((spec) => ({
@@ -34,7 +33,7 @@ describe('an update', () => {
     );
   });
 
-  it('changes as many slots at a time as its parallelism, all for 0, and waits its delay after each', () => {
+  it('replaces as many tasks at a time as its parallelism, or all for 0, with its delay after each step', () => {
     for (const [parallelism, counts] of [
       [1, [1, 2, 3]],
       [2, [2, 3, 3]],
@@ -48,7 +47,7 @@ describe('an update', () => {
     }
   });
 
-  it('stop-first: never has two tasks of a slot running; start-first: never none', () => {
+  it('never runs two tasks of a slot with stop-first, and always at least one with start-first', () => {
     for (const order of ['stop-first', 'start-first'] as const) {
       const trial = updating('api:1', { order, delayMs: 1_000 });
       for (let second = 0; second < 5; second++) {
@@ -61,13 +60,13 @@ describe('an update', () => {
     }
   });
 
-  it('stop-first, unlike Docker, stops nothing for an image that cannot be had', () => {
+  it('with stop-first, unlike with Docker, stops no task if the new image is unavailable', () => {
     const trial = updating('missing:1', { failureAction: 'continue' });
     trial.run(60_000);
     assert.deepEqual(imagesOf(trial), ['web', 'web', 'web']);
   });
 
-  it('that finds no place for a task is, unlike with Docker, over after its deadline', () => {
+  it('that finds no suitable node pauses, unlike with Docker, after its deadline', () => {
     const trial = startTrial({ ...replicas(3), update: policy({ deadlineMs: 30_000 }) });
     trial.update((spec) => ({
       ...spec,
@@ -79,7 +78,7 @@ describe('an update', () => {
     assert.equal(trial.running().length, 3);
   });
 
-  it('watches the last slot for its monitor time, and is completed then', () => {
+  it('is complete after the monitor period of the last task', () => {
     const trial = updating('api:1', { parallelism: 0, monitorMs: 5_000 });
     trial.run(4_000);
     assert.equal(stateOf(trial), 'updating');
@@ -87,7 +86,7 @@ describe('an update', () => {
     assert.equal(stateOf(trial), 'completed');
   });
 
-  it('goes node by node for a global service, and does not wait for nodes that are down or drained', () => {
+  it('of a global service updates one node after another, except those that are down or drained', () => {
     const trial = startTrial({ mode: { kind: 'global' }, update: policy({}) });
     trial.setNode('n1', { state: 'down' });
     trial.setNode('n2', { spec: { availability: 'drain' } });
@@ -104,8 +103,8 @@ describe('an update', () => {
   });
 });
 
-describe('a task of an update that ends within the monitor time', () => {
-  it('pauses the update, which then does nothing before its user updates again', () => {
+describe('a task of an update that ends within the monitor period', () => {
+  it('pauses the update until the user starts another one', () => {
     const trial = updating('crash:1', { failureAction: 'pause', delayMs: 500 });
     trial.run(1_000);
     assert.equal(stateOf(trial), 'paused');
@@ -118,21 +117,21 @@ describe('a task of an update that ends within the monitor time', () => {
     assert.deepEqual([stateOf(trial), updatedCount(trial)], ['completed', 3]);
   });
 
-  it('is no failure when it ends later than that', () => {
+  it('causes a failure, unlike one that ends later', () => {
     const trial = updating('late-crash:1', { parallelism: 0, monitorMs: 5_000 });
     trial.run(6_000);
     assert.equal(stateOf(trial), 'completed');
   });
 
-  it('is borne while no more fail than the ratio allows', () => {
+  it('does not pause the update if the failure ratio is below the maximum', () => {
     const trial = updating('crash:1', { delayMs: 500, maxFailureRatio: 0.4 });
     trial.run(400);
-    assert.equal(stateOf(trial), 'updating', 'one of three');
+    assert.equal(stateOf(trial), 'updating', 'one of three tasks failed');
     trial.run(5_000);
-    assert.equal(stateOf(trial), 'paused', 'two of three');
+    assert.equal(stateOf(trial), 'paused', 'two of three tasks failed');
   });
 
-  it('rolls the update back, once: the specification before it is used up', () => {
+  it('causes a rollback to the previous specification, which is then removed', () => {
     const trial = updating('crash:1', { failureAction: 'rollback' });
     trial.run(10_000);
     assert.equal(stateOf(trial), 'rollback_completed');
@@ -140,7 +139,7 @@ describe('a task of an update that ends within the monitor time', () => {
     assert.equal(trial.service().previousSpec, undefined);
   });
 
-  it('pauses a rollback in its turn', () => {
+  it('pauses a rollback', () => {
     const trial = startTrial({
       ...replicas(1),
       task: runs('late-crash:1'),
@@ -154,8 +153,8 @@ describe('a task of an update that ends within the monitor time', () => {
   });
 });
 
-describe('a rollback by the user', () => {
-  it('exchanges the two specifications: the second one goes forward again', () => {
+describe('a rollback that a user requests', () => {
+  it('exchanges the two specifications, so that a second one restores the newer one', () => {
     const trial = updating('api:1', { parallelism: 0 });
     trial.run(5_000);
     for (const expected of ['web', 'api']) {
@@ -166,8 +165,8 @@ describe('a rollback by the user', () => {
   });
 });
 
-describe('fewer replicas', () => {
-  it('are taken from the nodes with most of them', () => {
+describe('a reduction of replicas', () => {
+  it('stops tasks on the nodes with most replicas', () => {
     const trial = startTrial(replicas(4));
     const counts = () =>
       ['n1', 'n2', 'n3'].map((id) => trial.running().filter(({ nodeId }) => nodeId === id).length).sort();
@@ -176,7 +175,7 @@ describe('fewer replicas', () => {
     assert.deepEqual(counts(), [1, 1, 1]);
   });
 
-  it('are taken first from slots that do not run', () => {
+  it('first stops tasks that do not run', () => {
     const trial = startTrial({
       ...replicas(4),
       task: runs('web:1', { placement: { constraints: [], maxReplicasPerNode: 1 } }),

@@ -18,7 +18,7 @@ const bounded = (maxSkew: number, soft?: boolean): Partial<Placement> => ({
 const inZone = (zone: string, ...ids: readonly string[]) =>
   ids.map((id) => node(id, { spec: { labels: { zone } } }));
 
-/** A service with tasks that wait for a node. */
+/** Returns a service with tasks that wait for a node. */
 function waiting(
   id: string,
   count: number,
@@ -35,7 +35,7 @@ function waiting(
   return [service(id, { task: spec, labels: { tier: id } }), ...tasks];
 }
 
-/** A service whose tasks run on these nodes. */
+/** Returns a service whose tasks run on these nodes. */
 const runningOn = (id: string, nodeIds: readonly string[], placement: Partial<Placement> = {}) => {
   const spec = taskSpec({ placement: { ...NO_PLACEMENT, ...placement } });
   const tasks = nodeIds.map((nodeId, at) =>
@@ -44,7 +44,7 @@ const runningOn = (id: string, nodeIds: readonly string[], placement: Partial<Pl
   return [service(id, { task: spec, labels: { tier: id } }), ...tasks];
 };
 
-/** Where the tasks of a service are by now, sorted; why not stands for one that waits. */
+/** Returns the sorted nodes of the tasks of a service. For a waiting task, the reason replaces the node. */
 function placesOf(id: string, ...objects: readonly StoreObject[]): readonly string[] {
   const { view } = settle(decideScheduling, objects);
   return view
@@ -53,10 +53,10 @@ function placesOf(id: string, ...objects: readonly StoreObject[]): readonly stri
     .sort();
 }
 
-describe('an affinity', () => {
+describe('an affinity rule', () => {
   const nodes = ['n1', 'n2', 'n3'].map((id) => node(id));
 
-  it('brings tasks to the nodes that have one of the service', () => {
+  it('places tasks on nodes that run the other service', () => {
     const places = placesOf(
       'web',
       ...nodes,
@@ -66,30 +66,30 @@ describe('an affinity', () => {
     assert.deepEqual(places, ['n3', 'n3', 'n3']);
   });
 
-  it('keeps them waiting while there is none, unless it is soft', () => {
+  it('makes tasks wait if no node runs the other service, unless the rule is soft', () => {
     const hard = placesOf('web', ...nodes, ...waiting('web', 1, near('service=db')));
     assert.deepEqual(hard, ['no suitable node (affinity service=db not satisfied on 3 nodes)']);
     assert.deepEqual(placesOf('web', ...nodes, ...waiting('web', 1, near('service=db,soft'))), ['n1']);
   });
 
-  it('finds services by label, and looks at all nodes with the same value', () => {
+  it('can select services by label, and use all nodes with the same value of a property', () => {
     const zones = [...inZone('a', 'a1', 'a2'), ...inZone('b', 'b1', 'b2')];
     const rule = near('service.labels.tier=db,per=node.labels.zone');
     const places = placesOf('web', ...zones, ...runningOn('db', ['b1']), ...waiting('web', 2, rule));
     assert.deepEqual(places, ['b1', 'b2']);
   });
 
-  it('with the service itself keeps its tasks together, wherever the first goes', () => {
+  it('for the service itself places all its tasks together', () => {
     const zones = [...inZone('a', 'a1', 'a2'), ...inZone('b', 'b1', 'b2')];
     const places = placesOf('web', ...zones, ...waiting('web', 4, near('service=web,per=node.labels.zone')));
     assert.deepEqual(places, ['a1', 'a1', 'a2', 'a2']);
   });
 });
 
-describe('an anti-affinity', () => {
+describe('an anti-affinity rule', () => {
   const nodes = ['n1', 'n2', 'n3'].map((id) => node(id));
 
-  it('keeps tasks off the nodes that have one of the service', () => {
+  it('excludes nodes that run the other service', () => {
     const db = runningOn('db', ['n1', 'n2']);
     assert.deepEqual(placesOf('web', ...nodes, ...db, ...waiting('web', 2, apart('service=db'))), [
       'n3',
@@ -97,7 +97,7 @@ describe('an anti-affinity', () => {
     ]);
   });
 
-  it('keeps the others off in turn, also when both are placed at once', () => {
+  it('also applies to tasks of the other service, including those that are placed at the same time', () => {
     const web = runningOn('web', ['n1', 'n2'], apart('service=db'));
     assert.deepEqual(placesOf('db', ...nodes, ...web, ...waiting('db', 2)), ['n3', 'n3']);
     const together = [...nodes, ...waiting('web', 2, apart('service=db')), ...waiting('db', 2)];
@@ -105,19 +105,19 @@ describe('an anti-affinity', () => {
     assert.deepEqual(placesOf('web', ...together), ['n1', 'n2']);
   });
 
-  it('with the service itself leaves one task for each value', () => {
+  it('for the service itself allows one task for each value of a property', () => {
     const zones = [...inZone('a', 'a1', 'a2'), ...inZone('b', 'b1')];
     const places = placesOf('web', ...zones, ...waiting('web', 3, apart('service=web,per=node.labels.zone')));
     assert.deepEqual(places.slice(0, 2), ['a1', 'b1']);
     assert.match(places[2] ?? '', /anti-affinity service=web,per=node.labels.zone not satisfied on 3 nodes/);
   });
 
-  it('that is soft is broken rather than that a task waits', () => {
+  it('that is soft is ignored if a task would have to wait', () => {
     const rule = apart('service=web,soft');
     assert.deepEqual(placesOf('web', ...nodes, ...waiting('web', 4, rule)), ['n1', 'n1', 'n2', 'n3']);
   });
 
-  it('lets a successor have the place of the task that stops for it', () => {
+  it('does not prevent the replacement of a task in place', () => {
     const [owner, old] = runningOn('web', ['n1'], apart('service=web'));
     const spec = (old as Task).spec;
     const next = task('next', 'web', 'PENDING', {
@@ -131,10 +131,10 @@ describe('an anti-affinity', () => {
   });
 });
 
-describe('a greatest skew', () => {
+describe('a maximum skew', () => {
   const nodes = [...inZone('a', 'a1', 'a2', 'a3'), ...inZone('b', 'b1')];
 
-  it('makes tasks wait that would go beyond it', () => {
+  it('makes tasks wait that would exceed it', () => {
     const places = placesOf('web', ...nodes, ...waiting('web', 8, bounded(1), 4));
     assert.equal(places.filter((place) => place.startsWith('a')).length, 3);
     assert.equal(places.filter((place) => place === 'b1').length, 2);
@@ -144,17 +144,17 @@ describe('a greatest skew', () => {
     );
   });
 
-  it('that is soft lets them go where there is room', () => {
+  it('that is soft is ignored if nodes are full', () => {
     const places = placesOf('web', ...nodes, ...waiting('web', 8, bounded(1, true), 4));
     assert.deepEqual([places.filter((place) => place === 'b1').length, places.length], [2, 8]);
     assert.ok(places.every((place) => /^[ab]\d$/.test(place)));
   });
 
-  it('leaves the choice of nodes free within it', () => {
+  it('allows any distribution within the limit', () => {
     assert.deepEqual(placesOf('web', ...nodes, ...waiting('web', 4, bounded(2))), ['a1', 'a2', 'a3', 'b1']);
   });
 
-  it('does not count a zone that takes no tasks', () => {
+  it('ignores zones whose nodes accept no tasks', () => {
     const drained = node('c1', { spec: { labels: { zone: 'c' }, availability: 'drain' } });
     const places = placesOf('web', ...nodes, drained, ...waiting('web', 4, bounded(1)));
     assert.ok(
@@ -164,7 +164,7 @@ describe('a greatest skew', () => {
   });
 });
 
-describe('the strategy binpack', () => {
+describe('the strategy "binpack"', () => {
   const nodes = [node('n1'), node('n2'), node('n3')];
   const full = task('r', 'other', 'RUNNING', {
     nodeId: 'n2',
@@ -176,13 +176,13 @@ describe('the strategy binpack', () => {
     assert.deepEqual(placesOf('web', ...nodes, full, ...packed), ['n1', 'n1', 'n2', 'n2']);
   });
 
-  it('spreads tasks that reserve nothing', () => {
+  it('distributes tasks without reservations evenly', () => {
     const places = placesOf('web', ...nodes, full, ...waiting('web', 3, { strategy: 'binpack' }));
     assert.deepEqual(places, ['n1', 'n2', 'n3']);
   });
 });
 
-describe('hard rules', () => {
+describe('placement rules that are not soft', () => {
   const anyRule = fc.constantFrom<Partial<Placement>>(
     {},
     apart('service=s0'),
@@ -196,7 +196,7 @@ describe('hard rules', () => {
     maxLength: 4,
   });
 
-  it('hold for every task that got a node, whoever was placed first', () => {
+  it('apply to all tasks on nodes, regardless of the order of placement', () => {
     fc.assert(
       fc.property(anyServices, (services) => {
         const nodes = [...inZone('a', 'a1', 'a2'), ...inZone('b', 'b1', 'b2'), ...inZone('c', 'c1')];

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Change, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { CONTROLLERS } from '../../../manager/controllers.ts';
-import { createPromptAgents, forecastChange } from '../../../manager/plan/forecast.ts';
+import { createInstantAgents, forecastChange } from '../../../manager/plan/forecast.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import {
   applyTransaction,
@@ -27,7 +27,7 @@ import {
 const ofSize = (gib: number) => taskSpec({ reservations: gib === 0 ? {} : { memoryBytes: gib * GIB } });
 const small = (id: string, gib = 4) => node(id, { description: { memoryBytes: gib * GIB } });
 
-/** A service with one task in each of these places, by the memory that each reserves; no node: it waits. */
+/** Returns a service with one task for each node id. An empty id is a task that waits. All reserve this memory. */
 function tasks(
   id: string,
   priority: number,
@@ -43,8 +43,8 @@ function tasks(
   ];
 }
 
-/** The scheduler over a state of its own, pass by pass. */
-function worldOf(...objects: readonly StoreObject[]) {
+/** Returns a state, and functions that run the scheduler and change tasks. */
+function startScheduler(...objects: readonly StoreObject[]) {
   const state: MemoryState = stateFromObjects(objects, 1);
   const view = viewOfState(state);
   const put = (...changed: readonly StoreObject[]): void => {
@@ -60,7 +60,7 @@ function worldOf(...objects: readonly StoreObject[]) {
       applyTransaction(state, { changes, proposedAtMs: NOW_MS }, state.index + 1);
       return changes.length;
     },
-    /** The agent reports that a task has stopped. */
+    /** Reports that a task has stopped. */
     stop: (id: string) =>
       put({ ...get(id), status: { state: 'SHUTDOWN', timestampMs: NOW_MS, message: '' } }),
     stopped: () =>
@@ -68,59 +68,59 @@ function worldOf(...objects: readonly StoreObject[]) {
   };
 }
 
-describe('a task of higher priority', () => {
-  it('gets a node before others, whoever came first', () => {
-    const { pass, get } = worldOf(small('n1'), ...tasks('low', 0, 3, ''), ...tasks('high', 1, 3, ''));
+describe('a task with a higher priority', () => {
+  it('gets a node before earlier tasks', () => {
+    const { pass, get } = startScheduler(small('n1'), ...tasks('low', 0, 3, ''), ...tasks('high', 1, 3, ''));
     pass();
     assert.deepEqual([get('high-0').nodeId, get('low-0').nodeId], ['n1', '']);
   });
 
-  it('has others stop where there is no room, says so, and gets their place when they have', () => {
-    const world = worldOf(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
-    world.pass();
-    const [victim, waiting] = [world.get('low-0'), world.get('high-0')];
+  it('replaces tasks with a lower priority if nodes are full, and starts when they have stopped', () => {
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
+    setup.pass();
+    const [victim, waiting] = [setup.get('low-0'), setup.get('high-0')];
     assert.equal(victim.desiredState, 'SHUTDOWN');
     assert.match(victim.status.message, /high\.1\.high-0 has a higher priority/);
     assert.equal(victim.madeRoomFor, 'high.1.high-0');
     assert.deepEqual([waiting.status.state, waiting.nodeId], ['PENDING', 'n1']);
     assert.match(waiting.status.message, /^waiting for room on n1, where other tasks are stopping$/);
-    assert.equal(world.pass(), 0);
-    world.stop('low-0');
-    world.pass();
+    assert.equal(setup.pass(), 0);
+    setup.stop('low-0');
+    setup.pass();
     assert.deepEqual(
-      [world.get('high-0').status.state, world.get('high-0').awaitsRoom],
+      [setup.get('high-0').status.state, setup.get('high-0').awaitsRoom],
       ['ASSIGNED', undefined],
     );
   });
 
-  it('takes the room of one that waits for a task elsewhere to stop', () => {
-    const world = worldOf(
+  it('replaces a task that waits for the end of another one', () => {
+    const setup = startScheduler(
       small('n1'),
       small('n2', 2),
       ...tasks('low', 0, 2, 'n2'),
       ...tasks('high', 1, 3, ''),
     );
     const next = { slot: 1, nodeId: 'n1', spec: ofSize(3), inPlace: true, desiredState: 'READY' } as const;
-    world.put(task('next', 'low', 'READY', next));
-    world.pass();
-    assert.deepEqual(world.stopped(), ['next']);
-    assert.equal(world.get('high-0').nodeId, 'n1');
+    setup.put(task('next', 'low', 'READY', next));
+    setup.pass();
+    assert.deepEqual(setup.stopped(), ['next']);
+    assert.equal(setup.get('high-0').nodeId, 'n1');
   });
 
-  it('keeps the room that is being made from others', () => {
-    const world = worldOf(small('n1'), ...tasks('low', 0, 2, 'n1', 'n1'), ...tasks('high', 1, 4, ''));
-    world.pass();
-    world.stop('low-0');
-    world.put(task('next', 'low', 'PENDING', { slot: 1, spec: ofSize(2) }));
-    world.pass();
-    assert.equal(world.get('next').nodeId, '');
-    world.stop('low-1');
-    world.pass();
-    assert.deepEqual([world.get('high-0').status.state, world.get('next').nodeId], ['ASSIGNED', '']);
+  it('keeps its reserved node while other tasks wait', () => {
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 2, 'n1', 'n1'), ...tasks('high', 1, 4, ''));
+    setup.pass();
+    setup.stop('low-0');
+    setup.put(task('next', 'low', 'PENDING', { slot: 1, spec: ofSize(2) }));
+    setup.pass();
+    assert.equal(setup.get('next').nodeId, '');
+    setup.stop('low-1');
+    setup.pass();
+    assert.deepEqual([setup.get('high-0').status.state, setup.get('next').nodeId], ['ASSIGNED', '']);
   });
 
-  it('has the lowest stop, and of these as few as will do', () => {
-    const world = worldOf(
+  it('replaces tasks with the lowest priority, and as few as possible', () => {
+    const setup = startScheduler(
       ...[small('n1', 6), small('n2', 4)],
       ...tasks('a', 5, 4, 'n2'),
       ...tasks('b', 1, 1, 'n1', 'n1'),
@@ -128,82 +128,82 @@ describe('a task of higher priority', () => {
       ...tasks('d', 2, 1, 'n1'),
       ...tasks('high', 9, 3, ''),
     );
-    world.pass();
-    assert.deepEqual(world.stopped(), ['c-0']);
+    setup.pass();
+    assert.deepEqual(setup.stopped(), ['c-0']);
   });
 
-  it('has nobody stop for nothing, nor its equals', () => {
-    const world = worldOf(
+  it('replaces no tasks of equal priority, and none if this is not enough', () => {
+    const setup = startScheduler(
       ...[small('n1'), ...tasks('low', 0, 2, 'n1'), ...tasks('equal', 1, 2, 'n1')],
       ...tasks('high', 1, 4, ''),
     );
-    world.pass();
-    assert.deepEqual(world.stopped(), []);
-    assert.match(world.get('high-0').status.message, /insufficient memory/);
+    setup.pass();
+    assert.deepEqual(setup.stopped(), []);
+    assert.match(setup.get('high-0').status.message, /insufficient memory/);
   });
 
-  it('leaves a service as many ready tasks as it asks for', () => {
+  it('respects the disruption budget of other services', () => {
     const low = tasks('low', 0, 2, 'n1', 'n1', 'n2', 'n2');
-    const world = worldOf(small('n1'), small('n2'), ...low, ...tasks('high', 1, 4, '', ''));
+    const setup = startScheduler(small('n1'), small('n2'), ...low, ...tasks('high', 1, 4, '', ''));
     const spec = { ...(low[0] as Service).spec, minAvailable: '2' };
-    world.put({ ...(low[0] as Service), spec });
-    world.pass();
-    assert.equal(world.stopped().length, 2);
-    assert.equal(world.pass(), 0);
-    assert.equal(world.stopped().length, 2);
+    setup.put({ ...(low[0] as Service), spec });
+    setup.pass();
+    assert.equal(setup.stopped().length, 2);
+    assert.equal(setup.pass(), 0);
+    assert.equal(setup.stopped().length, 2);
   });
 
-  it('is found room without a look at all tasks of the others for each node', () => {
+  it('is placed without reading all tasks of other services for each node', () => {
     const nodes = Array.from({ length: 50 }, (_, at) => small(`n${at}`));
     const low = tasks('low', 0, 2, ...nodes.flatMap(({ id }) => [id, id]));
     const spec = { ...(low[0] as Service).spec, minAvailable: '50%' };
     const objects = [...nodes, ...low, { ...(low[0] as Service), spec }, ...tasks('high', 1, 2, '', '')];
     const view = viewOfState(stateFromObjects(objects, 1));
-    let looks = 0;
+    let reads = 0;
     const tasksOfService: StoreView['tasksOfService'] = (id) => {
-      if (id === 'low') looks += 1;
+      if (id === 'low') reads += 1;
       return view.tasksOfService(id);
     };
     const { changes } = decideScheduling(
       { ...view, tasksOfService },
       { nowMs: NOW_MS, newId: counter('new') },
     );
-    assert.equal(changes.length, 4, 'two stop for two');
-    assert.ok(looks < 5, `${looks} looks at all tasks of the service`);
+    assert.equal(changes.length, 4, 'two tasks stop for two new ones');
+    assert.ok(reads < 5, `${reads} reads of all tasks of the service`);
   });
 
-  it('waits for room that is coming anyway', () => {
-    const world = worldOf(small('n1'), ...tasks('low', 0, 2, 'n1', 'n1'), ...tasks('high', 1, 2, ''));
-    world.put({ ...world.get('low-0'), desiredState: 'SHUTDOWN' });
-    world.pass();
-    assert.deepEqual(world.stopped(), ['low-0']);
+  it('waits for a task that already stops instead of stopping another one', () => {
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 2, 'n1', 'n1'), ...tasks('high', 1, 2, ''));
+    setup.put({ ...setup.get('low-0'), desiredState: 'SHUTDOWN' });
+    setup.pass();
+    assert.deepEqual(setup.stopped(), ['low-0']);
   });
 
-  it('gets ports and generic resources of its node in the same way', () => {
+  it('also replaces tasks because of ports and generic resources', () => {
     const ports = [port(8080, { publishMode: 'host' })];
-    const world = worldOf(small('n1'), ...tasks('low', 0, 0, 'n1'), ...tasks('high', 1, 0, ''));
-    world.put({ ...world.get('low-0'), ports }, { ...world.get('high-0'), ports });
-    world.pass();
-    assert.deepEqual(world.stopped(), ['low-0']);
-    assert.equal(world.pass(), 0);
-    world.stop('low-0');
-    world.pass();
-    assert.equal(world.get('high-0').status.state, 'ASSIGNED');
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 0, 'n1'), ...tasks('high', 1, 0, ''));
+    setup.put({ ...setup.get('low-0'), ports }, { ...setup.get('high-0'), ports });
+    setup.pass();
+    assert.deepEqual(setup.stopped(), ['low-0']);
+    assert.equal(setup.pass(), 0);
+    setup.stop('low-0');
+    setup.pass();
+    assert.equal(setup.get('high-0').status.state, 'ASSIGNED');
   });
 
-  it('that is to be near its own service keeps the room that is made for the first of it', () => {
-    const world = worldOf(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
-    const { placement, ...spec } = world.get('high-0').spec;
+  it('with an affinity to its own service keeps the node that is reserved for it', () => {
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
+    const { placement, ...spec } = setup.get('high-0').spec;
     const affinity = { rules: ['service=high'] };
-    world.put({ ...world.get('high-0'), spec: { ...spec, placement: { ...placement, affinity } } });
-    world.pass();
-    assert.equal(world.pass(), 0);
-    world.stop('low-0');
-    world.pass();
-    assert.equal(world.get('high-0').status.state, 'ASSIGNED');
+    setup.put({ ...setup.get('high-0'), spec: { ...spec, placement: { ...placement, affinity } } });
+    setup.pass();
+    assert.equal(setup.pass(), 0);
+    setup.stop('low-0');
+    setup.pass();
+    assert.equal(setup.get('high-0').status.state, 'ASSIGNED');
   });
 
-  it('does not stop the last task that it must be near', () => {
+  it('does not stop the last task to which it has an affinity', () => {
     const near = {
       placement: { constraints: [], maxReplicasPerNode: 0, affinity: { rules: ['service=low'] } },
     };
@@ -211,29 +211,29 @@ describe('a task of higher priority', () => {
       [['n1'], []],
       [['n1', 'n1'], ['low-1']],
     ] as const) {
-      const world = worldOf(
+      const setup = startScheduler(
         small('n1'),
         ...tasks('low', 0, 4 / places.length, ...places),
         ...tasks('high', 1, 2, ''),
       );
-      world.put({ ...world.get('high-0'), spec: { ...world.get('high-0').spec, ...near } });
-      world.pass();
-      assert.deepEqual(world.stopped(), stopped);
-      assert.equal(world.get('high-0').nodeId, stopped.length === 0 ? '' : 'n1');
+      setup.put({ ...setup.get('high-0'), spec: { ...setup.get('high-0').spec, ...near } });
+      setup.pass();
+      assert.deepEqual(setup.stopped(), stopped);
+      assert.equal(setup.get('high-0').nodeId, stopped.length === 0 ? '' : 'n1');
     }
   });
 
-  it('looks for another place when the promised node is lost', () => {
-    const world = worldOf(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
-    world.pass();
-    world.put({ ...small('n1'), spec: { ...small('n1').spec, availability: 'drain' } }, small('n2'));
-    world.pass();
-    world.pass();
-    assert.deepEqual([world.get('high-0').status.state, world.get('high-0').nodeId], ['ASSIGNED', 'n2']);
+  it('gets another node if the reserved one is drained', () => {
+    const setup = startScheduler(small('n1'), ...tasks('low', 0, 3, 'n1'), ...tasks('high', 1, 3, ''));
+    setup.pass();
+    setup.put({ ...small('n1'), spec: { ...small('n1').spec, availability: 'drain' } }, small('n2'));
+    setup.pass();
+    setup.pass();
+    assert.deepEqual([setup.get('high-0').status.state, setup.get('high-0').nodeId], ['ASSIGNED', 'n2']);
   });
 });
 
-/** Every controller in turn until none has anything to say, and then one report of an agent, until nothing moves. */
+/** Runs all controllers until they make no changes, then reports one task, and repeats this until nothing changes. */
 function runSlowly(objects: readonly StoreObject[], order: readonly number[]): StoreView {
   const state = stateFromObjects(objects, 1);
   const view = viewOfState(state);
@@ -246,15 +246,15 @@ function runSlowly(objects: readonly StoreObject[], order: readonly number[]): S
       before = state.index;
       for (const { decide } of CONTROLLERS) apply(decide(view, context).changes);
     }
-    const reports = createPromptAgents(view.tasks.values()).reports(view, NOW_MS);
+    const reports = createInstantAgents(view.tasks.values()).reports(view, NOW_MS);
     const next = reports[(order[turn % order.length] ?? 0) % Math.max(1, reports.length)];
     if (next === undefined) return view;
     apply([next]);
   }
-  throw new Error('tasks go to and fro');
+  throw new Error('tasks replace each other repeatedly');
 }
 
-describe('priorities', () => {
+describe('task priorities', () => {
   const anyService = fc.record({
     priority: fc.integer({ min: -1, max: 2 }),
     replicas: fc.integer({ min: 1, max: 4 }),
@@ -262,16 +262,16 @@ describe('priorities', () => {
     isGlobal: fc.constantFrom(false, false, false, true),
   });
 
-  it('come to rest when tasks stop one by one in any order, and no slot gives way twice for one task', () => {
+  it('cause no endless replacements if tasks stop in any order, and no slot is replaced twice for the same task', () => {
     fc.assert(
       fc.property(
         fc.array(anyService, { minLength: 2, maxLength: 4 }),
         fc.array(fc.nat(20), { minLength: 1, maxLength: 20 }),
-        (wishes, order) => {
-          const services = wishes.map(({ priority, replicas, gib }, at) =>
+        (samples, order) => {
+          const services = samples.map(({ priority, replicas, gib }, at) =>
             service(`s${at}`, { priority, task: ofSize(gib), mode: { kind: 'replicated', replicas } }),
           );
-          // Those of low priority are there first.
+          // Services with a low priority exist first.
           const [late, ...early] = services.sort(
             (left, right) => (right.spec.priority ?? 0) - (left.spec.priority ?? 0),
           );
@@ -288,7 +288,7 @@ describe('priorities', () => {
           const stops = [...after.tasks.values()].flatMap(({ madeRoomFor, serviceName, slot }) =>
             madeRoomFor === undefined ? [] : `${serviceName}.${slot} for ${madeRoomFor}`,
           );
-          assert.equal(new Set(stops).size, stops.length, `a slot gives way once: ${stops.join(', ')}`);
+          assert.equal(new Set(stops).size, stops.length, `replaced twice: ${stops.join(', ')}`);
           for (const { id } of nodes.values()) {
             assert.ok((after.useOfNode(id)?.memoryBytes ?? 0) <= (id === 'n0' ? 5 : 3) * GIB, id);
           }
@@ -298,14 +298,14 @@ describe('priorities', () => {
     );
   });
 
-  it('come to rest, with nobody waiting for room that lower ones have', () => {
+  it('let no task wait while tasks with a lower priority use its resources', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 2, max: 6 }), { minLength: 1, maxLength: 3 }),
         fc.array(anyService, { minLength: 2, maxLength: 5 }),
-        (sizes, wishes) => {
+        (sizes, samples) => {
           const nodes = sizes.map((gib, at) => small(`n${at}`, gib));
-          const services = wishes.map(({ priority, replicas, gib, isGlobal }, at) =>
+          const services = samples.map(({ priority, replicas, gib, isGlobal }, at) =>
             service(`s${at}`, {
               ...{ priority, task: ofSize(gib) },
               mode: isGlobal ? { kind: 'global' } : { kind: 'replicated', replicas },
@@ -321,19 +321,20 @@ describe('priorities', () => {
           );
           let step = steps.next();
           for (let turns = 0; step.done !== true; turns++) {
-            assert.ok(turns < 2_000, 'tasks go to and fro');
+            assert.ok(turns < 2_000, 'tasks replace each other repeatedly');
             step = steps.next();
           }
           const { after } = step.value;
-          const wishOf = (name: string) => wishes[Number(name.slice(1))] as (typeof wishes)[number];
+          const sampleOf = (name: string) => samples[Number(name.slice(1))] as (typeof samples)[number];
           for (const waiting of after.filter(({ reason, slot }) => slot > 0 && reason !== '')) {
-            const { priority, gib } = wishOf(waiting.serviceName);
+            const { priority, gib } = sampleOf(waiting.serviceName);
             for (const [at, size] of sizes.entries()) {
-              const firm = after.filter(
-                ({ nodeId, serviceName }) => nodeId === `n${at}` && wishOf(serviceName).priority >= priority,
+              const kept = after.filter(
+                ({ nodeId, serviceName }) =>
+                  nodeId === `n${at}` && sampleOf(serviceName).priority >= priority,
               );
-              const held = firm.reduce((sum, { serviceName }) => sum + wishOf(serviceName).gib, 0);
-              assert.ok(held + gib > size, `${waiting.serviceName} waits though n${at} has lower ones`);
+              const held = kept.reduce((sum, { serviceName }) => sum + sampleOf(serviceName).gib, 0);
+              assert.ok(held + gib > size, `${waiting.serviceName} waits, but n${at} is possible`);
             }
           }
         },

@@ -17,22 +17,22 @@ const isWanted = (task: Task): boolean => TASK_STATE_ORDER[task.desiredState] <=
 const hostPorts = (task: Task): string[] =>
   task.ports.filter((port) => port.publishMode === 'host').map((port) => `${port.publishedPort}`);
 
-/** Whether the node could take the task beside those it has. Written from the rules, without regard for speed. */
+/** Returns whether the node can run the task in addition to its current tasks. Written for clarity, not speed. */
 export function fits(node: Node, task: Task, tasks: readonly Task[]): boolean {
-  const there = occupants(node, tasks);
+  const held = occupants(node, tasks);
   const { description, spec, status } = node;
   if (description === undefined || status.state !== 'ready' || spec.availability !== 'active') return false;
-  if (memoryOf(task) > 0 && sum(there.map(memoryOf)) + memoryOf(task) > description.memoryBytes) return false;
-  if (cpusOf(task) > 0 && sum(there.map(cpusOf)) + cpusOf(task) > description.nanoCpus) return false;
+  if (memoryOf(task) > 0 && sum(held.map(memoryOf)) + memoryOf(task) > description.memoryBytes) return false;
+  if (cpusOf(task) > 0 && sum(held.map(cpusOf)) + cpusOf(task) > description.nanoCpus) return false;
   if (!nodeMatches(parseConstraints(task.spec.placement.constraints), node)) return false;
-  const taken = there.flatMap(hostPorts);
+  const taken = held.flatMap(hostPorts);
   if (hostPorts(task).some((port) => taken.includes(port))) return false;
   const bound = task.spec.placement.maxReplicasPerNode;
-  const same = there.filter((each) => each.serviceId === task.serviceId && isWanted(each)).length;
+  const same = held.filter((each) => each.serviceId === task.serviceId && isWanted(each)).length;
   return bound === 0 || same < bound;
 }
 
-/** Places the pending tasks one after the other by looking at every node for each: slow, and plainly right. */
+/** Places pending tasks one after another, and compares all nodes for each. This is slow, but simple. */
 export function placeNaively(nodes: readonly Node[], before: readonly Task[]): readonly Task[] {
   const tasks = [...before];
   const groups = [
@@ -42,12 +42,12 @@ export function placeNaively(nodes: readonly Node[], before: readonly Task[]): r
     for (const [index, task] of tasks.entries()) {
       if (task.serviceId !== serviceId || task.status.state !== 'PENDING') continue;
       const rank = (node: Node): readonly (number | string)[] => {
-        const there = occupants(node, tasks);
+        const held = occupants(node, tasks);
         const { nanoCpus = 0, memoryBytes = 0 } = node.description ?? {};
         const free =
-          (nanoCpus - sum(there.map(cpusOf))) / nanoCpus +
-          (memoryBytes - sum(there.map(memoryOf))) / memoryBytes;
-        const wanted = there.filter(isWanted);
+          (nanoCpus - sum(held.map(cpusOf))) / nanoCpus +
+          (memoryBytes - sum(held.map(memoryOf))) / memoryBytes;
+        const wanted = held.filter(isWanted);
         return [wanted.filter((each) => each.serviceId === serviceId).length, wanted.length, -free, node.id];
       };
       let best: { readonly node: Node; readonly rank: readonly (number | string)[] } | undefined;

@@ -73,7 +73,7 @@ function build(sample: typeof anyCluster extends fc.Arbitrary<infer T> ? T : nev
   return { nodes, tasks: [...occupants, ...pending] };
 }
 
-/** `s1@n2 ×3`, sorted: how many tasks of each service each node got. */
+/** Returns the sorted numbers of tasks for each service and node, such as `s1@n2 ×3`. */
 function spreadOf(tasks: Iterable<Task>): readonly string[] {
   const counts = new Map<string, number>();
   for (const each of tasks) {
@@ -84,8 +84,8 @@ function spreadOf(tasks: Iterable<Task>): readonly string[] {
   return [...counts].map(([key, count]) => `${key} ×${count}`).sort();
 }
 
-describe('the scheduler beside a naive one', () => {
-  it('gives every node as many tasks of each service', () => {
+describe('the scheduler, compared with a simple implementation,', () => {
+  it('places the same number of tasks of each service on every node', () => {
     fc.assert(
       fc.property(anyCluster, (sample) => {
         const { nodes, tasks } = build(sample);
@@ -96,7 +96,7 @@ describe('the scheduler beside a naive one', () => {
     );
   });
 
-  it('breaks no rule, and leaves no task waiting that fits somewhere', () => {
+  it('follows all rules, and only lets tasks wait that no node can run', () => {
     fc.assert(
       fc.property(anyCluster, (sample) => {
         const { nodes, tasks } = build(sample);
@@ -105,10 +105,10 @@ describe('the scheduler beside a naive one', () => {
         for (const each of placed) {
           const home = nodes.find(({ id }) => id === each.nodeId);
           const others = after.filter(({ id }) => id !== each.id);
-          assert.ok(home !== undefined && fits(home, each, others), `${each.id} fits where it is`);
+          assert.ok(home !== undefined && fits(home, each, others), `${each.id} is suitable for its node`);
         }
         for (const each of after.filter(({ status }) => status.state === 'PENDING')) {
-          assert.ok(!nodes.some((candidate) => fits(candidate, each, after)), `${each.id} fits nowhere`);
+          assert.ok(!nodes.some((candidate) => fits(candidate, each, after)), `${each.id} has no node`);
           assert.match(
             each.status.message,
             /^no suitable node \(.* on \d+ nodes?|^no suitable node \(\d+ node/,

@@ -41,14 +41,14 @@ const withImage = (imageId: string) => ({
 });
 const down = { status: { state: 'down', message: '', address: '' } } as const;
 
-/** Where the one pending task t1 went, or why it waits. */
+/** Returns the node of the task t1, or the reason why it waits. */
 function outcome(...objects: readonly StoreObject[]): string {
   const found = taskOf(schedule(...objects), 't1');
   return found.status.state === 'ASSIGNED' ? found.nodeId : found.status.message;
 }
 
-describe('a pending task', () => {
-  it('is assigned to a node that is ready and active', () => {
+describe('the scheduler, for a pending task,', () => {
+  it('selects a node that is ready and active', () => {
     const view = schedule(
       node('n1', { spec: { availability: 'pause' } }),
       node('n2', { spec: { availability: 'drain' } }),
@@ -64,12 +64,12 @@ describe('a pending task', () => {
     assert.equal(statusAppliedAtMs, NOW_MS);
   });
 
-  it('that is no longer wanted is left alone', () => {
+  it('does nothing if the task has to stop', () => {
     const view = schedule(node('n1'), pending('t1', { desiredState: 'SHUTDOWN' }));
     assert.equal(taskOf(view, 't1').status.state, 'PENDING');
   });
 
-  it('says how many nodes refuse it for each reason, the most frequent first', () => {
+  it('reports the number of unsuitable nodes for each reason, starting with the highest', () => {
     const small = { description: { memoryBytes: GIB } };
     assert.equal(
       outcome(node('n1', small), node('n2', down), node('n3', small), pending('t1', reserving(2 * GIB))),
@@ -77,11 +77,11 @@ describe('a pending task', () => {
     );
   });
 
-  it('says that there are no nodes', () => {
+  it('reports that there are no nodes', () => {
     assert.equal(outcome(pending('t1')), 'no suitable node (the cluster has no nodes)');
   });
 
-  it('is not written again while the reason stays the same', () => {
+  it('does not write the same reason again', () => {
     const { view, passes } = settle(decideScheduling, [node('n1', down), pending('t1')]);
     assert.equal(passes, 1);
     const again = decideScheduling(view, { nowMs: NOW_MS + 60_000, newId: counter('x') });
@@ -90,14 +90,14 @@ describe('a pending task', () => {
   });
 });
 
-describe('a node', () => {
-  it('takes no reservation beyond what it has left', () => {
+describe('the scheduler, for a node,', () => {
+  it('does not exceed its memory', () => {
     const objects = [node('n1'), running('r1', 'n1', reserving(6 * GIB))];
     assert.match(outcome(...objects, pending('t1', reserving(3 * GIB))), /insufficient memory on 1 node/);
     assert.equal(outcome(...objects, pending('t1', reserving(2 * GIB))), 'n1');
   });
 
-  it('takes no more processors than it has left', () => {
+  it('does not exceed its processors', () => {
     const half = { spec: taskSpec({ reservations: { nanoCpus: 2.5e9 } }) };
     assert.match(
       outcome(node('n1'), running('r1', 'n1', half), pending('t1', half)),
@@ -105,14 +105,14 @@ describe('a node', () => {
     );
   });
 
-  it('still holds what a task reserved that is ending, and no more once it ended', () => {
+  it('counts the reservations of a task until it has ended', () => {
     const ending = { ...reserving(6 * GIB), desiredState: 'SHUTDOWN' } as const;
-    const wish = pending('t1', reserving(6 * GIB));
-    assert.match(outcome(node('n1'), running('r1', 'n1', ending), wish), /insufficient memory/);
-    assert.equal(outcome(node('n1'), task('r1', 'web', 'SHUTDOWN', { nodeId: 'n1', ...ending }), wish), 'n1');
+    const next = pending('t1', reserving(6 * GIB));
+    assert.match(outcome(node('n1'), running('r1', 'n1', ending), next), /insufficient memory/);
+    assert.equal(outcome(node('n1'), task('r1', 'web', 'SHUTDOWN', { nodeId: 'n1', ...ending }), next), 'n1');
   });
 
-  it('must hold an image that nodes alone have, or be able to get it from one of them', () => {
+  it('requires an image without a registry on the node, or on another one that can send it', () => {
     const other = { images: [nodeImage(WEB_2, 'web:2')] };
     const giver = (id: string, state: 'ready' | 'down') =>
       node(id, {
@@ -121,28 +121,28 @@ describe('a node', () => {
         description: { images: [nodeImage(WEB_1, 'web:1')], transferPort: 7946 },
       });
     const n1 = node('n1', { description: other });
-    const wish = pending('t1', withImage(WEB_1));
+    const next = pending('t1', withImage(WEB_1));
     const missing = 'no suitable node (image web:1 missing on 1 node)';
-    assert.equal(outcome(n1, wish), missing);
-    assert.equal(outcome(n1, node('n2'), wish), 'n2', 'a node that gives images to nobody keeps it');
-    assert.match(outcome(n1, giver('n2', 'down'), wish), /image web:1 missing on 1 node/);
-    assert.equal(outcome(n1, giver('n2', 'ready'), wish), 'n1');
+    assert.equal(outcome(n1, next), missing);
+    assert.equal(outcome(n1, node('n2'), next), 'n2', 'the node with the image cannot send it');
+    assert.match(outcome(n1, giver('n2', 'down'), next), /image web:1 missing on 1 node/);
+    assert.equal(outcome(n1, giver('n2', 'ready'), next), 'n1');
   });
 
-  it('may take an image that a registry gives, and is preferred when it has that already', () => {
+  it('allows images from a registry, but prefers a node that has the image', () => {
     const digest = `sha256:${'d'.repeat(64)}`;
     const container = { ...taskSpec().container, image: `web:1@${digest}` };
-    const wish = pending('t1', { spec: taskSpec({ container }) });
+    const next = pending('t1', { spec: taskSpec({ container }) });
     const holding = { ...nodeImage(WEB_2, 'web:2'), digests: [`web@${digest}`] };
     const n1 = node('n1', { description: { images: [] } });
-    assert.equal(outcome(n1, wish), 'n1');
+    assert.equal(outcome(n1, next), 'n1');
     const n2 = node('n2', { description: { images: [holding] } });
-    assert.equal(outcome(n1, n2, wish), 'n2');
+    assert.equal(outcome(n1, n2, next), 'n2');
     const busy = running('r1', 'n2', {}, 'other');
-    assert.equal(outcome(n1, n2, busy, wish), 'n1', 'fewer tasks count for more');
+    assert.equal(outcome(n1, n2, busy, next), 'n1', 'the number of tasks is more important');
   });
 
-  it('must satisfy every constraint', () => {
+  it('requires that it satisfies every constraint', () => {
     const nodes = [node('n1', { spec: { labels: { disk: 'ssd' } } }), node('n2')];
     assert.equal(outcome(...nodes, pending('t1', constrained('node.labels.disk==ssd'))), 'n1');
     assert.equal(
@@ -151,7 +151,7 @@ describe('a node', () => {
     );
   });
 
-  it('gives a host-mode port to one task at a time', () => {
+  it('assigns a port in host mode to one task at a time', () => {
     const ports = [port(8080, { publishMode: 'host' })];
     const nodes = [node('n1'), node('n2'), running('r1', 'n1', { ports }, 'other')];
     assert.equal(outcome(...nodes, pending('t1', { ports })), 'n2');
@@ -159,7 +159,7 @@ describe('a node', () => {
     assert.match(taskOf(view, 't2').status.message, /host port 8080\/tcp in use on 2 nodes/);
   });
 
-  it('takes no more replicas of a service than its bound', () => {
+  it('respects the maximum number of replicas per node', () => {
     const bounded = { spec: taskSpec({ placement: { constraints: [], maxReplicasPerNode: 1 } }) };
     const view = schedule(node('n1'), node('n2'), ...['t1', 't2', 't3'].map((id) => pending(id, bounded)));
     assert.deepEqual([taskOf(view, 't1').nodeId, taskOf(view, 't2').nodeId], ['n1', 'n2']);
@@ -170,26 +170,26 @@ describe('a node', () => {
   });
 });
 
-describe('the choice among nodes', () => {
-  it('goes to the fewest tasks of the service, before the fewest in all', () => {
+describe('the scheduler, with several suitable nodes,', () => {
+  it('prefers the fewest tasks of the service over the fewest tasks', () => {
     const busy = ['a', 'b', 'c'].map((id) => running(id, 'n2', {}, 'other'));
     assert.equal(outcome(node('n1'), node('n2'), running('r1', 'n1'), ...busy, pending('t1')), 'n2');
   });
 
-  it('goes to the fewest tasks in all, before free resources', () => {
+  it('prefers the fewest tasks over free resources', () => {
     const objects = [node('n1'), node('n2'), running('r1', 'n1', {}, 'other')];
     const heavy = running('r2', 'n2', { ...reserving(GIB), desiredState: 'SHUTDOWN' }, 'other');
     assert.equal(outcome(...objects, heavy, pending('t1')), 'n2');
   });
 
-  it('goes to the node with more left, before the id', () => {
+  it('prefers more free resources, and then the lower id', () => {
     const large = running('r1', 'n1', reserving(4 * GIB), 'other');
     const small = running('r2', 'n2', reserving(GIB), 'other');
     assert.equal(outcome(node('n1'), node('n2'), large, small, pending('t1')), 'n2');
     assert.equal(outcome(node('n2'), node('n1'), pending('t1')), 'n1');
   });
 
-  it('leaves a node for last on which the service failed five times in five minutes', () => {
+  it('avoids a node on which the service failed five times in five minutes', () => {
     const failures = (statusAppliedAtMs: number) =>
       [1, 2, 3, 4, 5].map((number) =>
         task(`f${number}`, 'web', 'FAILED', { nodeId: 'n1', statusAppliedAtMs }),
@@ -201,7 +201,7 @@ describe('the choice among nodes', () => {
     assert.equal(outcome(node('n1'), pending('t1'), ...failures(NOW_MS)), 'n1');
   });
 
-  it('spreads the tasks of one pass evenly', () => {
+  it('distributes the tasks of one pass evenly', () => {
     const tasks = Array.from({ length: 9 }, (_, index) => pending(`t${index}`));
     const view = schedule(service('web'), node('n1'), node('n2'), node('n3'), ...tasks);
     assert.deepEqual(
@@ -211,14 +211,14 @@ describe('the choice among nodes', () => {
   });
 });
 
-describe('a task of a global service', () => {
-  it('goes to its own node when that fits', () => {
+describe('the scheduler, for a task of a global service,', () => {
+  it('uses the node of the task if it is suitable', () => {
     const view = schedule(node('n1'), node('n2'), pending('t1', { nodeId: 'n2', slot: 0 }));
     assert.equal(taskOf(view, 't1').nodeId, 'n2');
     assert.equal(taskOf(view, 't1').status.state, 'ASSIGNED');
   });
 
-  it('waits for its own node, even when another one fits', () => {
+  it('waits for the node of the task, even if another one is suitable', () => {
     const small = node('n2', { description: { memoryBytes: GIB } });
     const view = schedule(node('n1'), small, pending('t1', { nodeId: 'n2', slot: 0, ...reserving(2 * GIB) }));
     assert.equal(taskOf(view, 't1').status.state, 'PENDING');

@@ -6,7 +6,7 @@ import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { GIB, NOW_MS, node, service, task, taskSpec } from '../api/cluster-samples.ts';
 
-/** How many tasks each value gets of the nodes' property. */
+/** Places tasks, and returns a function that counts those on nodes whose names match. */
 function spreadOver(
   spread: readonly string[],
   nodes: readonly StoreObject[],
@@ -29,24 +29,24 @@ function spreadOver(
 const inZone = (zone: string, ...names: readonly string[]) =>
   names.map((name) => node(`${zone}-${name}`, { spec: { labels: { zone, rack: name.slice(0, 1) } } }));
 
-describe('tasks that are to be spread over a property', () => {
-  it('go to its values evenly, however many nodes have them', () => {
+describe('tasks with a spread preference', () => {
+  it('are distributed evenly over the values of a property, regardless of the number of nodes', () => {
     const counted = spreadOver(
       ['node.labels.zone'],
       [...inZone('a', '1', '2', '3', '4'), ...inZone('b', '1')],
       8,
     );
     assert.deepEqual([counted(/^a/), counted(/^b/)], [4, 4]);
-    assert.equal(counted(/^a-1/), 1, 'within a value as always');
+    assert.equal(counted(/^a-1/), 1, 'tasks of the same value are distributed evenly over its nodes');
   });
 
-  it('go by the first property, and within that by the next', () => {
+  it('are distributed by the first property, and then by the next one', () => {
     const nodes = [...inZone('a', 'x1', 'x2', 'x3', 'y1'), ...inZone('b', 'x1', 'y1')];
     const counted = spreadOver(['node.labels.zone', 'node.labels.rack'], nodes, 8);
     assert.deepEqual([counted(/^a/), counted(/^a-x/), counted(/^a-y/), counted(/^b-y/)], [4, 2, 2, 2]);
   });
 
-  it('go elsewhere where one value has no room', () => {
+  it('are placed on other nodes if those of a value are full', () => {
     const counted = spreadOver(
       ['node.labels.zone'],
       [...inZone('a', '1', '2'), ...inZone('b', '1')],
@@ -56,12 +56,12 @@ describe('tasks that are to be spread over a property', () => {
     assert.deepEqual([counted(/^a/), counted(/^b/)], [4, 2]);
   });
 
-  it('count nodes without the label as one value', () => {
+  it('treat nodes without the label as one value', () => {
     const counted = spreadOver(['node.labels.zone'], [...inZone('a', '1'), node('n1'), node('n2')], 4);
     assert.deepEqual([counted(/^a/), counted(/^n/)], [2, 2]);
   });
 
-  it('are never more than one apart while there is room', () => {
+  it('differ by at most one between values while nodes are not full', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 5 }),

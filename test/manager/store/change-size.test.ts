@@ -6,11 +6,11 @@ import type { Change } from '../../../lib/domain/objects.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
 import { sampleTask } from './store-samples.ts';
 
-/** As long as ids, names and moments get. */
+/** The maximum length of an id, and a large time. */
 const LONGEST_ID = 'z'.repeat(25);
 const LATE_MS = 2 ** 52;
 
-describe('the weight of a task in a pass', () => {
+describe('the estimated size of a task', () => {
   it('is never less than its size in the log', () => {
     const text = fc.string({ unit: 'binary', maxLength: 300 });
     fc.assert(

@@ -12,21 +12,21 @@ import { formatOfKind, LOG_FORMAT, SECOND_FORMAT } from '../../../proto/log-form
 import { eventually } from '../../harness/eventually.ts';
 import { anyChange, contentOf, sampleManager, sampleObject, sampleTask } from './store-samples.ts';
 
-/** Something that keeps the replicas of a store alike. */
+/** A system that replicates a store. */
 export interface Backend {
   readonly name: string;
-  /** Why it cannot run here; false when it can. */
+  /** The reason why its tests are skipped, or false. */
   readonly skip: string | false;
-  /** Runs `body` with replicas over a state of their own; nothing is left afterwards. */
+  /** Runs `body` with replicas of an empty store, and removes them afterwards. */
   withReplicas(count: number, body: (group: ReplicaGroup) => Promise<void>): Promise<void>;
 }
 
 export interface ReplicaGroup {
-  /** Those that run. */
+  /** Returns the running replicas. */
   all(): readonly Replica[];
   leader(): Promise<Replica>;
   close(replica: Replica): Promise<void>;
-  /** Closes all of them and starts them again on what they left. */
+  /** Closes all replicas, and starts them again with their data. */
   restart(): Promise<void>;
 }
 
@@ -38,7 +38,7 @@ function outcome(promise: Promise<unknown>): Promise<unknown> {
   return promise.catch((error: unknown) => (error instanceof SkepError ? error.code : String(error)));
 }
 
-/** Through whoever leads: on a busy machine that may be another one by then, and then nothing was changed. */
+/** Writes through the current leader, and tries again if the leader changes first. */
 function write(group: ReplicaGroup, ...changes: readonly Change[]): Promise<number> {
   return eventually('a leader takes the changes', async () => {
     const { store } = await group.leader();
@@ -56,7 +56,7 @@ async function followers(group: ReplicaGroup): Promise<readonly Replica[]> {
   return group.all().filter((replica) => replica !== leader);
 }
 
-/** Fails unless all replicas show the same; returns that. */
+/** Asserts that all replicas have the same content, and returns it. */
 async function commonContent(group: ReplicaGroup): Promise<unknown> {
   await Promise.all(group.all().map((replica) => replica.readBarrier()));
   const contents = group.all().map(({ store }) => contentOf(store.view()));
@@ -64,7 +64,7 @@ async function commonContent(group: ReplicaGroup): Promise<unknown> {
   return contents[0];
 }
 
-/** The objects without what only the moment and the index of their writing say. */
+/** Returns the objects without their versions and times. */
 function bareObjects(view: StoreView): unknown {
   const objects = [view.cluster, ...view.nodes.values(), ...view.services.values(), ...view.tasks.values()];
   return [...objects, ...view.networks.values()].map((object) =>
@@ -72,14 +72,14 @@ function bareObjects(view: StoreView): unknown {
   );
 }
 
-/** What everything above the store may rely on, whatever keeps the replicas alike. */
+/** Describes the tests that every backend has to pass. */
 export function describeBackend(backend: Backend): void {
   const { skip } = backend;
   const describeWith = (count: number, title: string, describeTests: (tests: Tests) => void): void => {
     describe(title, { skip }, () =>
       describeTests({
-        onSame: shareGroup(backend, count),
-        onOwn: (what, body) => void it(what, () => backend.withReplicas(count, body)),
+        onShared: shareGroup(backend, count),
+        onNew: (what, body) => void it(what, () => backend.withReplicas(count, body)),
       }),
     );
   };
@@ -90,10 +90,10 @@ export function describeBackend(backend: Backend): void {
 type Describe = (title: string, body: (group: ReplicaGroup) => Promise<void>) => void;
 
 interface Tests {
-  /** Finds the replicas that others had before it, without an object: they take longer to start than most tests. */
-  readonly onSame: Describe;
-  /** For what ends replicas. */
-  readonly onOwn: Describe;
+  /** Uses replicas that other tests also use, without their objects, because starting replicas is slow. */
+  readonly onShared: Describe;
+  /** Uses new replicas, for tests that stop them. */
+  readonly onNew: Describe;
 }
 
 function shareGroup(backend: Backend, count: number): Describe {
@@ -134,8 +134,8 @@ async function removeAll(group: ReplicaGroup): Promise<void> {
   await Promise.all(group.all().map((replica) => replica.readBarrier()));
 }
 
-function describeOne({ onSame, onOwn }: Tests): void {
-  onSame('answers with the index that holds the change, and stamps the object with it', async (group) => {
+function describeOne({ onShared, onNew }: Tests): void {
+  onShared('returns the index of the change, which becomes the version of the object', async (group) => {
     const { store } = await group.leader();
     const first = await store.update(() => [put('a')]);
     assert.equal(store.view().index, first);
@@ -147,7 +147,7 @@ function describeOne({ onSame, onOwn }: Tests): void {
     assert.equal(await store.update(() => []), second);
   });
 
-  onSame('loses no update of many that each build on the one before', async (group) => {
+  onShared('loses none of many updates that depend on each other', async (group) => {
     const { store } = await group.leader();
     await store.update(() => [put('counter', 0)]);
     const increment = (): Promise<number> =>
@@ -160,21 +160,21 @@ function describeOne({ onSame, onOwn }: Tests): void {
     assert.equal(store.view().tasks.get('counter')?.slot, 150);
   });
 
-  onSame('changes nothing when a decision throws or holds too much', async (group) => {
+  onShared('changes nothing if an update throws or exceeds a limit', async (group) => {
     const { store } = await group.leader();
     const index = await store.update(() => [put('a')]);
-    const broken = (): Change[] => {
+    const failing = (): Change[] => {
       throw new SkepError('NOT_FOUND', 'no such service');
     };
     const tooMany = Array.from({ length: MAX_CHANGES_PER_ENTRY + 1 }, (_, place) => put(`t${place}`));
     const tooLarge = put('x'.repeat(MAX_ENTRY_BYTES));
-    assert.equal(await outcome(store.update(broken)), 'NOT_FOUND');
+    assert.equal(await outcome(store.update(failing)), 'NOT_FOUND');
     assert.equal(await outcome(store.update(() => tooMany)), 'RESOURCE_EXHAUSTED');
     assert.equal(await outcome(store.update(() => [tooLarge])), 'RESOURCE_EXHAUSTED');
     assert.deepEqual([store.view().index, store.view().tasks.size], [index, 1]);
   });
 
-  onOwn('has everything again after a start, in the same order', async (group) => {
+  onNew('has the same objects in the same order after a restart', async (group) => {
     for (let place = 0; place < 20; place++) await write(group, put(`t${place}`, place));
     await write(group, { kind: 'remove', objectKind: 'task', id: 't7' }, put('t3', 33));
     const before = await commonContent(group);
@@ -184,7 +184,7 @@ function describeOne({ onSame, onOwn }: Tests): void {
     await write(group, put('later'));
   });
 
-  onOwn('refuses changes once it is closed', async (group) => {
+  onNew('refuses changes after it is closed', async (group) => {
     const leader = await group.leader();
     await group.close(leader);
     assert.equal(await outcome(leader.store.update(() => [put('a')])), 'UNAVAILABLE');
@@ -192,13 +192,13 @@ function describeOne({ onSame, onOwn }: Tests): void {
   });
 }
 
-/** The index may have grown by entries without changes. */
+/** The index may have increased through entries without changes. */
 function tasksOf(content: unknown): unknown {
   return { ...(content as object), index: 0 };
 }
 
-function describeSeveral({ onSame, onOwn }: Tests): void {
-  onSame('show the same after any changes, and what a model of them shows', async (group) => {
+function describeSeveral({ onShared, onNew }: Tests): void {
+  onShared('have the same content after any changes, as does a model', async (group) => {
     const anyEarlyChange = anyChange.filter(
       (change) => change.kind === 'remove' || formatOfKind(change.object.kind) === 0,
     );
@@ -216,8 +216,8 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     assert.deepEqual(bareObjects(view), bareObjects(viewOfState(model)));
   });
 
-  onOwn(
-    'keep a kind of object that came later once every manager reads it, also through a start',
+  onNew(
+    'accept a new kind of object after every manager supports it, and keep it after a restart',
     async (group) => {
       const revision: Change = { kind: 'put', object: sampleObject('revision', 's1-1', 's1') };
       const manager = (id: string, format?: number): Change => ({
@@ -239,7 +239,7 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     },
   );
 
-  onOwn('keep a field that came later once every manager reads it, and until then nowhere', async (group) => {
+  onNew('store a new field only after every manager supports it', async (group) => {
     const sample = sampleObject('service', 's1', 's1');
     const service = sample.kind === 'service' ? { ...sample, writtenForm: '{}' } : assert.fail();
     const form = async () => (await group.leader()).store.view().services.get('s1')?.writtenForm;
@@ -253,14 +253,14 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     await write(group, manager('b', LOG_FORMAT));
     await write(group, { kind: 'put', object: service });
     assert.equal(await form(), '{}');
-    // A manager that just joined has not reported its version yet.
+    // A manager that has just joined has not reported its version yet.
     await write(group, { kind: 'put', object: sampleManager('c') });
     await write(group, { kind: 'put', object: service });
     assert.equal(await form(), '{}');
     await commonContent(group);
   });
 
-  onSame('show after a barrier what any of them acknowledged before', async (group) => {
+  onShared('show all acknowledged changes after a barrier', async (group) => {
     const leader = await group.leader();
     for (let place = 0; place < 20; place++) {
       const index = await leader.store.update(() => [put(`t${place}`)]);
@@ -272,9 +272,9 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     }
   });
 
-  onSame('tell their watchers the same changes in the same order, each once', async (group) => {
+  onShared('report the same changes in the same order to all watchers', async (group) => {
     const stops: (() => void)[] = [];
-    const heard = group.all().map((replica) => {
+    const reported = group.all().map((replica) => {
       const seen: unknown[] = [];
       const stop = replica.store.watch((changes, index) => {
         assert.equal(replica.store.view().index, index);
@@ -289,11 +289,11 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     await write(group, { kind: 'remove', objectKind: 'task', id: 't4' });
     await commonContent(group);
     for (const stop of stops) stop();
-    assert.ok((heard[0]?.length ?? 0) > 1);
-    for (const seen of heard) assert.deepEqual(seen, heard[0]);
+    assert.ok((reported[0]?.length ?? 0) > 1);
+    for (const seen of reported) assert.deepEqual(seen, reported[0]);
   });
 
-  onSame('take changes from one of them only', async (group) => {
+  onShared('accept changes only on the leader', async (group) => {
     const leader = await group.leader();
     await write(group, put('a'));
     await commonContent(group);
@@ -305,10 +305,10 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     assert.deepEqual([...leader.store.view().tasks.keys()], ['a']);
   });
 
-  onOwn('go on under another leader, in a later term, with all that was acknowledged', async (group) => {
+  onNew('continue with another leader in a later term, with all acknowledged changes', async (group) => {
     const first = await group.leader();
     const { term } = first.leadership();
-    const told = group.all().map((replica) => {
+    const reportedTerms = group.all().map((replica) => {
       const terms: number[] = [];
       replica.onLeadership((leadership) => {
         if (leadership.isLeader) terms.push(leadership.term);
@@ -319,13 +319,13 @@ function describeSeveral({ onSame, onOwn }: Tests): void {
     await group.close(first);
     const second = await group.leader();
     assert.ok(second.leadership().term > term);
-    assert.deepEqual(told.flat(), [second.leadership().term]);
+    assert.deepEqual(reportedTerms.flat(), [second.leadership().term]);
     assert.equal(second.store.view().tasks.size, 10);
     await write(group, put('t10'));
     await commonContent(group);
   });
 
-  onSame('carry the largest transactions', async (group) => {
+  onShared('replicate transactions of the maximum size', async (group) => {
     const many = Array.from({ length: MAX_CHANGES_PER_ENTRY }, (_, place) => put(`t${place}`));
     const large = { ...sampleTask('large', 's1', 'n1'), serviceName: 'x'.repeat(MAX_ENTRY_BYTES - 2_048) };
     await Promise.all([write(group, ...many), write(group, { kind: 'put', object: large })]);

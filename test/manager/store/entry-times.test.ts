@@ -5,7 +5,7 @@ import { createStore } from '../../../manager/store/memory-store.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
 import { sampleTask } from './store-samples.ts';
 
-/** A store whose log commits at once, with a clock that is set by hand, and the times of its entries. */
+/** Returns a store that commits immediately, a clock that the test sets, and the times of its entries. */
 function openStore() {
   const clock = { nowMs: 0 };
   const timesMs: number[] = [];
@@ -31,8 +31,8 @@ function openStore() {
   return { store, clock, timesMs, put, apply, indexNow: () => index };
 }
 
-describe('the time of an entry', () => {
-  it('is the clock, and never before an earlier entry, whoever wrote that', async () => {
+describe('the time of a log entry', () => {
+  it('is the current time, but never before that of an earlier entry', async () => {
     const step = fc.record({
       kind: fc.constantFrom('own', 'other'),
       nowMs: fc.integer({ min: 1, max: 1_000 }),
@@ -52,7 +52,7 @@ describe('the time of an entry', () => {
     );
   });
 
-  it('does not go back while entries are on their way', async () => {
+  it('does not decrease while entries are not committed', async () => {
     const { clock, timesMs, put } = openStore();
     clock.nowMs = 900;
     const first = put('a');
@@ -65,7 +65,7 @@ describe('the time of an entry', () => {
     assert.ok(timesMs.every((timeMs) => timeMs === 900));
   });
 
-  it('is not before what a snapshot holds', async () => {
+  it('is not before the time of a restored snapshot', async () => {
     const earlier = openStore();
     earlier.clock.nowMs = 700;
     await earlier.put('a');

@@ -4,7 +4,6 @@ import { SKIP_REASON, withEtcd } from '../etcd/etcd-server.ts';
 import type { Backend } from './compliance.ts';
 import { createGroup } from './replica-group.ts';
 
-/** Replicas over a real etcd. */
 export const ETCD_BACKEND: Backend = {
   name: 'etcd',
   skip: SKIP_REASON,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Change, Task } from '../../../lib/domain/objects.ts';
-import { readBack, readEntry, withEdits } from '../../../manager/store/core/logged-changes.ts';
+import { asReadFromLog, readEntry, withEdits } from '../../../manager/store/core/logged-changes.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';
 import { applyTransaction, createState, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
@@ -18,7 +18,7 @@ const UPDATED: Partial<Task> = {
   inPlace: true,
 };
 
-/** Fields that a task gets or loses, in all combinations. */
+/** Any combination of new and removed fields of a task. */
 const anyTaskPut = fc
   .record({
     id: fc.constantFrom('a', 'b', 'c', 'd'),
@@ -36,7 +36,7 @@ const anyEntry = fc.oneof(
 );
 
 describe('a log entry with edits', () => {
-  it('does what the whole objects would do, for who wrote it as for who reads it', () => {
+  it('has the same result as one with whole objects, for leaders and followers', () => {
     fc.assert(
       fc.property(fc.array(anyEntry, { maxLength: 8 }), (transactions) => {
         const [plain, written, read] = [createState(), createState(), createState()];
@@ -45,7 +45,7 @@ describe('a log entry with edits', () => {
           applyTransaction(plain, { changes, proposedAtMs }, index);
           const lines = withEdits(changes, written.tasks);
           const bytes = loggedTransactionCodec.encode({ changes: lines, proposedAtMs });
-          const own = readBack(changes, viewOfState(written), true).changes;
+          const own = asReadFromLog(changes, viewOfState(written), true).changes;
           applyTransaction(written, { changes: own, proposedAtMs }, index);
           applyTransaction(read, readEntry(bytes, viewOfState(read)), index);
         }
@@ -55,7 +55,7 @@ describe('a log entry with edits', () => {
     );
   });
 
-  it('tells a thousand tasks of one service in a fraction of their bytes', () => {
+  it('encodes a thousand tasks of a service in less than a third of their size', () => {
     const state = createState();
     const tasks = Array.from({ length: 1_000 }, (_, place) => sampleTask(`t${place}`, 's1', '', place + 1));
     const changes = tasks.map((object): Change => ({ kind: 'put', object }));
@@ -66,7 +66,7 @@ describe('a log entry with edits', () => {
     assert.ok((sizes[0] ?? 0) * 3 < (sizes[1] ?? 0), `${sizes.join(' and ')} bytes`);
   });
 
-  it('leaves a task alone that somebody else removed before', () => {
+  it('ignores a task that was removed meanwhile', () => {
     const state = createState();
     applyTransaction(
       state,
@@ -80,7 +80,7 @@ describe('a log entry with edits', () => {
   });
 });
 
-/** A leader and a follower over one log, whose entries wait until they are committed. */
+/** Returns a leader and a follower with the same log, whose entries wait until the test commits them. */
 function openPair() {
   const entries: { readonly bytes: Uint8Array; readonly done: (index: number) => void }[] = [];
   let index = 0;
@@ -104,7 +104,7 @@ function openPair() {
     leader,
     follower,
     commit,
-    /** Commits all that was proposed; `passed` indexes are taken by entries that stores do not see. */
+    /** Commits all proposed entries. `passed` is the number of indexes that entries of other kinds use. */
     async settle(passed = 0): Promise<readonly Uint8Array[]> {
       await new Promise((resolve) => setImmediate(resolve));
       index += passed;
@@ -121,12 +121,12 @@ function openPair() {
 const isWhole = (bytes: Uint8Array): boolean =>
   loggedTransactionCodec.decode(bytes).changes.every(({ kind }) => kind !== 'edit');
 
-describe('managers of two versions', () => {
+describe('managers of different versions', () => {
   const put = (object: Extract<Change, { kind: 'put' }>['object']) => (): readonly Change[] => [
     { kind: 'put', object },
   ];
 
-  it('get whole objects, which the earlier one reads, until the last of them has said that it reads edits', async () => {
+  it('get whole objects until all managers support edits', async () => {
     const { leader, follower, settle } = openPair();
     const write = async (nodeId: string): Promise<boolean> => {
       void leader.update(put(sampleTask('t', 's1', nodeId)));
@@ -140,7 +140,7 @@ describe('managers of two versions', () => {
       sampleManager('m1', LOG_FORMAT),
       sampleManager('m2'),
       sampleManager('m2', LOG_FORMAT),
-      // It went back to the earlier version.
+      // This manager returned to the earlier version.
       sampleManager('m1'),
     ]) {
       void leader.update(put(manager));
@@ -151,7 +151,7 @@ describe('managers of two versions', () => {
     assert.equal(commonFormat(leader.view()), 0);
   });
 
-  it('have the same when another leader wrote between an edit and what it was decided on', async () => {
+  it('have the same state if another leader changed the base of an edit', async () => {
     const changes = fc.array(fc.record({ isOther: fc.boolean(), passed: fc.nat(2), entry: anyEntry }), {
       maxLength: 6,
     });

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
-import { createPendingState } from '../../../manager/store/core/draft.ts';
 import { objectsOf } from '../../../manager/store/core/indexes.ts';
 import {
   applyTransaction,
@@ -11,12 +10,13 @@ import {
   stateFromObjects,
   viewOfState,
 } from '../../../manager/store/core/memory-state.ts';
+import { createPendingState } from '../../../manager/store/core/pending-entry.ts';
 import { plainView } from '../../../manager/store/core/plain-view.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { Transaction } from '../../../proto/messages.ts';
 import { anyTransaction, contentOf, sampleTask } from './store-samples.ts';
 
-/** The plainest store that could be right: one list of objects, searched from the front. */
+/** Returns the expected objects from a simple implementation with one list. */
 function naiveObjects(transactions: readonly Transaction[]): StoreObject[] {
   const objects: StoreObject[] = [];
   for (const [place, { changes, proposedAtMs }] of transactions.entries()) {
@@ -42,25 +42,25 @@ function ofKind(objects: readonly StoreObject[], kind: StoreObject['kind']): Sto
   return objects.filter((object) => object.kind === kind);
 }
 
-/** The state after these transactions; `look` is shown it after each of them. */
+/** Returns the state after these transactions. Calls `look` with its view after each of them. */
 function stateAfter(
   transactions: readonly Transaction[],
-  look: (view: StoreView) => void = () => undefined,
+  onChange: (view: StoreView) => void = () => undefined,
 ): MemoryState {
   const state = createState();
   const view = viewOfState(state);
   for (const [place, transaction] of transactions.entries()) {
     applyTransaction(state, transaction, place + 1);
-    look(view);
+    onChange(view);
   }
   return state;
 }
 
-describe('the state of the store', () => {
-  it('after any sequence of transactions equals a naive model', () => {
+describe('the state of a store', () => {
+  it('is equal to that of a simple implementation after any transactions', () => {
     fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 12 }), (transactions) => {
-        // Reading in between fills the cached lists, which later changes must renew.
+        // Reading after each transaction fills caches, which later changes must invalidate.
         const view = viewOfState(stateAfter(transactions, contentOf));
         const objects = naiveObjects(transactions);
         assert.deepEqual([...view.nodes.values()], ofKind(objects, 'node'));
@@ -84,7 +84,7 @@ describe('the state of the store', () => {
     );
   });
 
-  it('made anew from its objects answers the same', () => {
+  it('is the same after it is created again from its objects', () => {
     fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 12 }), (transactions) => {
         const state = stateAfter(transactions);
@@ -94,7 +94,7 @@ describe('the state of the store', () => {
     );
   });
 
-  it('has indexes that tell what its tasks do, after any sequence of transactions', () => {
+  it('has correct indexes after any transactions', () => {
     const indexed = (view: StoreView) => ({
       content: contentOf(view),
       nodes: [...view.nodesWithTasks()].sort(),
@@ -109,7 +109,7 @@ describe('the state of the store', () => {
     );
   });
 
-  it('tells what happened, without removals of what was not there', () => {
+  it('returns the actual changes, without removals of unknown objects', () => {
     const state = createState();
     const task = sampleTask('t', 's1', 'n1');
     const happened = applyTransaction(
@@ -128,7 +128,7 @@ describe('the state of the store', () => {
     ]);
   });
 
-  it('keeps the creation time of an object that is written again', () => {
+  it('keeps the creation time of an updated object', () => {
     const state = createState();
     const change = { kind: 'put', object: sampleTask('t', 's1', '') } as const;
     applyTransaction(state, { changes: [change], proposedAtMs: 10 }, 1);
@@ -137,15 +137,15 @@ describe('the state of the store', () => {
     assert.deepEqual([stored?.version, stored?.createdAtMs, stored?.updatedAtMs], [2, 10, 20]);
   });
 
-  it('refuses an entry that is not newer', () => {
+  it('refuses an entry with an old index', () => {
     const state = createState();
     applyTransaction(state, { changes: [], proposedAtMs: 1 }, 4);
     assert.throws(() => applyTransaction(state, { changes: [], proposedAtMs: 1 }, 4), /entry 4/);
   });
 });
 
-describe('the state ahead of the log', () => {
-  it('answers as the state would once its transactions were applied, and leaves the state alone', () => {
+describe('the pending state with uncommitted transactions', () => {
+  it('is equal to the later committed state, and does not change the current one', () => {
     fc.assert(
       fc.property(
         fc.array(anyTransaction, { maxLength: 6 }),
@@ -169,7 +169,7 @@ describe('the state ahead of the log', () => {
     );
   });
 
-  it('is the same as the state once every entry is applied, whatever index each of them got', () => {
+  it('is equal to the committed state after all entries are applied, regardless of their indexes', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ transaction: anyTransaction, skipped: fc.nat(2) }), { maxLength: 8 }),

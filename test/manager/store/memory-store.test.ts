@@ -15,7 +15,7 @@ interface Step {
   readonly reject: (error: Error) => void;
 }
 
-/** Consensus by hand: entries wait here until the test commits or refuses the first of them. */
+/** Returns a store whose entries wait until the test commits or refuses them. */
 function createManualConsensus() {
   const steps: Step[] = [];
   const lines: string[] = [];
@@ -59,13 +59,13 @@ function put(id: string, serviceId = 's1'): Change {
   return { kind: 'put', object: sampleTask(id, serviceId, '') };
 }
 
-/** The result of a promise as a value, so that a rejection is never unhandled. */
+/** Returns the result or error code of a promise, so that a rejection is always handled. */
 function outcome(promise: Promise<number>): Promise<number | string> {
   return promise.catch((error: unknown) => (error instanceof SkepError ? error.code : String(error)));
 }
 
-describe('the store', () => {
-  it('shows a change only once it was committed, and answers with its index', async () => {
+describe('a replicated store', () => {
+  it('shows a change after it is committed, and returns its index', async () => {
     const consensus = createManualConsensus();
     const result = outcome(consensus.store.update(() => [put('a')]));
     await consensus.nextTurn();
@@ -75,7 +75,7 @@ describe('the store', () => {
     assert.equal(consensus.store.view().tasks.get('a')?.version, 1);
   });
 
-  it('lets updates of one turn share one log entry', async () => {
+  it('writes the updates of one turn in one log entry', async () => {
     const consensus = createManualConsensus();
     const results = ['a', 'b', 'c'].map((id) => outcome(consensus.store.update(() => [put(id)])));
     await consensus.nextTurn();
@@ -85,7 +85,7 @@ describe('the store', () => {
     assert.deepEqual([...consensus.store.view().tasks.keys()], ['a', 'b', 'c']);
   });
 
-  it('decides on what is on its way too, with several entries in flight', async () => {
+  it('includes uncommitted changes in the view of an update, with several entries in progress', async () => {
     const consensus = createManualConsensus();
     const first = outcome(consensus.store.update(() => [put('a')]));
     await consensus.nextTurn();
@@ -111,12 +111,12 @@ describe('the store', () => {
     assert.deepEqual(await Promise.all([first, second, third]), [1, 2, 2]);
   });
 
-  it('answers an update without changes at once when nothing is on its way', async () => {
+  it('returns immediately from an update without changes if no entry is in progress', async () => {
     const { store } = createManualConsensus();
     assert.equal(await store.update(() => []), 0);
   });
 
-  it('changes nothing when a decision throws', async () => {
+  it('changes nothing if an update throws', async () => {
     const consensus = createManualConsensus();
     const result = outcome(
       consensus.store.update(() => {
@@ -128,7 +128,7 @@ describe('the store', () => {
     assert.equal(consensus.steps.length, 0);
   });
 
-  it('rejects every update that was built on a refused entry, and starts over from the committed state', async () => {
+  it('rejects all updates after a refused entry, and continues with the committed state', async () => {
     const consensus = createManualConsensus();
     const first = outcome(consensus.store.update(() => [put('a')]));
     await consensus.nextTurn();
@@ -150,14 +150,14 @@ describe('the store', () => {
     );
     assert.equal(seen, 0);
     await consensus.nextTurn();
-    // The second entry was on its way already; consensus that lost the first loses it too.
+    // The second entry was already proposed, and is refused too.
     await consensus.refuseNext();
     await consensus.commitNext();
     assert.equal(await fourth, 1);
     assert.deepEqual([...consensus.store.view().tasks.keys()], ['d']);
   });
 
-  it('never splits one decision, and starts another entry when one is full', async () => {
+  it('never divides an update, and starts another entry when one is full', async () => {
     const consensus = createManualConsensus();
     const many = (prefix: string): Change[] =>
       Array.from({ length: MAX_CHANGES_PER_ENTRY - 500 }, (_, place) => put(`${prefix}${place}`));
@@ -176,7 +176,7 @@ describe('the store', () => {
     assert.deepEqual(await Promise.all(results), [1, 2]);
   });
 
-  it('refuses a decision that no entry could hold, with the counts', async () => {
+  it('refuses an update that exceeds the limits of an entry', async () => {
     const { store } = createManualConsensus();
     const tooMany = Array.from({ length: MAX_CHANGES_PER_ENTRY + 1 }, (_, place) => put(`t${place}`));
     await assert.rejects(
@@ -191,7 +191,7 @@ describe('the store', () => {
     );
   });
 
-  it('keeps at most some entries in flight and sends the rest as those return', async () => {
+  it('limits the entries in progress, and combines waiting updates', async () => {
     const consensus = createManualConsensus();
     const results: Promise<number | string>[] = [];
     for (let place = 0; place < 20; place++) {
@@ -206,7 +206,7 @@ describe('the store', () => {
     assert.equal(consensus.store.view().tasks.size, 20);
   });
 
-  it('calls its watchers after each entry with the objects as stored, whatever one of them throws', async () => {
+  it('notifies watchers after each entry, even if one of them throws', async () => {
     const consensus = createManualConsensus();
     const seen: unknown[] = [];
     consensus.store.watch(() => {
@@ -226,7 +226,7 @@ describe('the store', () => {
     assert.equal(consensus.lines.filter((line) => line.includes('listener')).length, 2);
   });
 
-  it('refuses changes while it is not the leader, and after it was closed', async () => {
+  it('refuses changes if it is not the leader, or after it is closed', async () => {
     const consensus = createManualConsensus();
     consensus.setLeader(false);
     assert.equal(await outcome(consensus.store.update(() => [put('a')])), 'NOT_LEADER');
@@ -237,7 +237,7 @@ describe('the store', () => {
     assert.equal(await outcome(consensus.store.update(() => [put('a')])), 'UNAVAILABLE');
   });
 
-  it('holds one cluster and no second', async () => {
+  it('refuses a second cluster', async () => {
     const consensus = createManualConsensus();
     const cluster = { kind: 'cluster', id: 'one' } as unknown as Extract<Change, { kind: 'put' }>['object'];
     void outcome(consensus.store.update(() => [{ kind: 'put', object: cluster }]));
@@ -245,7 +245,7 @@ describe('the store', () => {
     assert.equal(await outcome(second), 'CONFLICT');
   });
 
-  it('gives back every object, versions and times included, from a snapshot', () => {
+  it('restores all objects from a snapshot, including versions and times', () => {
     fc.assert(
       fc.property(fc.array(anyTransaction, { maxLength: 10 }), (transactions) => {
         const { store } = createManualConsensus();
@@ -262,7 +262,7 @@ describe('the store', () => {
     );
   });
 
-  it('gives a snapshot of the moment it was asked for, in parts of bounded size, however late they are read', () => {
+  it('creates snapshots of the current state, in parts of limited size, even if they are read later', () => {
     const { store } = createManualConsensus();
     const tasks = Array.from({ length: 1_500 }, (_, place) => sampleTask(`t${place}`, 's1', 'n1'));
     store.apply(
@@ -278,16 +278,16 @@ describe('the store', () => {
     for (const part of parts) {
       count++;
       assert.ok(part.byteLength < 300 * 1024, `a part has ${part.byteLength} bytes`);
-      assert.equal(part.byteLength, part.buffer.byteLength, 'it can change hands');
+      assert.equal(part.byteLength, part.buffer.byteLength, 'the buffer can be transferred');
       restoration.add(part);
-      assert.equal(again.view().tasks.size, 0, 'the old state holds until the new one is whole');
+      assert.equal(again.view().tasks.size, 0, 'the state is replaced when the new one is complete');
     }
     assert.ok(count > 1);
     restoration.finish();
     assert.deepEqual(contentOf(again.view()), before);
   });
 
-  it('says DATA_LOSS for an entry that is no transaction', () => {
+  it('throws DATA_LOSS for an invalid entry', () => {
     const { store } = createManualConsensus();
     assert.throws(
       () => store.apply(new Uint8Array([0xff, 0xff, 0xff]), 1),
@@ -296,7 +296,7 @@ describe('the store', () => {
   });
 });
 
-describe('a store that consensus does not drive yet', () => {
+describe('a store without a connection to Raft or etcd', () => {
   it('refuses changes until it is connected', async () => {
     const store = createStore({ nowMs: () => 1, log: () => undefined });
     const change = () => store.update(() => [put('t1')]);

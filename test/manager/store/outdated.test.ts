@@ -8,42 +8,42 @@ import { changed, node, service, task } from '../orchestrator/objects.ts';
 
 const WEB = service();
 
-describe('a task is out of date', () => {
+describe('a task is outdated', () => {
   const old = task('a', WEB);
   const ssd = ['node.labels.disk==ssd'];
   const cases: readonly [string, Parameters<typeof changed>[1], Readonly<Record<string, string>>, boolean][] =
     [
-      ['when its image differs', { image: 'web:2' }, {}, true],
-      ['not when only the version number differs', {}, {}, false],
-      ['when its node does not satisfy the new constraints', { constraints: ssd }, {}, true],
-      ['not when its node satisfies the new constraints', { constraints: ssd }, { disk: 'ssd' }, false],
-      ['when more than the constraints differs', { constraints: ssd, image: 'web:2' }, { disk: 'ssd' }, true],
+      ['if its image differs', { image: 'web:2' }, {}, true],
+      ['not if only the version number differs', {}, {}, false],
+      ['if its node does not satisfy the new constraints', { constraints: ssd }, {}, true],
+      ['not if its node satisfies the new constraints', { constraints: ssd }, { disk: 'ssd' }, false],
+      ['if more than the constraints differ', { constraints: ssd, image: 'web:2' }, { disk: 'ssd' }, true],
     ];
-  for (const [what, wish, labels, isDirty] of cases) {
+  for (const [what, fields, labels, isDirty] of cases) {
     it(what, () => {
-      const after = changed(WEB, wish);
+      const after = changed(WEB, fields);
       const store = modelStore([after, node('n1', { labels }), old]);
       assert.equal(createDirtyCheck(store.view, after, createPlacementCheck())(old), isDirty);
     });
   }
 
-  it('when its groups, limits, kernel settings, OOM score or /dev/shm differ', () => {
+  it('if its groups, limits, sysctls, OOM score or shared memory differ', () => {
     const { container } = WEB.spec.task;
-    for (const wish of [
+    for (const fields of [
       { groups: ['wheel'] },
       { ulimits: [{ name: 'nofile', soft: 1, hard: 2 }] },
       { sysctls: { 'net.core.somaxconn': '1' } },
       { oomScoreAdj: 1 },
       { shmSizeBytes: 1 },
     ]) {
-      const spec = { ...WEB.spec, task: { ...WEB.spec.task, container: { ...container, ...wish } } };
+      const spec = { ...WEB.spec, task: { ...WEB.spec.task, container: { ...container, ...fields } } };
       const after = { ...WEB, spec, specVersion: WEB.specVersion + 1 };
       const store = modelStore([after, node('n1'), old]);
-      assert(createDirtyCheck(store.view, after, createPlacementCheck())(old), JSON.stringify(wish));
+      assert(createDirtyCheck(store.view, after, createPlacementCheck())(old), JSON.stringify(fields));
     }
   });
 
-  it('when the ports of its node differ, and not when only those of the mesh do', () => {
+  it('if its ports in host mode differ, but not if only ingress ports differ', () => {
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'host' } as const;
     const endpointOf = (ports: readonly PortConfig[]) => ({ mode: 'vip', ports, vips: [] }) as const;
     const isDirty = (taskPorts: readonly PortConfig[], ports: readonly PortConfig[]) => {
@@ -52,14 +52,14 @@ describe('a task is out of date', () => {
       const store = modelStore([after, node('n1'), held]);
       return createDirtyCheck(store.view, after, createPlacementCheck())(held);
     };
-    const ofMesh = { ...port, publishedPort: 9090, publishMode: 'ingress' } as const;
+    const ingressPort = { ...port, publishedPort: 9090, publishMode: 'ingress' } as const;
     assert.equal(isDirty([port], [port]), false);
-    assert.equal(isDirty([port], [port, ofMesh]), false);
+    assert.equal(isDirty([port], [port, ingressPort]), false);
     assert.equal(isDirty([port], [{ ...port, publishedPort: 8081 }]), true);
     assert.equal(isDirty([port], []), true);
-    assert.equal(isDirty([ofMesh], []), false);
-    assert.equal(isDirty([ofMesh], [{ ...ofMesh, targetPort: 81 }]), false);
-    // It has no address in the ingress network.
-    assert.equal(isDirty([], [ofMesh]), true);
+    assert.equal(isDirty([ingressPort], []), false);
+    assert.equal(isDirty([ingressPort], [{ ...ingressPort, targetPort: 81 }]), false);
+    // This task has no address in the ingress network.
+    assert.equal(isDirty([], [ingressPort]), true);
   });
 });

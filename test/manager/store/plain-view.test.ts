@@ -16,7 +16,7 @@ describe('the plain view of a state', () => {
     ['cluster', cluster(3)],
   ];
   for (const [kind, object] of changes) {
-    it(`is made anew after a change of a ${kind}, as others keep what they worked out of it`, () => {
+    it(`is replaced after a change of a ${kind}, because other code caches results for it`, () => {
       const { view, state } = modelStore([web, node('n1'), task('w1', web), cluster(5)]);
       const before = plainView(view);
       assert.equal(plainView(view), before);

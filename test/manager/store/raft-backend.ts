@@ -17,7 +17,6 @@ import { createGroup } from './replica-group.ts';
 
 const CLUSTER_ID = 'cluster-of-the-test';
 
-/** Managers that keep the state themselves. */
 export const RAFT_BACKEND: Backend = {
   name: 'Raft',
   skip: SKIP_REASON,
@@ -46,25 +45,25 @@ export const RAFT_BACKEND: Backend = {
           log: () => undefined,
         });
         if (place === 1) founder = replica;
-        else if (isNew && founder !== undefined) await enter(founder, place, peers[place]);
+        else if (isNew && founder !== undefined) await addMember(founder, place, peers[place]);
         return replica;
       };
       await createGroup(count, start).run(body);
     }),
 };
 
-async function enter(
+async function addMember(
   founder: RaftReplica,
   place: number,
   address: { address: string; commonName: string } | undefined,
 ): Promise<void> {
-  await eventually('the founder leads', () => founder.leadership().isLeader || undefined);
+  await eventually('the founding member is the leader', () => founder.leadership().isLeader || undefined);
   if (address === undefined) return;
   await founder.member.addMember(place, address);
   await founder.member.promote(place);
 }
 
-/** Members of one cluster, by raft id from 1 on. */
+/** Returns the certificates of members with Raft ids from 1. */
 export async function createIdentities(count: number): Promise<readonly MemberTls[]> {
   const nowMs = systemClock.nowMs();
   const authority = await createRootAuthority({ nowMs, random: systemRandom });

@@ -16,10 +16,10 @@ import { SKIP_REASON } from '../raft/member/number-cluster.ts';
 import { KEY } from '../raft/raft-samples.ts';
 import { createIdentities } from './raft-backend.ts';
 
-/** What managers of f74e792 and fee407b8 left of a small cluster: a folder, a backup, and what both hold. */
+/** Data of managers of two releases: a folder, a backup, and their objects. */
 const RELEASES = ['first-version', 'second-release'] as const;
 
-/** What a later version added as a list says the same absent and empty, and bytes are the same in whatever array. */
+/** Returns the objects in a comparable form: without empty lists, which later versions added, and with bytes as text. */
 function comparable(objects: readonly StoreObject[]): unknown {
   const plain = objects.map((object) =>
     'data' in object ? { ...object, data: Buffer.from(object.data).toString('hex') } : object,
@@ -34,7 +34,7 @@ for (const release of RELEASES) {
   const objects = JSON.parse(readFileSync(path.join(data, 'objects.json'), 'utf8')) as readonly StoreObject[];
 
   describe(`data of the ${release}`, () => {
-    it('open whole as the folder of a manager, which goes on from there', { skip: SKIP_REASON }, () =>
+    it('can be opened as the folder of a manager, which can then be changed', { skip: SKIP_REASON }, () =>
       withFolder(async (folder) => {
         await cp(path.join(data, 'raft'), folder, { recursive: true });
         const [tls] = await createIdentities(1);
@@ -48,7 +48,7 @@ for (const release of RELEASES) {
           log: () => undefined,
         });
         try {
-          await eventually('the manager leads', () => replica.leadership().isLeader || undefined);
+          await eventually('the manager is the leader', () => replica.leadership().isLeader || undefined);
           await replica.readBarrier();
           const { store } = replica;
           assert.deepEqual(comparable([...objectsOf(store.view())]), comparable(objects));
@@ -61,7 +61,7 @@ for (const release of RELEASES) {
       }),
     );
 
-    it('open whole as a backup', async () => {
+    it('can be restored from a backup', async () => {
       const decoded = await decodeBackup(createReadStream(path.join(data, 'cluster.backup')));
       assert.deepEqual(comparable(await objectsOfBackup(decoded)), comparable(objects));
     });

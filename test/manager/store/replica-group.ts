@@ -2,7 +2,7 @@ import type { Replica } from '../../../manager/store/replica.ts';
 import { eventually } from '../../harness/eventually.ts';
 import type { ReplicaGroup } from './compliance.ts';
 
-/** Replicas 1 to `count`, made by `start`; it is called again for each on a restart. */
+/** Returns a group of replicas 1 to `count`, which `start` creates, also after a restart. */
 export function createGroup(count: number, start: (place: number, isFirst: boolean) => Promise<Replica>) {
   let open: Replica[] = [];
   const closeAll = async (): Promise<void> => {
@@ -15,7 +15,7 @@ export function createGroup(count: number, start: (place: number, isFirst: boole
   };
   const group: ReplicaGroup = {
     all: () => [...open],
-    leader: () => eventually('somebody leads', () => open.find((replica) => replica.leadership().isLeader)),
+    leader: () => eventually('a leader', () => open.find((replica) => replica.leadership().isLeader)),
     close: async (replica) => {
       open = open.filter((one) => one !== replica);
       await replica.close();
@@ -27,7 +27,7 @@ export function createGroup(count: number, start: (place: number, isFirst: boole
   };
   return {
     group,
-    /** Starts them, runs `body` and closes what is open then. */
+    /** Starts the replicas, runs `body`, and closes them. */
     run: async (body: (group: ReplicaGroup) => Promise<void>): Promise<void> => {
       try {
         await startAll(true);

@@ -38,13 +38,13 @@ function answers({ named, onPort, withAlias }: ServiceLookup): readonly (readonl
 }
 
 describe('the index of services', () => {
-  it('finds after any changes what one finds that is made anew', () => {
+  it('returns the same results after any changes as a new index', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(anyService, fc.boolean())), (changes) => {
         const services = new Map<string, Service>();
         const index = createServiceIndex(services);
         for (const [next, isRemoval] of changes) {
-          index.move(services.get(next.id), isRemoval ? undefined : next);
+          index.update(services.get(next.id), isRemoval ? undefined : next);
           if (isRemoval) services.delete(next.id);
           else services.set(next.id, next);
         }
@@ -53,7 +53,7 @@ describe('the index of services', () => {
     );
   });
 
-  it('finds by name in whatever spelling, by alias, and by port as wanted or given', () => {
+  it('finds services by name regardless of case, by alias, and by requested or assigned port', () => {
     const web = service(
       'a',
       { name: 'Web', endpoint: { mode: 'vip', ports: [port(80)] } },

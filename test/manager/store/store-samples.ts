@@ -3,6 +3,7 @@ import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { DEFAULT_CLUSTER_SPEC, DEFAULT_UPDATE_POLICY } from '../../../lib/defaults.ts';
 import type { Change, Node, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
+import { newStatus } from '../../../manager/api/core/repository-rules.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { Transaction } from '../../../proto/messages.ts';
@@ -18,7 +19,7 @@ const TASK_SPEC: Task['spec'] = {
   reservations: { memoryBytes: 1024 },
 };
 
-/** A task with every field that is not optional. */
+/** Returns a task with all required fields. */
 export function sampleTask(id: string, serviceId: string, nodeId: string, slot = 1): Task {
   return {
     ...META,
@@ -42,7 +43,7 @@ const DESCRIPTION = nodeDescription('h1', {
   ...{ hostRoutes: [], encryptionKeys: [], trustedRoots: [], volumes: [] },
 });
 
-/** A manager's node, with the newest form of log entries that it says it reads. */
+/** Returns a manager that supports this log format. */
 export function sampleManager(id: string, logFormat?: number): Node {
   return {
     ...META,
@@ -56,7 +57,7 @@ export function sampleManager(id: string, logFormat?: number): Node {
   };
 }
 
-/** A service of two tasks. */
+/** Returns a service with two replicas. */
 export function sampleService(id: string, name: string): Service {
   return {
     ...META,
@@ -75,7 +76,7 @@ export function sampleService(id: string, name: string): Service {
   };
 }
 
-/** An object of that kind, as small as it gets. */
+/** Returns a minimal object of this kind. */
 export function sampleObject(kind: StoreObject['kind'], id: string, note: string): StoreObject {
   switch (kind) {
     case 'task':
@@ -113,6 +114,11 @@ export function sampleObject(kind: StoreObject['kind'], id: string, note: string
     case 'certificate': {
       const empty = { names: [note], source: 'acme', chainPem: '', keyPem: '' } as const;
       return { ...META, kind, id, ...empty, notBeforeMs: 0, notAfterMs: 0 };
+    }
+    case 'repository': {
+      const spec = { name: id, url: note, branch: '', path: '', intervalMs: 1, secret: '' };
+      const flags = { selfHeal: false, prune: false, suspended: false };
+      return { ...META, kind, id, spec: { ...spec, ...flags }, status: newStatus(0), syncRequests: 0 };
     }
     case 'backup': {
       const place = { volume: note, to: '/backups', schedule: '', timeZone: 'UTC', secret: '' };
@@ -179,13 +185,13 @@ const anyTaskPut = fc
     }),
   );
 
-/** Changes over few ids, so that they meet: puts, puts again, removals, removals of nothing. */
+/** Changes of few ids, so that they often affect the same objects. */
 export const anyChange: fc.Arbitrary<Change> = fc.oneof(
   anyTaskPut,
   fc
     .record({ kind: anyKind, id: anyId, note: fc.constantFrom('x', 'y') })
     .map(({ kind, id, note }): Change => ({ kind: 'put', object: sampleObject(kind, id, note) })),
-  // Without one of the first kind, and with one of the second, entries hold whole objects only.
+  // If a manager has no known format, log entries only contain whole objects.
   fc.constantFrom<Change>(
     { kind: 'put', object: sampleManager('a', LOG_FORMAT) },
     { kind: 'put', object: sampleManager('b') },
@@ -204,7 +210,7 @@ export const anyTransaction: fc.Arbitrary<Transaction> = fc.record({
   proposedAtMs: fc.integer({ min: 1, max: 1_000_000 }),
 });
 
-/** Everything that a view answers, as plain data in order. */
+/** Returns all results of a view as plain data. */
 export function contentOf(view: StoreView): unknown {
   const keys = ['s1', 's2', 'x', 'y', 'n1', 'n2', ''];
   return {

@@ -29,7 +29,6 @@ function task(id: string, name: string, facts: Facts = {}): Task {
   };
 }
 
-/** The store of a small cluster. */
 const VIEW = (() => {
   const nodes = ['n1', 'n2', 'm1'].map((id) => nodeObject(id, { description: descriptionOf(`host-${id}`) }));
   const tasks = [
@@ -67,29 +66,29 @@ function refuses(reference: string, code: string, message: RegExp, help = /(?:)/
   );
 }
 
-describe('the task that a user means', () => {
-  it('is found by id, by the unique start of an id, and by its full name', () => {
+describe('findTaskOfContainer', () => {
+  it('finds a task by its id, a unique prefix of it, or its full name', () => {
     assert.deepEqual(['aaa1', 'ddd5', 'bbb2', 'aab4'].map(idOf), ['aaa1', 'ddd5', 'bbb2', 'aab4']);
     assert.equal(idOf('web.1.aaa1'), 'aaa1');
     assert.equal(idOf('web.1.aaa2'), 'aaa2');
     assert.equal(idOf('all.n2.ccc2'), 'ccc2');
-    assert.equal(idOf('/web.1.aaa1'), 'aaa1', 'Docker puts a slash before names in places');
+    assert.equal(idOf('/web.1.aaa1'), 'aaa1', 'Docker sometimes adds a slash before names');
     refuses('web.1.aaa', 'INVALID_ARGUMENT', /2 tasks match/);
   });
 
-  it('is the newest running one of a slot', () => {
+  it('finds the latest running task of a slot', () => {
     assert.equal(idOf('web.1'), 'aaa2');
     assert.equal(idOf('web.2'), 'aab4');
     assert.equal(idOf('id-of-web.2'), 'aab4');
   });
 
-  it('is the one on a node, for a service that runs on every node', () => {
+  it('finds the task of a global service on a node', () => {
     assert.equal(idOf('all.n1'), 'ccc1');
     assert.equal(idOf('all.host-n2'), 'ccc2');
     refuses('all.n', 'INVALID_ARGUMENT', /"all.n" is ambiguous: 2 tasks/, /all\.n1\.ccc1, all\.n2\.ccc2/);
   });
 
-  it('is the only running one of a service', () => {
+  it('finds the only running task of a service', () => {
     assert.equal(idOf('one'), 'bbb1');
     refuses(
       'web',
@@ -100,12 +99,12 @@ describe('the task that a user means', () => {
     refuses('none', 'FAILED_PRECONDITION', /"none" has no tasks/);
   });
 
-  it('is not guessed when its id is ambiguous; the name of a service goes first', () => {
+  it('refuses an ambiguous id, and prefers the name of a service', () => {
     refuses('aab', 'INVALID_ARGUMENT', /"aab" is ambiguous: 2 tasks match/, /web\.2\.aab3, web\.2\.aab4/);
     refuses('aa', 'FAILED_PRECONDITION', /"aa" has no tasks/);
   });
 
-  it('is refused with the reason when it does not run, and reached by its full name', () => {
+  it('refuses a task without a container, with the reason, unless the full name is used', () => {
     refuses(
       'bad.1',
       'FAILED_PRECONDITION',
@@ -118,7 +117,7 @@ describe('the task that a user means', () => {
     refuses('bad', 'FAILED_PRECONDITION', /no task of "bad" is running/);
   });
 
-  it('is nobody when nothing is called so', () => {
+  it('returns undefined if nothing has this name', () => {
     for (const reference of ['', 'zzz', 'web.9', 'web.x', 'zzz.1', 'web.1.zzz', 'web.1.', 'web.', '.']) {
       assert.equal(idOf(reference), undefined, reference);
     }

@@ -6,18 +6,18 @@ import { MAX_PIECE_BYTES } from '../../../proto/tunnel-frames.ts';
 import { describedNode, nextId, openStoreWithNodes, put, settle } from '../dispatcher/cluster-fixture.ts';
 import { type End, listenAs, openEnd, type Pace, serveEnd } from './tunnel-ends.ts';
 
-async function setUp() {
+async function startBroker() {
   const { time, store } = await openStoreWithNodes('n1', 'n2');
   const broker = createTunnelBroker({ store, clock: time.clock, newId: nextId });
   return { time, store, broker };
 }
 
-/** A tunnel to n1 with both ends. */
+/** Opens a tunnel to n1 and connects both ends. */
 async function joined(
-  around: Awaited<ReturnType<typeof setUp>>,
+  setup: Awaited<ReturnType<typeof startBroker>>,
   pace: { readonly caller?: Pace; readonly node?: Pace } = {},
 ) {
-  const { broker } = around;
+  const { broker } = setup;
   const node = listenAs(broker, 'n1');
   const caller = openEnd(broker, 'n1', pace.caller);
   await settle();
@@ -34,11 +34,11 @@ function words(end: End): readonly string[] {
   );
 }
 
-function say(end: End, ...all: readonly string[]): void {
+function sendWords(end: End, ...all: readonly string[]): void {
   for (const word of all) end.sender.send({ message: Buffer.from(word) });
 }
 
-function failed(end: { outcome(): ReturnType<End['outcome']> }, code: ErrorCode, message: RegExp): void {
+function failsWith(end: { outcome(): ReturnType<End['outcome']> }, code: ErrorCode, message: RegExp): void {
   const failure = end.outcome()?.failure;
   assert.ok(failure !== undefined, 'it has not failed');
   assert.equal(failure.code, code);
@@ -49,18 +49,18 @@ const EMPTY = { listeners: 0, tunnels: 0 };
 const LISTENING = { listeners: 1, tunnels: 0 };
 
 describe('a tunnel through the leader', () => {
-  it('asks the node, says that it is there, carries both directions, and is forgotten after the last answer', async () => {
-    const around = await setUp();
-    const { caller, server, opening, node } = await joined(around);
+  it('forwards messages in both directions, and is removed after the last one', async () => {
+    const setup = await startBroker();
+    const { caller, server, opening, node } = await joined(setup);
     assert.deepEqual([opening.method, opening.close], ['/a/Method', false]);
     assert.equal(caller.received[0]?.accepted, true);
-    say(caller, 'one', 'two');
-    say(server, 'hello');
-    // An open shell may stand idle.
-    await around.time.advance(3_600_000);
+    sendWords(caller, 'one', 'two');
+    sendWords(server, 'hello');
+    // A shell can be open without any messages.
+    await setup.time.advance(3_600_000);
     caller.sender.send({ end: true });
     await settle();
-    say(server, 'after the end');
+    sendWords(server, 'after the end');
     server.sender.send({ end: true });
     await settle();
     assert.deepEqual(words(server), ['one', 'two']);
@@ -68,191 +68,191 @@ describe('a tunnel through the leader', () => {
     assert.deepEqual(words(caller), ['hello', 'after the end']);
     assert.equal(caller.received.at(-1)?.end, true);
     assert.deepEqual([caller.outcome(), server.outcome()], [{ failure: undefined }, { failure: undefined }]);
-    assert.deepEqual(around.broker.load(), LISTENING);
-    assert.equal(node.openings.length, 1, 'the node is not told of an end that it made itself');
+    assert.deepEqual(setup.broker.load(), LISTENING);
+    assert.equal(node.openings.length, 1, 'the node is not notified of its own end of the tunnel');
   });
 
-  it('carries an error of the node whole', async () => {
-    const around = await setUp();
-    const { caller, server } = await joined(around);
+  it('forwards all fields of an error', async () => {
+    const setup = await startBroker();
+    const { caller, server } = await joined(setup);
     const error = { code: 'CONFLICT', message: 'no', help: 'wait', causes: ['a', 'b'] };
     server.sender.send({ error });
     await settle();
     assert.deepEqual(caller.received.at(-1)?.error, error);
     assert.deepEqual(caller.outcome(), { failure: undefined });
-    assert.deepEqual(around.broker.load(), LISTENING);
+    assert.deepEqual(setup.broker.load(), LISTENING);
   });
 
-  it('waits for a node that is between two sessions, but not for long', async () => {
-    const { broker, time } = await setUp();
+  it('waits for a node that reconnects, with a timeout', async () => {
+    const { broker, time } = await startBroker();
     const [first, second] = [openEnd(broker, 'n1'), openEnd(broker, 'n2')];
     await time.advance(2_000);
     const node = listenAs(broker, 'n1');
     await time.advance(2_000);
     assert.equal(node.openings.length, 1);
     assert.equal(first.outcome(), undefined);
-    failed(second, 'UNAVAILABLE', /^node host-n2 is not connected$/);
+    failsWith(second, 'UNAVAILABLE', /^node host-n2 is not connected$/);
     assert.deepEqual(broker.load(), { listeners: 1, tunnels: 1 });
   });
 
-  it('is refused when the node is asked and does not answer, and the node is told', async () => {
-    const { broker, time } = await setUp();
+  it('is refused if the node does not respond, and the node is notified', async () => {
+    const { broker, time } = await startBroker();
     const node = listenAs(broker, 'n1');
     const caller = openEnd(broker, 'n1');
     await time.advance(6_000);
-    failed(caller, 'UNAVAILABLE', /^node host-n1 does not respond$/);
+    failsWith(caller, 'UNAVAILABLE', /^node host-n1 does not respond$/);
     const [opening] = node.openings;
     assert.deepEqual(node.openings, [opening, { ...opening, close: true }]);
     const late = serveEnd(broker, 'n1', opening?.id ?? '');
     await settle();
-    failed(late, 'NOT_FOUND', /has ended/);
+    failsWith(late, 'NOT_FOUND', /has ended/);
     assert.deepEqual(broker.load(), LISTENING);
   });
 
-  it('is refused at once for a node that is down or unknown, and ends when its node goes down', async () => {
-    const around = await setUp();
-    const { caller, server, node } = await joined(around);
-    await put(around.store, describedNode('n1', 'down'));
+  it('is refused for a node that is down or unknown, and ends when its node goes down', async () => {
+    const setup = await startBroker();
+    const { caller, server, node } = await joined(setup);
+    await put(setup.store, describedNode('n1', 'down'));
     await settle();
-    failed(caller, 'UNAVAILABLE', /^node host-n1 is down$/);
-    failed(server, 'UNAVAILABLE', /is down/);
+    failsWith(caller, 'UNAVAILABLE', /^node host-n1 is down$/);
+    failsWith(server, 'UNAVAILABLE', /is down/);
     assert.equal(node.openings.at(-1)?.close, true);
-    const [again, unknown] = [openEnd(around.broker, 'n1'), openEnd(around.broker, 'n9')];
+    const [again, unknown] = [openEnd(setup.broker, 'n1'), openEnd(setup.broker, 'n9')];
     await settle();
-    failed(again, 'UNAVAILABLE', /^node host-n1 is down$/);
-    failed(unknown, 'NOT_FOUND', /node n9 was removed/);
-    assert.deepEqual(around.broker.load(), LISTENING);
+    failsWith(again, 'UNAVAILABLE', /^node host-n1 is down$/);
+    failsWith(unknown, 'NOT_FOUND', /node n9 was removed/);
+    assert.deepEqual(setup.broker.load(), LISTENING);
   });
 
-  it('is served only by its own node, and only once', async () => {
-    const around = await setUp();
-    const node = listenAs(around.broker, 'n1');
-    const caller = openEnd(around.broker, 'n1');
+  it('can only be accepted by its node, and only once', async () => {
+    const setup = await startBroker();
+    const node = listenAs(setup.broker, 'n1');
+    const caller = openEnd(setup.broker, 'n1');
     await settle();
     const id = node.openings[0]?.id ?? '';
-    const thief = serveEnd(around.broker, 'n2', id);
+    const otherNode = serveEnd(setup.broker, 'n2', id);
     await settle();
-    failed(thief, 'PERMISSION_DENIED', /does not belong to node n2/);
-    const server = serveEnd(around.broker, 'n1', id);
+    failsWith(otherNode, 'PERMISSION_DENIED', /does not belong to node n2/);
+    const server = serveEnd(setup.broker, 'n1', id);
     await settle();
-    const twin = serveEnd(around.broker, 'n1', id);
+    const second = serveEnd(setup.broker, 'n1', id);
     await settle();
-    failed(twin, 'NOT_FOUND', /has ended/);
-    say(server, 'it is me');
+    failsWith(second, 'NOT_FOUND', /has ended/);
+    sendWords(server, 'it is me');
     await settle();
     assert.deepEqual(words(caller), ['it is me']);
   });
 
   for (const who of ['caller', 'server'] as const) {
-    it(`ends for the other side when the ${who} vanishes`, async () => {
-      const around = await setUp();
-      const ends = await joined(around);
+    it(`ends for the other side when the ${who} disconnects`, async () => {
+      const setup = await startBroker();
+      const ends = await joined(setup);
       ends[who].vanish();
       await settle();
       if (who === 'caller') {
-        failed(ends.server, 'CANCELLED', /^the caller disconnected$/);
+        failsWith(ends.server, 'CANCELLED', /^the caller disconnected$/);
         assert.equal(ends.node.openings.at(-1)?.close, true);
       } else {
-        failed(ends.caller, 'UNAVAILABLE', /^the connection to node host-n1 was lost$/);
+        failsWith(ends.caller, 'UNAVAILABLE', /^the connection to node host-n1 was lost$/);
       }
-      assert.deepEqual(around.broker.load(), LISTENING);
+      assert.deepEqual(setup.broker.load(), LISTENING);
     });
   }
 
-  it('ends when its caller vanishes although the node reads nothing', async () => {
-    const around = await setUp();
-    const { caller, node, opening } = await joined(around, { node: null });
-    say(caller, 'one', 'two', 'three');
+  it('ends when the caller disconnects, even if the node reads no messages', async () => {
+    const setup = await startBroker();
+    const { caller, node, opening } = await joined(setup, { node: null });
+    sendWords(caller, 'one', 'two', 'three');
     await settle();
     caller.vanish();
     await settle();
     assert.deepEqual(node.openings.at(-1), { ...opening, close: true });
-    assert.deepEqual(around.broker.load(), LISTENING);
+    assert.deepEqual(setup.broker.load(), LISTENING);
   });
 
-  it('is not begun for a caller that has gone already', async () => {
-    const { broker } = await setUp();
+  it('is not opened if the caller has already disconnected', async () => {
+    const { broker } = await startBroker();
     const node = listenAs(broker, 'n1');
     await settle();
     openEnd(broker, 'n1').vanish();
     await settle();
     assert.deepEqual(broker.load(), LISTENING);
-    assert.deepEqual(node.openings, [], 'what nobody took yet is taken back');
+    assert.deepEqual(node.openings, [], 'the unread request is removed');
   });
 
-  it('ends with the session that it belongs to', async () => {
-    const around = await setUp();
-    const first = await joined(around);
-    const next = listenAs(around.broker, 'n1');
+  it('ends with the session of its node', async () => {
+    const setup = await startBroker();
+    const first = await joined(setup);
+    const next = listenAs(setup.broker, 'n1');
     await settle();
-    failed(first.node, 'CONFLICT', /has a newer stream for tunnels/);
-    failed(first.caller, 'UNAVAILABLE', /connection to node host-n1 was lost/);
+    failsWith(first.node, 'CONFLICT', /opened another connection for tunnels/);
+    failsWith(first.caller, 'UNAVAILABLE', /connection to node host-n1 was lost/);
     assert.deepEqual(next.openings, []);
-    const second = openEnd(around.broker, 'n1');
+    const second = openEnd(setup.broker, 'n1');
     await settle();
     next.vanish();
     await settle();
-    failed(second, 'UNAVAILABLE', /connection to node host-n1 was lost/);
-    assert.deepEqual(around.broker.load(), EMPTY);
+    failsWith(second, 'UNAVAILABLE', /connection to node host-n1 was lost/);
+    assert.deepEqual(setup.broker.load(), EMPTY);
   });
 
-  it('ends with the lead; one that has carried nothing yet may be opened again at the next leader', async () => {
-    const around = await setUp();
-    const { caller, server, node } = await joined(around);
-    const waiting = openEnd(around.broker, 'n2');
+  it('ends when the leader changes, and the error shows whether the call can be repeated', async () => {
+    const setup = await startBroker();
+    const { caller, server, node } = await joined(setup);
+    const waiting = openEnd(setup.broker, 'n2');
     await settle();
-    around.broker.stop();
+    setup.broker.stop();
     await settle();
-    failed(caller, 'UNAVAILABLE', /the leader changed/);
-    failed(server, 'UNAVAILABLE', /the leader changed/);
-    failed(waiting, 'NOT_LEADER', /no longer the leader/);
-    failed(node, 'NOT_LEADER', /no longer the leader/);
-    const late = [openEnd(around.broker, 'n1'), listenAs(around.broker, 'n1')];
+    failsWith(caller, 'UNAVAILABLE', /the leader changed/);
+    failsWith(server, 'UNAVAILABLE', /the leader changed/);
+    failsWith(waiting, 'NOT_LEADER', /no longer the leader/);
+    failsWith(node, 'NOT_LEADER', /no longer the leader/);
+    const late = [openEnd(setup.broker, 'n1'), listenAs(setup.broker, 'n1')];
     await settle();
-    for (const one of late) failed(one, 'NOT_LEADER', /no longer the leader/);
-    assert.deepEqual(around.broker.load(), EMPTY);
+    for (const one of late) failsWith(one, 'NOT_LEADER', /no longer the leader/);
+    assert.deepEqual(setup.broker.load(), EMPTY);
   });
 
-  it('is read only as fast as the other side takes what was read', async () => {
-    const around = await setUp();
-    const { caller, server } = await joined(around, { caller: null, node: null });
+  it('is only read as fast as the other side receives the messages', async () => {
+    const setup = await startBroker();
+    const { caller, server } = await joined(setup, { caller: null, node: null });
     for (let count = 0; count < 50; count++) {
-      say(caller, 'request');
-      say(server, 'answer');
+      sendWords(caller, 'request');
+      sendWords(server, 'answer');
     }
     await settle();
-    // Each asked for its first frame, and for at most one that nobody has taken.
-    assert.deepEqual([caller.sender.asked() <= 3, server.sender.asked() <= 3], [true, true]);
+    // Each end reads its first frame, and at most one that was not received yet.
+    assert.deepEqual([caller.sender.readCount() <= 3, server.sender.readCount() <= 3], [true, true]);
   });
 
-  it('is refused beyond a number at once', async () => {
-    const around = await setUp();
-    const callers = Array.from({ length: MAX_TUNNELS }, () => openEnd(around.broker, 'n1'));
+  it('is refused above the maximum number', async () => {
+    const setup = await startBroker();
+    const callers = Array.from({ length: MAX_TUNNELS }, () => openEnd(setup.broker, 'n1'));
     await settle();
-    const tooMany = openEnd(around.broker, 'n1');
+    const tooMany = openEnd(setup.broker, 'n1');
     await settle();
-    failed(tooMany, 'RESOURCE_EXHAUSTED', /256 calls to other nodes/);
+    failsWith(tooMany, 'RESOURCE_EXHAUSTED', /256 calls to other nodes/);
     for (const caller of callers) caller.vanish();
     await settle();
-    assert.deepEqual(around.broker.load(), EMPTY);
+    assert.deepEqual(setup.broker.load(), EMPTY);
   });
 
-  it('ends at a frame that is too large', async () => {
-    const around = await setUp();
-    const { caller, server } = await joined(around);
+  it('ends after a frame that is too large', async () => {
+    const setup = await startBroker();
+    const { caller, server } = await joined(setup);
     server.sender.send({ message: new Uint8Array(MAX_PIECE_BYTES + 1) });
     await settle();
-    failed(caller, 'INVALID_ARGUMENT', /exceeds 262144 bytes/);
-    failed(server, 'INVALID_ARGUMENT', /exceeds 262144 bytes/);
-    assert.deepEqual(around.broker.load(), LISTENING);
+    failsWith(caller, 'INVALID_ARGUMENT', /exceeds 262144 bytes/);
+    failsWith(server, 'INVALID_ARGUMENT', /exceeds 262144 bytes/);
+    assert.deepEqual(setup.broker.load(), LISTENING);
   });
 
-  it('begins with a target, and its other end with an id', async () => {
-    const { broker } = await setUp();
+  it('is refused without a node or id', async () => {
+    const { broker } = await startBroker();
     const caller = openEnd(broker, '');
     const server = serveEnd(broker, 'n1', '');
     await settle();
-    failed(caller, 'NOT_FOUND', /node {2}was removed/);
-    failed(server, 'NOT_FOUND', /tunnel ""/);
+    failsWith(caller, 'NOT_FOUND', /node {2}was removed/);
+    failsWith(server, 'NOT_FOUND', /tunnel ""/);
   });
 });

@@ -3,24 +3,23 @@ import type { TunnelBroker } from '../../../manager/tunnel/tunnel-broker.ts';
 import type { TunnelFrame, TunnelOpening } from '../../../proto/messages.ts';
 import { BLANK_FRAME } from '../../../proto/tunnel-frames.ts';
 
-/** Frames that a test sends when it likes. */
+/** Sends frames when a test requests it. */
 export interface Sender {
   send(frame: Partial<TunnelFrame>): void;
-  /** Nothing more comes, without a last frame. */
+  /** Ends the frames without a last one. */
   breakOff(): void;
-  /** How many frames were asked for. */
-  asked(): number;
+  /** Returns how many frames were read. */
+  readCount(): number;
   readonly frames: AsyncIterable<TunnelFrame>;
 }
 
-/** A source of frames, and nothing sent yet. */
 export function createSender(): Sender {
   const queue: TunnelFrame[] = [];
-  let asked = 0;
+  let readCount = 0;
   let isBroken = false;
   let wake = (): void => undefined;
   const next = async (): Promise<IteratorResult<TunnelFrame>> => {
-    asked++;
+    readCount++;
     for (;;) {
       const frame = queue.shift();
       if (frame !== undefined) return { done: false, value: frame };
@@ -39,27 +38,26 @@ export function createSender(): Sender {
       isBroken = true;
       wake();
     },
-    asked: () => asked,
+    readCount: () => readCount,
     frames: { [Symbol.asyncIterator]: () => ({ next }) },
   };
 }
 
-/** One end of a tunnel: what it sends, and what came to it. */
+/** One end of a tunnel, with its sent and received frames. */
 export interface End {
   readonly sender: Sender;
   readonly received: TunnelFrame[];
-  /** How its stream ended; undefined while it goes on. */
+  /** Returns how the stream ended, or undefined while it is open. */
   outcome(): { readonly failure: SkepError | undefined } | undefined;
-  /** The process that held it is gone. */
+  /** Disconnects the end. */
   vanish(): void;
 }
 
 type Stream = (frames: AsyncIterable<TunnelFrame>, signal: AbortSignal) => AsyncIterable<TunnelFrame>;
 
-/** Turns that a reader takes for each frame; null = it stops after the first one. */
+/** The number of event loop turns that a reader needs for each frame. With null, it stops after the first one. */
 export type Pace = number | null;
 
-/** Reads a stream at its pace. */
 function startEnd(stream: Stream, pace: Pace): End {
   const sender = createSender();
   const abort = new AbortController();
@@ -93,14 +91,14 @@ function startEnd(stream: Stream, pace: Pace): End {
   };
 }
 
-/** A caller of a method of a node. */
+/** Opens a tunnel to a node as a caller. */
 export function openEnd(broker: TunnelBroker, nodeId: string, pace: Pace = 0): End {
   const end = startEnd((frames, signal) => broker.open(frames, signal), pace);
   end.sender.send({ target: { nodeId, method: '/a/Method' } });
   return end;
 }
 
-/** A node that takes up its end. */
+/** Accepts a tunnel as a node. */
 export function serveEnd(broker: TunnelBroker, nodeId: string, id: string, pace: Pace = 0): End {
   const end = startEnd((frames, signal) => broker.serve(frames, { nodeId, signal }), pace);
   end.sender.send({ id });
@@ -114,7 +112,7 @@ export interface ListeningNode {
   vanish(): void;
 }
 
-/** A node that waits for tunnels. */
+/** Connects a node that waits for tunnels. */
 export function listenAs(broker: TunnelBroker, nodeId: string): ListeningNode {
   const abort = new AbortController();
   const openings: TunnelOpening[] = [];

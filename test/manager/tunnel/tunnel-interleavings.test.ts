@@ -16,11 +16,11 @@ import { type End, type ListeningNode, listenAs, openEnd, serveEnd } from './tun
 
 const NODES = ['n1', 'n2'] as const;
 
-/** A caller or a node's end, and the numbers of what it sent. */
+/** One end of a tunnel, and the numbers that it has sent. */
 interface Actor {
   readonly end: End;
   readonly sent: string[];
-  saidLast: boolean;
+  hasEnded: boolean;
   isGone: boolean;
 }
 
@@ -77,7 +77,7 @@ function pick<T>(all: readonly T[], at: number): T | undefined {
   return all[at % Math.max(1, all.length)];
 }
 
-function takeUp(scene: Scene, at: number): void {
+function acceptTunnel(scene: Scene, at: number): void {
   const served = new Set(scene.servers.map(({ id }) => id));
   const waiting = scene.listeners.flatMap(({ nodeId, openings }) =>
     openings.filter(({ id, close }) => !close && !served.has(id)).map(({ id }) => ({ nodeId, id })),
@@ -85,10 +85,10 @@ function takeUp(scene: Scene, at: number): void {
   const opening = pick(waiting, at);
   if (opening === undefined) return;
   const end = serveEnd(scene.broker, opening.nodeId, opening.id, at);
-  scene.servers.push({ id: opening.id, end, sent: [], saidLast: false, isGone: false });
+  scene.servers.push({ id: opening.id, end, sent: [], hasEnded: false, isGone: false });
 }
 
-async function take(scene: Scene, step: Step): Promise<void> {
+async function runStep(scene: Scene, step: Step): Promise<void> {
   switch (step.kind) {
     case 'listen':
       scene.listeners.push(listenAs(scene.broker, NODES[step.which % 2] ?? 'n1'));
@@ -97,11 +97,11 @@ async function take(scene: Scene, step: Step): Promise<void> {
       return pick(scene.listeners, step.which)?.vanish();
     case 'open': {
       const end = openEnd(scene.broker, NODES[step.which % 2] ?? 'n1', step.which);
-      scene.callers.push({ end, sent: [], saidLast: false, isGone: false });
+      scene.callers.push({ end, sent: [], hasEnded: false, isGone: false });
       return;
     }
     case 'serve':
-      return takeUp(scene, step.which);
+      return acceptTunnel(scene, step.which);
     case 'down':
     case 'up':
       return scene.setDown(NODES[step.which % 2] ?? 'n1', step.kind === 'down');
@@ -110,12 +110,12 @@ async function take(scene: Scene, step: Step): Promise<void> {
     case 'stop':
       return scene.broker.stop();
     default:
-      return act(scene, pick(scene[step.side], step.which), step.kind);
+      return runActorStep(scene, pick(scene[step.side], step.which), step.kind);
   }
 }
 
-function act(scene: Scene, actor: Actor | undefined, kind: 'say' | 'end' | 'fail' | 'vanish'): void {
-  if (actor === undefined || actor.saidLast || actor.isGone) return;
+function runActorStep(scene: Scene, actor: Actor | undefined, kind: 'say' | 'end' | 'fail' | 'vanish'): void {
+  if (actor === undefined || actor.hasEnded || actor.isGone) return;
   const { sender } = actor.end;
   if (kind === 'vanish') {
     actor.isGone = true;
@@ -125,7 +125,7 @@ function act(scene: Scene, actor: Actor | undefined, kind: 'say' | 'end' | 'fail
     actor.sent.push(word);
     sender.send({ message: Buffer.from(word) });
   } else {
-    actor.saidLast = true;
+    actor.hasEnded = true;
     sender.send(
       kind === 'end' ? { end: true } : { error: { code: 'CONFLICT', message: 'no', help: '', causes: [] } },
     );
@@ -138,7 +138,7 @@ function wordsOf({ end }: Actor): readonly string[] {
   );
 }
 
-/** What came to an actor must be the beginning of what one other said; all of it, when that one's last frame came. */
+/** Asserts that the received words are the first ones of one sender, or all of them after its last frame. */
 function checkDirection(receiver: Actor, senders: readonly Actor[]): void {
   const words = wordsOf(receiver);
   const [first] = words;
@@ -146,11 +146,11 @@ function checkDirection(receiver: Actor, senders: readonly Actor[]): void {
   const isWhole = last !== undefined && (last.end || last.error !== undefined);
   if (first === undefined) return;
   const sender = senders.find(({ sent }) => sent[0] === first);
-  assert.ok(sender !== undefined, `${first} was said by nobody from the beginning`);
+  assert.ok(sender !== undefined, `${first} is not the first word of any sender`);
   assert.deepEqual(words, isWhole ? sender.sent : sender.sent.slice(0, words.length));
 }
 
-async function play(steps: readonly (readonly [Step, number])[]): Promise<void> {
+async function run(steps: readonly (readonly [Step, number])[]): Promise<void> {
   const time = createManualClock();
   const store = createTestStore(time.clock.nowMs);
   const setDown = (id: string, isDown: boolean) => {
@@ -161,22 +161,22 @@ async function play(steps: readonly (readonly [Step, number])[]): Promise<void> 
   const broker = createTunnelBroker({ store, clock: time.clock, newId: nextId });
   const scene: Scene = { broker, time, listeners: [], callers: [], servers: [], setDown, count: 0 };
   for (const [one, pause] of steps) {
-    await take(scene, one);
+    await runStep(scene, one);
     await turns(pause);
   }
   await turns(8);
   for (const caller of scene.callers) checkDirection(caller, scene.servers);
   for (const server of scene.servers) checkDirection(server, scene.callers);
-  // A node's end outlives nothing: once the callers are gone, so is it, without being told by its own stream.
+  // When the callers disconnect, the ends of the nodes have to close too.
   for (const { end } of scene.callers) end.vanish();
   await turns(24);
   assert.equal(broker.load().tunnels, 0);
   for (const { end } of [...scene.callers, ...scene.servers])
-    assert.ok(end.outcome() !== undefined, 'an end hangs');
+    assert.ok(end.outcome() !== undefined, 'an end is open');
   for (const listener of scene.listeners) listener.vanish();
   await turns(4);
   assert.deepEqual(broker.load(), { listeners: 0, tunnels: 0 });
-  for (const listener of scene.listeners) assert.ok(listener.outcome() !== undefined, 'a listener hangs');
+  for (const listener of scene.listeners) assert.ok(listener.outcome() !== undefined, 'a listener is open');
 }
 
 const unhandled: unknown[] = [];
@@ -187,10 +187,10 @@ after(() => {
   assert.deepEqual(unhandled, []);
 });
 
-describe('tunnels in any order of events', () => {
-  it('carry what was said in its order, and leave nothing behind', () =>
+describe('tunnels, after any sequence of events,', () => {
+  it('deliver messages in order, and are removed completely', () =>
     fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(step, fc.nat({ max: 3 })), { minLength: 5, maxLength: 50 }), play),
+      fc.asyncProperty(fc.array(fc.tuple(step, fc.nat({ max: 3 })), { minLength: 5, maxLength: 50 }), run),
       { numRuns: 150 },
     ));
 });

@@ -1,15 +1,15 @@
 #!/bin/sh
 # usage: boot.sh FOLDER GROUP
-# Boots a copy of this machine's own system with systemd as its first process, in namespaces of its own: a whole server
-# within a second or two. It begins again when it is told to restart, and ends when it is told to power off, or with this
-# script. What it writes is in memory. FOLDER/process has the id of the first process here, and
-# FOLDER/files is its /mnt; GROUP holds its control groups. With SYSTEM_DISK, the image of a disk, it boots the system there.
+# Boots a copy of this machine's system in namespaces, with systemd as its first process, within one or two seconds. It
+# can reboot, and stops after a power-off or with this script. Changes are only in memory. FOLDER/process contains the ID
+# of its first process on this machine, FOLDER/files is its /mnt, and GROUP is the name of its control group. With
+# SYSTEM_DISK, it boots the system of this disk image instead.
 set -eu
 self=$(realpath "$0")
 folder=$1
 group=$2
 
-# Its group in each hierarchy, below that of whoever boots it: it has no more of the processors than they do.
+# The group in each hierarchy, below the group of this script, whose limits apply.
 groups() {
   for hierarchy in /sys/fs/cgroup/*/; do
     hierarchy=${hierarchy%/}
@@ -18,7 +18,7 @@ groups() {
   done
 }
 
-# Processes that were killed are in them for a moment more.
+# A group cannot be removed before its killed processes have ended.
 remove_groups() {
   for path in $(groups); do
     tries=100
@@ -29,7 +29,7 @@ remove_groups() {
   done
 }
 
-# From inside they look like the whole tree.
+# With a cgroup namespace, these groups are the root groups of the system.
 enter_groups() {
   for path in $(groups); do
     mkdir -p "$path"
@@ -62,7 +62,7 @@ mount_devices() {
   ln -s /proc/self/fd "$1/dev/fd"
 }
 
-# A server as it is when it is new: what runs on this machine besides, and its Skep, are none of its.
+# Creates a clean server, without the services of this machine and without Skep.
 lay_out() {
   mkdir upper work root data
   lower=/
@@ -74,7 +74,7 @@ lay_out() {
   mount -t overlay overlay -o "lowerdir=$lower,upperdir=upper,workdir=work" root
   rm -rf root/usr/sbin/policy-rc.d root/var/lib/skep root/etc/skep root/etc/systemd/system/*.wants root/var/log/journal
   mkdir -p root/var/log/journal
-  # What its packages do after each change, and takes longer here than on a server.
+  # Disables slow actions after each change of packages.
   rm -f root/var/lib/man-db/auto-update root/etc/apt/apt.conf.d/*packagekit root/etc/apt/apt.conf.d/*appstream
   for service in docker containerd skep-test systemd-udevd systemd-udev-trigger; do
     ln -sf /dev/null "root/etc/systemd/system/$service.service"
@@ -84,7 +84,7 @@ lay_out() {
 
 case ${3:-} in
 '')
-  # Told twice, it still removes the groups.
+  # The script removes the groups even after a second signal.
   trap 'kill -KILL "$machine" 2>/dev/null || :' TERM INT
   unshare --mount --pid --fork --kill-child "$self" "$folder" "$group" keep &
   machine=$!
@@ -98,7 +98,7 @@ keep)
   mount -t tmpfs tmpfs "$folder/memory"
   cd "$folder/memory"
   lay_out
-  # The kernel tells a restart in namespaces from a power-off by the signal that ends the first process.
+  # After a reboot in a PID namespace, the kernel ends the first process with SIGHUP, after a power-off with SIGINT.
   code=129
   while [ "$code" = 129 ]; do
     remove_groups
@@ -111,7 +111,7 @@ boot)
   read -r process _ </proc/self/stat
   mount -t proc proc "$root/proc"
   mount -t sysfs sysfs "$root/sys"
-  # Containers have overlays of their own, which cannot lie on one.
+  # Containers use overlays, which cannot be on another overlay.
   mkdir -p "$root/var/lib/skep"
   mount --bind "$folder/memory/data" "$root/var/lib/skep"
   mount_groups "$root"
@@ -126,7 +126,7 @@ boot)
   mount --bind "$folder/files" mnt
   mkdir run/host
   pivot_root . run/host
-  # From 256 on, systemd must be told to bear with control groups of version 1.
+  # Since version 256, systemd needs this option to accept control groups of version 1.
   exec chroot . sh -c 'umount --lazy /run/host && rmdir /run/host
     exec env -i container=skep-test SYSTEMD_PROC_CMDLINE=SYSTEMD_CGROUP_ENABLE_LEGACY_FORCE=1 PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd' </dev/null
   ;;

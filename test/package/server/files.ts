@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { requireCommand } from '../../../cli/playground/command.ts';
 import { clientVersion, projectRoot } from '../../../cli/project.ts';
 
-/** A version that no release has yet. */
+/** Newer than the current version. */
 export const NEXT_VERSION = `${clientVersion()}+next`;
 
 /**
- * What an administrator copies to a server, made below `folder`: the Debian package as `skep.deb`, the same as one of the
- * next version as `next.deb`, and an image as `web.tar`. Nothing is compressed: an emulator would take minutes for it.
+ * Creates the files for a server in `folder`: the Debian package `skep.deb`, the same package with the next version as
+ * `next.deb`, and the image `web.tar`. They are uncompressed, because an emulator would take minutes to decompress them.
  */
 export async function layOutServerFiles(folder: string, debPath: string): Promise<void> {
   await mkdir(folder);
@@ -22,6 +22,6 @@ export async function layOutServerFiles(folder: string, debPath: string): Promis
   const root = projectRoot();
   const buildImage = join(root, 'cluster-examples', 'hello-web', 'build-rootfs.sh');
   await requireCommand(['sh', buildImage, join(folder, 'web.tar'), '1']);
-  const look = 'what-is-there.sh';
-  await cp(join(root, 'test', 'package', 'server', look), join(folder, look));
+  const script = 'list-system-state.sh';
+  await cp(join(root, 'test', 'package', 'server', script), join(folder, script));
 }

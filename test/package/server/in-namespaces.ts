@@ -9,12 +9,12 @@ import type { Machine, ScriptResult } from './machine.ts';
 const BOOT = join(projectRoot(), 'test', 'package', 'server', 'boot.sh');
 const ENVIRONMENT = ['env', '-i', 'PATH=/usr/sbin:/usr/bin:/sbin:/bin', 'HOME=/root'];
 const BOOT_TIMEOUT_MS = 5 * 60_000;
-/** Of systemd when all has been started; it says `degraded` where a service failed, as some do in namespaces. */
+/** Tests if systemd has started all services. Some of them fail in namespaces, and the state is then `degraded`. */
 const IS_UP = 'systemctl is-system-running | grep -qE "running|degraded"';
 
 /**
- * Boots a copy of this machine's own system in namespaces (`boot.sh`), or of that on the image of a disk. `folder` is the
- * machine's alone, and its `files` are /mnt inside.
+ * Boots a copy of this machine's system in namespaces (`boot.sh`), or the system of a disk image. Each machine needs a
+ * separate `folder`. The content of `files` in this folder is in /mnt of the machine.
  */
 export async function bootInNamespaces(folder: string, diskPath = ''): Promise<Machine> {
   await mkdir(join(folder, 'files'), { recursive: true });
@@ -35,11 +35,11 @@ export async function bootInNamespaces(folder: string, diskPath = ''): Promise<M
     return { exitCode, output: stdout + stderr };
   };
   const untilUp = (before: string) => {
-    const look = async () => {
+    const isUp = async () => {
       const process = await firstProcess();
       return process !== '' && process !== before && (await attempt(IS_UP)).exitCode === 0;
     };
-    return eventually('systemd', look, BOOT_TIMEOUT_MS);
+    return eventually('systemd', isUp, BOOT_TIMEOUT_MS);
   };
   const close = async () => {
     boot.kill('SIGTERM');
@@ -64,7 +64,7 @@ export async function bootInNamespaces(folder: string, diskPath = ''): Promise<M
   };
 }
 
-/** Joins two machines that were booted in these folders by one wire, as 192.0.2.1 and 192.0.2.2, until either restarts. */
+/** Connects the machines of two folders, as 192.0.2.1 and 192.0.2.2, until one of them reboots. */
 export async function joinByWire(folders: readonly [string, string]): Promise<void> {
   const processes = await Promise.all(
     folders.map(async (folder) => (await readFile(join(folder, 'process'), 'utf8')).trim()),

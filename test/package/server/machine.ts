@@ -1,21 +1,20 @@
-/** How a script in a machine ended, and what it wrote. */
 export interface ScriptResult {
   readonly exitCode: number;
   readonly output: string;
 }
 
-/** A whole system with systemd as its first process, wherever it runs. */
+/** A complete system with systemd as its first process, in namespaces or in an emulator. */
 export interface Machine {
   readonly name: string;
-  /** Runs a script of the shell as root to its end. */
+  /** Runs a shell script as root. */
   attempt(script: string): Promise<ScriptResult>;
-  /** Shuts the system down in order, and answers when it is up again. */
+  /** Reboots the system, and returns when it has started. */
   reboot(): Promise<void>;
-  /** Ends it like a power cut, and removes what it had. */
+  /** Stops the system immediately, like a power failure, and removes its files. */
   close(): Promise<void>;
 }
 
-/** Runs a script that must succeed: what it wrote. */
+/** Runs a script and returns its output. Throws if it fails. */
 export async function runOn(machine: Machine, script: string): Promise<string> {
   const { exitCode, output } = await machine.attempt(script);
   if (exitCode !== 0) throw new Error(`${machine.name}: exit code ${exitCode} of\n${script}\n${output}`);

@@ -30,11 +30,11 @@ before(async () => {
   await exec('tar', ['-C', root, '--format=pax', '--xattrs', '-cf', join(folder, 'in.tar'), '.']);
 });
 
-async function listing(): Promise<readonly string[]> {
+async function listExport(): Promise<readonly string[]> {
   const pieces: Uint8Array[] = [];
-  const whole = await readFile(join(folder, 'in.tar'));
+  const input = await readFile(join(folder, 'in.tar'));
   const archive = async function* () {
-    yield whole;
+    yield input;
   };
   for await (const { data } of exportArchive(archive(), ['/data/'])) pieces.push(data);
   await writeFile(join(folder, 'out.tar'), Buffer.concat(pieces));
@@ -42,9 +42,9 @@ async function listing(): Promise<readonly string[]> {
   return stdout.trimEnd().split('\n');
 }
 
-describe('the export of a container', () => {
-  it('names everything from the root, and is read by other programs', async () => {
-    const lines = await listing();
+describe('an exported container', () => {
+  it('has paths relative to its root, also in links', async () => {
+    const lines = await listExport();
     const names = lines.map((line) => line.replace(/.*\d\d:\d\d /, ''));
     assert.ok(
       names.some((name) => name.startsWith('database/row')),
@@ -56,14 +56,14 @@ describe('the export of a container', () => {
     assert.ok(names.some((name) => name === `near link to ${LONG}` || name === `${LONG} link to near`));
   });
 
-  it('leaves out what was mounted, and keeps the folders for it', async () => {
-    const names = (await listing()).map((line) => line.replace(/.*\d\d:\d\d /, ''));
+  it('contains mount points, but not their content', async () => {
+    const names = (await listExport()).map((line) => line.replace(/.*\d\d:\d\d /, ''));
     for (const name of ['data/', 'dev/', 'proc/', 'database/']) assert.ok(names.includes(name), name);
     assert.ok(!names.some((name) => /^(?:data|dev)\/.|^etc\/hosts/.test(name)));
   });
 
-  it('keeps devices and pipes as they were', async () => {
-    const lines = await listing();
+  it('contains devices and pipes', async () => {
+    const lines = await listExport();
     assert.ok(lines.some((line) => /^crw.* 7,9 .* own$/.test(line)));
     assert.ok(lines.some((line) => /^prw.* pipe$/.test(line)));
   });

@@ -37,8 +37,8 @@ message Task {
 }
 `;
 
-describe('the declarations made of .proto files', () => {
-  it('take comments, values and absence from the file, and types of the domain from there', () => {
+describe('the generated declarations', () => {
+  it('contain comments, allowed values and optional fields, and import existing types', () => {
     const domain = new Map(exportedTypes('export interface Task {\n}\n').map((name) => [name, 'task.ts']));
     assert.equal(
       writeDeclarations(parseContract([CONTRACT]), domain),
@@ -77,8 +77,8 @@ export declare const skep: {
   });
 });
 
-describe('the types of the domain made of .proto files', () => {
-  it('leave to the domain what is written there by hand', () => {
+describe('the generated domain types', () => {
+  it('do not contain types that exist in the domain', () => {
     const objects = `
 syntax = "proto3";
 package skep.v1;
@@ -110,7 +110,7 @@ export interface Hive {
   });
 });
 
-describe('the tables of methods made of .proto files', () => {
+describe('the generated method tables', () => {
   const service = `
 syntax = "proto3";
 package skep.v1;
@@ -125,7 +125,7 @@ service Queries {
 }
 `;
 
-  it('have the kind, the path and the codecs of each method', () => {
+  it('contain the kind, path and codecs of each method', () => {
     const tables = writeMethodTables(parseContract([service]));
     const ask = 'messageCodec(skep.v1.AskRequest)';
     const answer = 'messageCodec(skep.v1.Answer)';

@@ -6,6 +6,7 @@ import {
   type ServiceSpec,
   type Task,
 } from '../../../lib/domain/objects.ts';
+import { getsTraffic } from '../../../lib/services/release.ts';
 import { mayKeepGlobal } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/rebalance.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
@@ -14,26 +15,26 @@ import { mayStart } from './dependencies.ts';
 import type { Moment } from './present.ts';
 
 /**
- * Looks at the cluster right after one task was made or changed, and throws when that must never be. `brought` has all tasks
- * that the same entry makes or changes, by id; `services` are those after the entry.
+ * Checks the cluster after a task was created or changed, and throws if a guarantee is broken. `entryTasks` has all
+ * tasks that the same entry creates or changes, by ID. `services` has the services after the entry.
  */
 type ChangeRule = (
   moment: Moment,
   before: Task | undefined,
   task: Task,
-  brought: ReadonlyMap<string, Task>,
+  entryTasks: ReadonlyMap<string, Task>,
   services: Moment['services'],
 ) => void;
 
-/** A promise about what managers do to a task, given the others at that moment, is checked by a further rule here. */
+/** Add a rule here for each guarantee about the actions of managers on a task that depends on other tasks. */
 export const CHANGE_RULES: readonly ChangeRule[] = [checkBudget, checkPace, checkPriority, checkOrder];
 
-/** True when the managers told a task to stop that served. What ended by itself is told so too, perhaps in one entry. */
+/** Returns whether the managers stop a running task. They also stop tasks that ended by themselves. */
 function isStopped(before: Task, task: Task): boolean {
   return isRunning(before) && task.desiredState === 'SHUTDOWN' && task.status.state === 'RUNNING';
 }
 
-/** Whatever managers stop by themselves, as many of a service stay ready as its budget says. */
+/** The managers only stop tasks if enough others stay ready for the disruption budget of the service. */
 function checkBudget(
   { services, nodes, tasksOfService }: Moment,
   before: Task | undefined,
@@ -41,11 +42,12 @@ function checkBudget(
 ): void {
   const service = services.get(task.serviceId);
   if (service?.spec.minAvailable === undefined || before === undefined) return;
-  if (!isStopped(before, task)) return;
+  // During a release, tasks of a version without traffic do not count.
+  if (!isStopped(before, task) || !getsTraffic(service, task)) return;
   const node = nodes.get(task.nodeId);
   if (node === undefined || node.status.state === 'down') return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;
-  // Its task may not stay there, and has nowhere else to go.
+  // The task of a global service may not stay on this node, and cannot move to another one.
   const isLeft = node.spec.availability !== 'drain' && !mayKeepGlobal(service, node, createPlacementCheck());
   if (service.spec.mode.kind === 'global' && isLeft) return;
   const tasks = tasksOfService(service.id);
@@ -53,17 +55,17 @@ function checkBudget(
   if (isWanted(before)) places.add(task.nodeId);
   const open = [...places].filter((id) => nodes.get(id)?.spec.availability !== 'drain').length;
   const { mode, name } = service.spec;
-  const least = leastOf(service.spec, 'replicas' in mode ? mode.replicas : open);
+  const minimum = minimumOf(service.spec, 'replicas' in mode ? mode.replicas : open);
   const ready = tasks.filter(
-    (one) => isRunning(one) && nodes.get(one.nodeId)?.status.state === 'ready',
+    (one) => isRunning(one) && getsTraffic(service, one) && nodes.get(one.nodeId)?.status.state === 'ready',
   ).length;
   assert.ok(
-    ready >= least,
-    `task ${task.id} of ${name} is to stop, which leaves ${ready} ready of at least ${least}: ${task.status.message}`,
+    ready >= minimum,
+    `task ${task.id} of ${name} is stopped, which leaves ${ready} ready of at least ${minimum}: ${task.status.message}`,
   );
 }
 
-/** No more slots at a time are without a running task for updates, drains and rebalancing than the service is updated in. */
+/** Updates, drains and rebalancing together never leave more slots without a running task than allowed. */
 function checkPace({ services, nodes, tasksOfService }: Moment, before: Task | undefined, task: Task): void {
   const service = services.get(task.serviceId);
   if (before === undefined || service?.spec.mode.kind !== 'replicated' || !isPaced(service)) return;
@@ -84,39 +86,39 @@ function checkPace({ services, nodes, tasksOfService }: Moment, before: Task | u
   if (!gaps.has(task.slot)) return;
   assert.ok(
     gaps.size <= parallelism,
-    `${gaps.size} slots of ${service.spec.name} are changed at a time, and ${parallelism} may be: ${task.status.message}`,
+    `${gaps.size} slots of ${service.spec.name} change at a time, but only ${parallelism} may: ${task.status.message}`,
   );
 }
 
-function leastOf({ minAvailable = '0' }: ServiceSpec, total: number): number {
+function minimumOf({ minAvailable = '0' }: ServiceSpec, total: number): number {
   const number = Number.parseInt(minAvailable, 10);
   return Math.min(total, minAvailable.endsWith('%') ? Math.ceil((number * total) / 100) : number);
 }
 
 /**
- * Nobody stops for a task that is not more important. The task may be new, and its service may have become more important,
- * later in the same entry.
+ * A task is only stopped for another one with a higher priority. The other task may be new, and the priority of its
+ * service may increase later in the same entry.
  */
 function checkPriority(
   { services, tasks }: Moment,
   before: Task | undefined,
   task: Task,
-  brought: ReadonlyMap<string, Task>,
+  entryTasks: ReadonlyMap<string, Task>,
   servicesAfter: Moment['services'],
 ): void {
   if (task.madeRoomFor === undefined || before?.madeRoomFor !== undefined) return;
   const priorityOf = (one: Task | undefined, all = services): number =>
     all.get(one?.serviceId ?? '')?.spec.priority ?? 0;
   const otherId = task.madeRoomFor.split('.').at(-1) ?? '';
-  const other = tasks.get(otherId) ?? brought.get(otherId);
-  const [own, its] = [priorityOf(task), priorityOf(other)];
+  const other = tasks.get(otherId) ?? entryTasks.get(otherId);
+  const [low, high] = [priorityOf(task), priorityOf(other)];
   assert.ok(
-    other !== undefined && (its > own || priorityOf(other, servicesAfter) > priorityOf(task, servicesAfter)),
-    `task ${task.id} (${own}) stops for ${task.madeRoomFor} (${its})`,
+    other !== undefined && (high > low || priorityOf(other, servicesAfter) > priorityOf(task, servicesAfter)),
+    `task ${task.id} (${low}) is stopped for ${task.madeRoomFor} (${high})`,
   );
 }
 
-/** No task may start before the services that its own one depends on. */
+/** A task only starts after the services that its service depends on. */
 function checkOrder(moment: Moment, before: Task | undefined, task: Task): void {
   if (task.desiredState !== 'RUNNING' || before?.desiredState === 'RUNNING') return;
   if (hasReached(task.status.state, 'STARTING')) return;
@@ -124,6 +126,6 @@ function checkOrder(moment: Moment, before: Task | undefined, task: Task): void 
   if (service?.spec.dependsOn === undefined) return;
   assert.ok(
     mayStart(moment, service),
-    `task ${task.id} of ${service.spec.name} starts before what it depends on`,
+    `task ${task.id} of ${service.spec.name} starts before its dependencies`,
   );
 }

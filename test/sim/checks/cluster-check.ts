@@ -10,39 +10,47 @@ import type { StoreView } from '../../../manager/store/store.ts';
 import { CHANGE_RULES } from './change-rules.ts';
 import { createFreshStart } from './fresh-start.ts';
 import { createPresent, type Moment } from './present.ts';
+import { createRunCheck } from './run-check.ts';
 import { SERVICE_RULES } from './service-rules.ts';
 
-/** Watches the replicated state from above, and throws as soon as it holds what must never be. */
+/** Checks the replicated state, and reports an error as soon as a guarantee is broken. */
 export interface ClusterCheck {
-  /** A manager applied an entry. Every entry is looked at once, with the manager that is first. */
+  /** Called when a manager applies an entry. Each entry is checked once, on the first manager that applies it. */
   noteApplied(view: StoreView, changes: readonly Change[], index: number): void;
-  /** The update's controller decided this. The tasks that it makes are those that may only be so many at a time. */
+  /** Called with changes of the update controller. The parallelism only limits tasks that it creates. */
   noteUpdates(changes: readonly Change[]): void;
-  /** An agent starts the task's container. */
+  /** Called when an agent starts the container of a task. */
   noteStarted(taskId: string, nodeId: string): void;
-  /** All machines lost their power at this moment. */
+  /** Called when all machines lose power. */
   noteAllDown(): void;
-  /** An agent goes on to stop a task: at the managers' word that no node sends it connections, or without. */
+  /** Called when an agent stops a task. Confirmed means that the managers know that no node sends it connections. */
   noteDeparture(isConfirmed: boolean): void;
-  /** There are no faults any more: from now on that word has to come. */
+  /** Called after the last fault. From then on, every stop must be confirmed. */
   expectCalm(): void;
   counts(): ClusterCounts;
 }
 
-/** What was there to be checked. */
+/** The numbers of checked events. */
 export interface ClusterCounts {
   readonly entries: number;
   readonly tasks: number;
   readonly replaced: number;
   readonly containers: number;
-  /** Stops that had the managers' word that nobody is sent there any more. */
+  /** Stops after the managers confirmed that no node sends connections to the task. */
   readonly departures: number;
-  /** Tasks that stopped for others of a higher priority. */
+  /** Tasks that were stopped for others with a higher priority. */
   readonly evictions: number;
-  /** Times that a task had to wait for others to be ready. */
+  /** Tasks that had to wait because of a disruption budget. */
   readonly 'held back': number;
   /** Starts of tasks that had to wait for other services. */
   readonly 'ordered starts': number;
+  /** Canary and blue-green updates by result. */
+  readonly promoted: number;
+  readonly withdrawn: number;
+  /** Runs of services with a schedule, including missed ones. */
+  readonly 'scheduled runs': number;
+  readonly 'missed runs': number;
+  readonly 'deploy commands': number;
 }
 
 function tasksIn(changes: readonly Change[]): ReadonlyMap<string, Task> {
@@ -53,7 +61,7 @@ function tasksIn(changes: readonly Change[]): ReadonlyMap<string, Task> {
   return tasks;
 }
 
-/** A check that has seen nothing; `fail` is told of what is wrong. */
+/** Creates a check that passes errors to `fail`. */
 export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
   let checkedIndex = 0;
   let entries = 0;
@@ -62,22 +70,32 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
   const madeByUpdate = new Set<string>();
   const containers = new Map<string, string>();
   const freshStart = createFreshStart();
+  const runCheck = createRunCheck();
+  const releases = new Map<string, string>();
+  const ended = { promoted: 0, withdrawn: 0 };
   const seenOf = { evictions: 0, 'held back': 0, 'ordered starts': 0 };
   let departures = 0;
-  let isCalm = false;
+  let hasNoProblems = false;
 
+  const noteRelease = ({ id, release }: Service): void => {
+    const state = release?.state ?? '';
+    if ((state === 'promoted' || state === 'withdrawn') && releases.get(id) !== state) ended[state] += 1;
+    releases.set(id, state);
+  };
   const check = (view: StoreView, changes: readonly Change[]): void => {
     const updated = new Set<string>();
     const made = new Map<string, Task[]>();
     const stopped: Task[] = [];
-    const brought = tasksIn(changes);
+    const entryTasks = tasksIn(changes);
     for (const change of changes) {
-      const formerly = present.follow(change);
+      const previous = present.apply(change);
       if (change.kind === 'put') freshStart.noteWritten(change.object);
+      if (change.kind === 'put' && change.object.kind === 'service') noteRelease(change.object);
+      if (change.kind === 'put' && change.object.kind === 'service') runCheck.noteStored(change.object);
       if (change.kind !== 'put' || change.object.kind !== 'task') continue;
       const task = change.object;
-      for (const rule of CHANGE_RULES) rule(present, formerly, task, brought, view.services);
-      for (const kind of eventsOf(present, formerly, task)) seenOf[kind] += 1;
+      for (const rule of CHANGE_RULES) rule(present, previous, task, entryTasks, view.services);
+      for (const kind of eventsOf(present, previous, task)) seenOf[kind] += 1;
       const before = seen.get(task.id);
       checkTask(before, task);
       if (before?.desiredState === 'RUNNING' && task.desiredState === 'SHUTDOWN') stopped.push(task);
@@ -123,8 +141,10 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
     noteStarted: (taskId, nodeId) => {
       const before = containers.get(taskId);
       guarded(() => {
-        assert.ok(before === undefined || before === nodeId, `task ${taskId} on two nodes`);
+        assert.ok(before === undefined || before === nodeId, `task ${taskId} runs on two nodes`);
         freshStart.noteStarted(present, taskId);
+        const task = present.tasks.get(taskId);
+        runCheck.noteStarted(present.services.get(task?.serviceId ?? ''), task);
       });
       containers.set(taskId, nodeId);
     },
@@ -132,14 +152,19 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
     noteDeparture: (isConfirmed) => {
       if (isConfirmed) departures++;
       guarded(() =>
-        assert.ok(isConfirmed || !isCalm, 'a task is stopped without word that all nodes turned from it'),
+        assert.ok(
+          isConfirmed || !hasNoProblems,
+          'a task is stopped before all nodes stopped sending it connections',
+        ),
       );
     },
     expectCalm: () => {
-      isCalm = true;
+      hasNoProblems = true;
     },
     counts: () => ({
       ...seenOf,
+      ...ended,
+      ...runCheck.counts(),
       departures,
       entries,
       tasks: seen.size,
@@ -151,7 +176,7 @@ export function createClusterCheck(fail: (error: Error) => void): ClusterCheck {
 
 type Event = 'evictions' | 'held back' | 'ordered starts';
 
-/** What of note a change of a task tells. */
+/** Returns the countable events in a change of a task. */
 function eventsOf({ services }: Moment, before: Task | undefined, task: Task): readonly Event[] {
   const isHeldBack = task.status.waitsFor === 'budget' && before?.status.waitsFor !== 'budget';
   const isStart = task.desiredState === 'RUNNING' && before?.desiredState === 'READY';
@@ -164,7 +189,7 @@ function eventsOf({ services }: Moment, before: Task | undefined, task: Task): r
   ];
 }
 
-/** A task goes to one node once and for all, and only forward. Room that is made for it may go to another. */
+/** A task stays on its node, and its state only moves forward. A task that still waits for room may move. */
 function checkTask(before: Task | undefined, task: Task): void {
   if (before === undefined) return;
   const isFree = before.nodeId === '' || before.awaitsRoom === true;
@@ -176,26 +201,33 @@ function checkTask(before: Task | undefined, task: Task): void {
     `task ${task.id} went from ${before.status.state} to ${state}`,
   );
   const isForward = hasReached(task.desiredState, before.desiredState);
-  assert.ok(isForward, `task ${task.id} is wanted ${task.desiredState} after ${before.desiredState}`);
+  assert.ok(isForward, `task ${task.id} changes to ${task.desiredState} after ${before.desiredState}`);
 }
 
 /**
- * A running task whose node may keep it is told to stop only when another of its slot has its image and can start at
- * once. What the managers evict, and what a service has too many of, is another matter.
+ * A running task is only stopped after another task of its slot has its image and can start immediately. This excludes
+ * evicted tasks, surplus tasks, and tasks that may not stay on their node.
  */
 function checkSuccessor(view: StoreView, task: Task): void {
   const service = view.services.get(task.serviceId);
   const node = view.nodes.get(task.nodeId);
   if (task.status.state !== 'RUNNING' || service === undefined || node === undefined) return;
-  // The next run of a job begins at once.
+  // The next run of a job starts immediately.
   if (isJob(service.spec.mode)) return;
   if (node.status.state === 'down' || node.spec.availability === 'drain') return;
+  // The managers decided before the same entry changed the labels of the node.
+  if (node.updatedAtMs === task.updatedAtMs) return;
   const isPlacedByNode = service.spec.mode.kind === 'global';
   if (isPlacedByNode && !mayKeepGlobal(service, node, createPlacementCheck())) return;
   if (task.status.message.startsWith('stopped by the managers')) return;
   const slot = groupSlots(view.tasksOfService(service.id)).get(task.slot > 0 ? task.slot : task.nodeId);
-  const isReady = slot?.wanted.some(isPrepared) === true;
-  assert.ok(isReady, `task ${task.id} of ${service.spec.name} is to stop before its successor has its image`);
+  // One entry can stop both, if a task with a higher priority replaces the successor.
+  const isEvicted = (other: Task) => other.id !== task.id && other.slot === task.slot && isPrepared(other);
+  const evicted = view
+    .tasksOfService(service.id)
+    .filter(({ updatedAtMs }) => updatedAtMs === task.updatedAtMs);
+  const isReady = slot?.wanted.some(isPrepared) === true || evicted.some(isEvicted);
+  assert.ok(isReady, `task ${task.id} of ${service.spec.name} is stopped before its successor has its image`);
 }
 
 function takeOnce(taken: Map<string, string>, key: string, holder: string): void {
@@ -230,7 +262,7 @@ function checkAddresses(view: StoreView): void {
   }
 }
 
-/** A task that waits for the place of another, or did before it was called off, has nothing of its own yet. */
+/** A task that waits for the place of another one, or was cancelled before it started, uses no ports yet. */
 function hasNotBegun({ inPlace, desiredState, status }: Task): boolean {
   return inPlace === true && desiredState !== 'RUNNING' && !hasReached(status.state, 'STARTING');
 }
@@ -252,7 +284,7 @@ function checkPorts(view: StoreView): void {
   }
 }
 
-/** The slots that an update has taken down, or doubled, and not brought back yet. */
+/** Checks how many slots an update has stopped or duplicated, and not restored yet. */
 function checkParallelism(view: StoreView, service: Service, madeByUpdate: ReadonlySet<string>): void {
   const { parallelism } = policyInForce(service);
   if (parallelism === 0) return;
@@ -262,7 +294,7 @@ function checkParallelism(view: StoreView, service: Service, madeByUpdate: Reado
     task.runningSinceMs === undefined &&
     !isTerminal(task.status.state);
   const placement = createPlacementCheck();
-  // What happens on a node that takes no tasks of a global service is no part of its update.
+  // Tasks on a node that accepts no tasks of a global service are not part of its update.
   const isOpen = ({ key }: Slot): boolean => {
     const node = typeof key === 'string' ? view.nodes.get(key) : undefined;
     return typeof key === 'number' || (node !== undefined && takesGlobal(service, node, placement));
@@ -271,6 +303,6 @@ function checkParallelism(view: StoreView, service: Service, madeByUpdate: Reado
   const coming = slots.filter((slot) => slot.wanted.some(isComing)).length;
   assert.ok(
     coming <= parallelism,
-    `the update of ${service.spec.name} changes ${coming} slots at a time, and may change ${parallelism}`,
+    `the update of ${service.spec.name} changes ${coming} slots at a time, but only ${parallelism} may change`,
   );
 }

@@ -4,14 +4,14 @@ import type { Entry, MemberId } from '../../../manager/raft/core/entry.ts';
 import type { MemoryStorage } from '../../../manager/raft/core/log/memory-storage.ts';
 import type { HardState, Message } from '../../../manager/raft/core/message.ts';
 
-/** Watches the logs of all members from above, and throws as soon as a promise of Raft is broken. */
+/** Checks the logs of all members, and throws as soon as a guarantee of Raft is broken. */
 export interface ConsensusCheck {
-  /** A member sends a message; some of them only a leader may send. */
+  /** Called when a member sends a message. Only leaders may send some types. */
   noteSent(storage: MemoryStorage, message: Pick<Message, 'type' | 'from' | 'term'>): void;
-  /** Entries are on a member's disk. */
+  /** Called when a member has written entries to its disk. */
   noteStored(member: MemberId, storage: MemoryStorage, entries: readonly Entry[]): void;
   noteHardState(member: MemberId, storage: MemoryStorage, hardState: HardState): void;
-  /** An entry is handed to a member's store. */
+  /** Called when a member passes an entry to its store. */
   noteApplied(member: MemberId, index: number, data: Uint8Array): void;
   highestCommit(): number;
   leaderCount(): number;
@@ -20,16 +20,15 @@ export interface ConsensusCheck {
 interface Chosen {
   readonly term: number;
   readonly sum: number;
-  /** The term of the leader that committed it, or of one after. */
+  /** The term in which the entry was committed, or a later one. */
   readonly inTerm: number;
 }
 
 const LEADER_MESSAGES: ReadonlySet<string> = new Set(['MsgApp', 'MsgHeartbeat', 'MsgSnap', 'MsgTimeoutNow']);
 
-/** A check that has seen nothing. */
 export function createConsensusCheck(): ConsensusCheck {
   const leaderOfTerm = new Map<number, MemberId>();
-  /** By term and index: what the entry holds, and the term of the one before it. */
+  /** The checksum of each entry, and the term of the previous entry, by term and index. */
   const known = new Map<string, { readonly sum: number; readonly previousTerm: number | undefined }>();
   const chosen = new Map<number, Chosen>();
   const committed = new Map<MemberId, number>();
@@ -41,8 +40,8 @@ export function createConsensusCheck(): ConsensusCheck {
     for (let index = storage.firstIndex(); index <= highestCommit; index++) {
       const entry = chosen.get(index);
       if (entry === undefined || entry.inTerm >= term) continue;
-      const isThere = storage.term(index) === entry.term;
-      assert.ok(isThere, `leader ${leader} of term ${term} lacks committed entry ${index}`);
+      const isPresent = storage.term(index) === entry.term;
+      assert.ok(isPresent, `leader ${leader} of term ${term} does not have committed entry ${index}`);
     }
   };
 
@@ -50,12 +49,12 @@ export function createConsensusCheck(): ConsensusCheck {
     const from = Math.max(storage.firstIndex(), (committed.get(member) ?? 0) + 1);
     for (let index = from; index <= Math.min(commit, storage.lastIndex()); index++) {
       const entry = storage.entries(index, index + 1, 1)?.[0];
-      assert.ok(entry !== undefined, `member ${member} committed ${index} without having it`);
+      assert.ok(entry !== undefined, `member ${member} committed entry ${index}, which it does not have`);
       const sum = sumOf(entry);
       const before = chosen.get(index);
       if (before === undefined) chosen.set(index, { term: entry.term, sum, inTerm: term });
       const isSame = before === undefined || (before.term === entry.term && before.sum === sum);
-      assert.ok(isSame, `members committed two entries at ${index}, one of them member ${member}`);
+      assert.ok(isSame, `member ${member} committed another entry at ${index} than others`);
     }
     committed.set(member, Math.max(commit, committed.get(member) ?? 0));
     highestCommit = Math.max(highestCommit, Math.min(commit, storage.lastIndex()));
@@ -67,7 +66,7 @@ export function createConsensusCheck(): ConsensusCheck {
       const leader = leaderOfTerm.get(term);
       assert.ok(
         leader === undefined || leader === from,
-        `members ${leader} and ${from} both lead in ${term}`,
+        `members ${leader} and ${from} both lead in term ${term}`,
       );
       if (leader !== undefined) return;
       leaderOfTerm.set(term, from);
@@ -83,7 +82,7 @@ export function createConsensusCheck(): ConsensusCheck {
           known.set(key, { sum, previousTerm });
           continue;
         }
-        assert.ok(sum === before.sum, `two entries ${key}, one of them with member ${member}`);
+        assert.ok(sum === before.sum, `member ${member} has another entry ${key} than others`);
         if (previousTerm === undefined || before.previousTerm === undefined) continue;
         assert.ok(previousTerm === before.previousTerm, `the logs before entry ${key} of ${member} differ`);
       }
@@ -104,10 +103,7 @@ export function createConsensusCheck(): ConsensusCheck {
     noteApplied: (member, index, data) => {
       const sum = crc32(data);
       const before = applied.get(index);
-      assert.ok(
-        sum === (before ?? sum),
-        `member ${member} applies another entry at ${index} than others did`,
-      );
+      assert.ok(sum === (before ?? sum), `member ${member} applies another entry at ${index} than others`);
       applied.set(index, sum);
       const entry = chosen.get(index);
       const isChosen = entry === undefined || entry.sum === sum;

@@ -3,12 +3,12 @@ import { isJob } from '../../../lib/services/service-mode.ts';
 import { slotKeyOf } from '../../../manager/orchestrator/slots.ts';
 import type { Moment } from './present.ts';
 
-/** True when everything is there that the tasks of a service have to wait for. Written from the manual. */
+/** Returns whether all dependencies of a service are satisfied. Does not use the code of the product. */
 export function mayStart(moment: Omit<Moment, 'tasks'>, { spec }: Service): boolean {
-  return (spec.dependsOn?.items ?? []).every((dependency) => isThere(moment, dependency));
+  return (spec.dependsOn?.items ?? []).every((dependency) => isSatisfied(moment, dependency));
 }
 
-function isThere(moment: Omit<Moment, 'tasks'>, { service: name, condition }: Dependency): boolean {
+function isSatisfied(moment: Omit<Moment, 'tasks'>, { service: name, condition }: Dependency): boolean {
   const service = [...moment.services.values()].find(({ spec }) => spec.name === name);
   if (service === undefined) return false;
   const tasks = moment.tasksOfService(service.id);
@@ -18,7 +18,7 @@ function isThere(moment: Omit<Moment, 'tasks'>, { service: name, condition }: De
     const { mode } = service.spec;
     const slots = new Set(tasks.filter(isWanted).map(slotKeyOf));
     const done = new Set(tasks.filter(isDone).map(slotKeyOf));
-    // What was scaled down has more tasks for a moment than it is to do.
+    // After scaling down, there can temporarily be more tasks than replicas.
     const isAll = 'replicas' in mode ? done.size >= mode.replicas : [...slots].every((key) => done.has(key));
     return done.size > 0 && isAll;
   }

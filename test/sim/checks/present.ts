@@ -8,13 +8,12 @@ export interface Moment {
   tasksOfService(serviceId: string): readonly Task[];
 }
 
-/** An entry holds what several decided one after another: here is the cluster after each single change. */
+/** The state after each single change of an entry, because an entry can combine several decisions. */
 export interface Present extends Moment {
-  /** Makes a change of an entry happen, and gives the task that it changed, as it was. */
-  follow(change: Change): Task | undefined;
+  /** Applies a change, and returns the previous version of the changed task. */
+  apply(change: Change): Task | undefined;
 }
 
-/** A cluster that has nothing yet. */
 export function createPresent(): Present {
   const services = new Map<string, Service>();
   const nodes = new Map<string, Node>();
@@ -32,7 +31,7 @@ export function createPresent(): Present {
     tasks,
     tasksOfService: (serviceId) =>
       [...(idsByService.get(serviceId) ?? [])].flatMap((id) => tasks.get(id) ?? []),
-    follow(change) {
+    apply(change) {
       if (change.kind === 'remove') {
         if (change.objectKind === 'task') forget(change.id);
         else if (change.objectKind === 'service') services.delete(change.id);

@@ -1,20 +1,37 @@
 import assert from 'node:assert/strict';
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { isHeldBack } from '../../../lib/services/deploy-commands.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { stoppingTasks } from '../../../manager/orchestrator/promotion.ts';
 import { groupSlots, slotKeyOf } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 
-/** Looks at a service after an entry that made tasks for it, and throws when that must never be. */
+/** Checks a service after an entry that created tasks for it, and throws if a guarantee is broken. */
 type ServiceRule = (view: StoreView, service: Service, made: readonly Task[]) => void;
 
-/** A promise about services is checked by a further rule here. */
-export const SERVICE_RULES: readonly ServiceRule[] = [checkDoneOnce, checkConcurrency];
+/** Add a rule here for each guarantee about the tasks of a service. */
+export const SERVICE_RULES: readonly ServiceRule[] = [checkDoneOnce, checkConcurrency, checkDeployCommand];
 
-/** What a run of a job has done is not done again. */
+/** No task gets a new specification before the deploy command for it has succeeded. */
+function checkDeployCommand(view: StoreView, service: Service, made: readonly Task[]): void {
+  const isNew = ({ specVersion, spec }: Task): boolean =>
+    specVersion === service.specVersion &&
+    !view
+      .tasksOfService(service.id)
+      .some((other) => other.specVersion !== specVersion && isSameData(other.spec, spec));
+  const early = isHeldBack(service) ? made.find(isNew) : undefined;
+  assert.ok(
+    early === undefined,
+    `${service.spec.name} creates task ${early?.id} before its command has succeeded`,
+  );
+}
+
+/** A run of a job does not repeat completed tasks. */
 function checkDoneOnce(view: StoreView, { id, spec }: Service, made: readonly Task[]): void {
   if (!isJob(spec.mode)) return;
-  for (const task of made) {
+  // A task that is stopped in the entry that creates it never runs.
+  for (const task of made.filter(isWanted)) {
     const done = view
       .tasksOfService(id)
       .find(
@@ -23,11 +40,11 @@ function checkDoneOnce(view: StoreView, { id, spec }: Service, made: readonly Ta
           other.specVersion === task.specVersion &&
           slotKeyOf(other) === slotKeyOf(task),
       );
-    assert.ok(done === undefined, `job ${spec.name} does again what task ${done?.id} has done`);
+    assert.ok(done === undefined, `job ${spec.name} repeats the completed task ${done?.id}`);
   }
 }
 
-/** A job begins no further slot while as many as it may have are busy, those of the run before among them. */
+/** A job starts no further slot while its maximum number is busy, including slots of the previous run. */
 function checkConcurrency(view: StoreView, { id, spec }: Service, made: readonly Task[]): void {
   const { mode } = spec;
   if (mode.kind !== 'replicated-job' || mode.maxConcurrent === undefined) return;
@@ -42,6 +59,6 @@ function checkConcurrency(view: StoreView, { id, spec }: Service, made: readonly
   ).length;
   assert.ok(
     busy <= mode.maxConcurrent,
-    `job ${spec.name} has ${busy} slots at work, and may have ${mode.maxConcurrent}`,
+    `job ${spec.name} has ${busy} busy slots, but only ${mode.maxConcurrent} are allowed`,
   );
 }

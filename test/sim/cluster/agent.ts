@@ -1,4 +1,4 @@
-import { versionsWanted } from '../../../agent/secret/core/held-files.ts';
+import { versionsWanted } from '../../../agent/secret/held-files.ts';
 import {
   type AssignedTasks,
   openSession,
@@ -11,6 +11,7 @@ import { newRecord, observe, type TaskRecord } from '../../../agent/worker/core/
 import { nextStep, type TaskStep } from '../../../agent/worker/core/task-step.ts';
 import type { TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import type { ServiceLoad } from '../../../proto/messages.ts';
 import type { Caller, CallSettings } from '../world/rpc.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';
 import type { Inputs } from './inputs.ts';
@@ -19,31 +20,35 @@ import { describeNode, MEMORY_BYTES } from './objects.ts';
 import { workMs } from './services.ts';
 
 const STOP_SIGNAL = 15;
-/** Every network state is in force at once. */
+/** Applies every network state immediately. */
 const NO_KERNEL: SessionDependencies['network'] = {
   apply: () => undefined,
   applied: async () => undefined,
   serviceConnections: async () => new Map(),
-  askers: { setTasks: () => undefined },
+  resolvers: { setTasks: () => undefined },
 };
-const NO_INGRESS: SessionDependencies['ingress'] = { apply: () => undefined, applied: async () => undefined };
-/** Steps of one task in a row; a task that takes more goes round in a circle. */
+const NO_INGRESS: SessionDependencies['ingress'] = {
+  apply: () => undefined,
+  applied: async () => undefined,
+  onNeeded: () => () => undefined,
+};
+/** More consecutive steps for one task mean that it is in an endless loop. */
 const MAX_STEPS = 50;
 
-/** How often containers and images go wrong at the moment. */
-export interface ContainerLuck {
-  /** Of starts: the container ends soon after. */
+/** How often containers and images fail at the moment. */
+export interface FailureRates {
+  /** Share of containers that fail soon after the start. */
   failureRate: number;
-  /** Of preparations: there is no image. */
+  /** Share of tasks whose image is missing. */
   rejectionRate: number;
 }
 
-/** A machine with an agent, whose containers outlive the agent's process. */
+/** A machine with an agent. Its containers continue when the process of the agent ends. */
 export interface AgentMachine {
   readonly name: string;
-  /** As its agent finds it when it starts. */
+  /** The memory that the agent finds when it starts. */
   memoryBytes: number;
-  /** What the agent has on its disk, and what really runs. */
+  /** The records on the disk of the agent, and the actual containers. */
   readonly records: Map<string, TaskRecord>;
   running: RunningAgent | undefined;
 }
@@ -57,45 +62,45 @@ interface Agent {
   readonly machine: AgentMachine;
   readonly process: SimProcess;
   readonly reporter: StatusReporter;
-  readonly luck: ContainerLuck;
-  readonly around: Inputs;
+  readonly rates: FailureRates;
+  readonly inputs: Inputs;
 }
 
 export interface AgentFacts {
-  readonly around: Inputs;
-  readonly luck: ContainerLuck;
+  readonly inputs: Inputs;
+  readonly rates: FailureRates;
   readonly managerOf: (name: string) => ManagerMachine | undefined;
 }
 
-/** A machine without any task. */
 export function createAgentMachine(name: string): AgentMachine {
   return { name, memoryBytes: MEMORY_BYTES, records: new Map(), running: undefined };
 }
 
-/** Starts the agent's process: the real session with the managers, over tasks that only pretend to be containers. */
+/** Starts the process of the agent. Its session with the managers is real, but its containers are simulated. */
 export function startAgent(machine: AgentMachine, facts: AgentFacts): void {
-  const { around, luck } = facts;
+  const { inputs, rates } = facts;
   const process = createProcess(machine.name);
   const reporter = createStatusReporter();
   const description = { ...describeNode(machine.name), memoryBytes: machine.memoryBytes };
-  const agent: Agent = { machine, process, reporter, luck, around };
-  around.schedule.after(process, 1, 'agent starts', () => {
+  const agent: Agent = { machine, process, reporter, rates, inputs };
+  inputs.schedule.after(process, 1, 'agent starts', () => {
     for (const record of machine.records.values()) {
       record.busy = false;
       record.stop = null;
       reporter.add(record.task.id, record.status);
-      look(agent, record);
+      advance(agent, record);
     }
     const session = openSession({
-      managers: () => around.managerNames().map((name) => ({ nodeId: name, address: name })),
+      managers: () => inputs.managerNames().map((name) => ({ nodeId: name, address: name })),
       connectTo: (address) => connectionTo({ name: machine.name, process }, address, facts),
       describeNode: () => description,
       reporter,
-      clock: around.clock,
+      clock: inputs.clock,
       log: () => undefined,
       worker: { assign: (assigned) => takeTasks(agent, assigned) },
       network: NO_KERNEL,
       ingress: NO_INGRESS,
+      readLoad: async (serviceIds) => serviceIds.map((serviceId) => loadOf(agent, serviceId)),
       onSession: () => undefined,
       onRejected: () => undefined,
       whileOpen: () => new Promise(() => undefined),
@@ -104,23 +109,23 @@ export function startAgent(machine: AgentMachine, facts: AgentFacts): void {
   });
 }
 
-/** Kills the agent's process; a reboot takes the containers with it. */
-export function stopAgent(machine: AgentMachine, isReboot: boolean, around: Inputs): void {
+/** Kills the process of the agent. A reboot also ends the containers. */
+export function stopAgent(machine: AgentMachine, isReboot: boolean, inputs: Inputs): void {
   if (isReboot) for (const record of machine.records.values()) record.container = undefined;
   const { running } = machine;
   if (running === undefined) return;
   const { process } = running.agent;
   process.isAlive = false;
   machine.running = undefined;
-  around.rpc.noteDeath(process, machine.name);
+  inputs.rpc.noteDeath(process, machine.name);
 }
 
 type Connect = Parameters<typeof openSession>[0]['connectTo'];
 
 function connectionTo(caller: Caller, address: string, facts: AgentFacts): ReturnType<Connect> {
-  const { around, managerOf } = facts;
+  const { inputs, managerOf } = facts;
   const manager = managerOf(address);
-  if (manager === undefined) throw new SkepError('UNAVAILABLE', `${address} is no manager`);
+  if (manager === undefined) throw new SkepError('UNAVAILABLE', `${address} is not a manager`);
   const closing = new AbortController();
   const identity = (signal: AbortSignal) => ({ nodeId: caller.name, address: `${caller.name}:1`, signal });
   const settingsOf = (settings: CallSettings | undefined): CallSettings => ({
@@ -132,7 +137,7 @@ function connectionTo(caller: Caller, address: string, facts: AgentFacts): Retur
   const unary =
     <R, T>(handle: Handle<R, T>) =>
     (request: R, settings?: CallSettings): Promise<T> =>
-      around.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
+      inputs.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
   const dispatcher = () => requireLeading(manager).dispatcher;
   const call = {
     leader: unary(async () => leaderOf(manager)),
@@ -147,14 +152,14 @@ function connectionTo(caller: Caller, address: string, facts: AgentFacts): Retur
       dispatcher().updateTaskStatus(request, identity(never)),
     ),
     session: (request: Parameters<ReturnType<typeof dispatcher>['session']>[0], settings?: CallSettings) =>
-      around.rpc.stream(
+      inputs.rpc.stream(
         caller,
         manager,
         (signal) => dispatcher().session(request, identity(signal)),
         settingsOf(settings),
       ),
     assignments: (request: { sessionId: string }, settings?: CallSettings) =>
-      around.rpc.stream(
+      inputs.rpc.stream(
         caller,
         manager,
         (signal) => dispatcher().assignments(request, identity(signal)),
@@ -171,54 +176,83 @@ function leaderOf(manager: ManagerMachine): { isSelf: boolean; address: string }
   return { isSelf: false, address: leader === 0 || leader === manager.raftId ? '' : `m${leader}` };
 }
 
-function takeTasks(agent: Agent, { tasks, withdrawn }: AssignedTasks): void {
+/** The period of the simulated load. */
+const WAVE_MS = 20_000;
+
+/** Returns the total processor time of a program whose usage oscillates between 0 and one processor. */
+function cpuTimeMs(startedAtMs: number, nowMs: number): number {
+  const integral = (atMs: number) =>
+    atMs / 2 - (WAVE_MS / (4 * Math.PI)) * Math.cos((2 * Math.PI * atMs) / WAVE_MS);
+  return integral(nowMs) - integral(startedAtMs);
+}
+
+/** Returns the load of a service on the machine. Its tasks are busy at the same times. */
+function loadOf({ machine, inputs }: Agent, serviceId: string): ServiceLoad {
+  const nowMs = inputs.clock.nowMs();
+  const running = [...machine.records.values()].filter(
+    ({ task, container }) => task.serviceId === serviceId && container?.exit === null,
+  );
+  return {
+    serviceId,
+    tasks: running.map(({ task, container }) => ({
+      taskId: task.id,
+      usage: { cpuTimeMs: cpuTimeMs(container?.startedAtMs ?? nowMs, nowMs), memoryBytes: 0 },
+    })),
+  };
+}
+
+function takeTasks(agent: Agent, { tasks, withdrawn, webPorts }: AssignedTasks): void {
   const { records } = agent.machine;
   for (const task of tasks.values()) {
     const known = records.get(task.id);
     const record = known ?? newRecord(task, task.status, false, STOP_SIGNAL);
     record.task = task;
     record.withdrawn = withdrawn.has(task.id);
+    record.webPorts = webPorts.get(task.id) ?? [];
     records.set(task.id, record);
   }
   for (const record of records.values()) {
     record.removed = !tasks.has(record.task.id);
-    look(agent, record);
+    advance(agent, record);
   }
 }
 
-/** Steps a task as long as there is something to do at once. */
-function look(agent: Agent, record: TaskRecord): void {
+/** Executes the next steps of a task until it has to wait. */
+function advance(agent: Agent, record: TaskRecord): void {
   if (record.busy || !isAlive(agent.process)) return;
   record.cancelTimer();
   record.cancelTimer = () => undefined;
   for (let count = 0; count < MAX_STEPS; count++) {
-    const step = nextStep(observe(record, agent.around.clock.nowMs()));
+    const step = nextStep(observe(record, agent.inputs.clock.nowMs()));
     if (!carryOut(agent, record, step)) return;
   }
-  agent.around.fail(new Error(`the agent of ${agent.machine.name} does not come to rest`));
+  agent.inputs.fail(new Error(`the agent of ${agent.machine.name} repeats the steps of a task endlessly`));
 }
 
-/** False when nothing more is to be done now. */
+/** Returns false if the task has to wait. */
 function carryOut(agent: Agent, record: TaskRecord, step: TaskStep): boolean {
-  const { chance, clock } = agent.around;
+  const { chance, clock } = agent.inputs;
   const nowMs = clock.nowMs();
   switch (step.kind) {
     case 'report':
       setStatus(agent, record, step.status);
       return true;
     case 'prepare': {
-      const isRejected = chance.happens(agent.luck.rejectionRate);
+      const isRejected = chance.happens(agent.rates.rejectionRate);
       later(agent, record, 5 + chance.below(200), () =>
-        setStatus(agent, record, plain(isRejected ? 'REJECTED' : 'READY', clock.nowMs())),
+        setStatus(agent, record, newStatus(isRejected ? 'REJECTED' : 'READY', clock.nowMs())),
       );
       return false;
     }
     case 'start':
       record.startTried = true;
       record.fileVersions = versionsWanted(record.task);
-      agent.around.clusterCheck.noteStarted(record.task.id, agent.machine.name);
+      agent.inputs.clusterCheck.noteStarted(record.task.id, agent.machine.name);
       later(agent, record, 5 + chance.below(100), () => startContainer(agent, record));
       return false;
+    case 'checkPorts':
+      record.portsCheck = { atMs: nowMs, closedPorts: chance.happens(0.8) ? record.webPorts : [] };
+      return true;
     case 'replaceFiles':
       record.fileVersions = versionsWanted(record.task);
       return true;
@@ -227,13 +261,13 @@ function carryOut(agent: Agent, record: TaskRecord, step: TaskStep): boolean {
       return true;
     case 'noteWithdrawn':
       if (record.stop !== null) record.stop = { ...record.stop, withdrawnAtMs: nowMs };
-      agent.around.clusterCheck.noteDeparture(step.isConfirmed);
+      agent.inputs.clusterCheck.noteDeparture(step.isConfirmed);
       return true;
-    case 'lookAtConnections':
+    case 'checkConnections':
       if (record.stop !== null) {
         record.stop = {
           ...record.stop,
-          looked: { atMs: nowMs, isConnected: chance.happens(0.5), isWaiting: chance.happens(0.2) },
+          lastCheck: { atMs: nowMs, isConnected: chance.happens(0.5), isWaiting: chance.happens(0.2) },
         };
       }
       return true;
@@ -253,12 +287,12 @@ function carryOut(agent: Agent, record: TaskRecord, step: TaskStep): boolean {
       return false;
     case 'wait':
       if (step.untilMs === null) return false;
-      record.cancelTimer = clock.schedule(step.untilMs - nowMs, () => look(agent, record));
+      record.cancelTimer = clock.schedule(step.untilMs - nowMs, () => advance(agent, record));
       return false;
   }
 }
 
-function plain(state: TaskState, timestampMs: number): TaskStatus {
+function newStatus(state: TaskState, timestampMs: number): TaskStatus {
   return { state, timestampMs, message: state.toLowerCase() };
 }
 
@@ -267,35 +301,35 @@ function setStatus(agent: Agent, record: TaskRecord, status: TaskStatus): void {
   agent.reporter.add(record.task.id, status);
 }
 
-/** Something that takes time; the agent may die before it is done. */
+/** Finishes an action after a delay, unless the agent ends before. */
 function later(agent: Agent, record: TaskRecord, delayMs: number, finish: () => void): void {
   record.busy = true;
-  agent.around.schedule.after(agent.process, delayMs, 'agent works', () => {
+  agent.inputs.schedule.after(agent.process, delayMs, 'agent works', () => {
     record.busy = false;
     finish();
-    look(agent, record);
+    advance(agent, record);
   });
 }
 
 function startContainer(agent: Agent, record: TaskRecord): void {
-  const { chance } = agent.around;
-  const startedAtMs = agent.around.clock.nowMs();
+  const { chance } = agent.inputs;
+  const startedAtMs = agent.inputs.clock.nowMs();
   record.container = { id: record.task.id, pid: 1, startedAtMs, exit: null };
   const endsAfterMs = workMs(record.task.spec);
-  if (chance.happens(agent.luck.failureRate)) endLater(agent, record, chance.below(3_000), 1);
+  if (chance.happens(agent.rates.failureRate)) endLater(agent, record, chance.below(3_000), 1);
   else if (endsAfterMs !== undefined) endLater(agent, record, endsAfterMs, 0);
 }
 
-/** The container ends by itself, whether an agent is there to see it or not. */
+/** Ends the container after a delay, even if no agent is running. */
 function endLater(agent: Agent, record: TaskRecord, delayMs: number, exitCode: number): void {
-  const { machine, around } = agent;
+  const { machine, inputs } = agent;
   const { container } = record;
   if (container === undefined) return;
   const end = (): void => {
     if (record.container !== container || container.exit !== null) return;
-    const finishedAtMs = around.clock.nowMs();
+    const finishedAtMs = inputs.clock.nowMs();
     record.container = { ...container, exit: { exitCode, signal: null, oomKilled: false, finishedAtMs } };
-    if (machine.running !== undefined) look(machine.running.agent, record);
+    if (machine.running !== undefined) advance(machine.running.agent, record);
   };
-  around.schedule.after(WORLD, delayMs, 'container ends', end);
+  inputs.schedule.after(WORLD, delayMs, 'container ends', end);
 }

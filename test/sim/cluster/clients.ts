@@ -11,18 +11,18 @@ import {
 import { createProcess } from '../world/schedule.ts';
 import type { Inputs } from './inputs.ts';
 import type { ManagerMachine } from './manager.ts';
-import { heldBy, REGISTER_KEYS, registerOf } from './objects.ts';
+import { REGISTER_KEYS, registerOf, registerValue } from './objects.ts';
 
 const PAUSE_MS = 200;
 const RESTING_PAUSE_MS = 2_000;
 const TIMEOUT_MS = 1_500;
 
-/** Clients that write and read a few registers through whichever manager they come to, and remember what they saw. */
+/** Clients that read and write registers through random managers, and record the results. */
 export interface Clients {
   counts(): ClientCounts;
-  /** From now on they only look in now and then. */
+  /** Reduces the number of operations. */
   rest(): void;
-  /** Throws when no order of the operations explains what the clients saw. */
+  /** Throws if no order of the operations explains the results that the clients saw. */
   checkHistories(): void;
 }
 
@@ -38,41 +38,41 @@ interface Recorded {
   returned: RegisterOperation['returned'];
 }
 
-/** Errors after which nothing can have happened. */
+/** Errors that guarantee that the operation had no effect. */
 const NOTHING_HAPPENED: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'RESOURCE_EXHAUSTED',
   'FAILED_PRECONDITION',
 ]);
 
-/** Starts so many clients, each with one operation at a time. */
+/** Starts this number of clients, which each run one operation at a time. */
 export function startClients(
   count: number,
-  around: Inputs,
+  inputs: Inputs,
   managers: () => readonly ManagerMachine[],
 ): Clients {
   const histories = new Map<string, Recorded[]>(REGISTER_KEYS.map((key) => [key, []]));
-  /** Moments of calls and returns: never two at once, so that nothing overlaps that did not. */
+  /** A counter for calls and returns, so that no two have the same time and seem to overlap. */
   let moment = 0;
   let writes = 0;
-  let pauseMs = PAUSE_MS * around.scale.userPause;
+  let pauseMs = PAUSE_MS * inputs.scale.userPause;
   let sequence = 0;
 
   const runOne = async (name: string, process: ReturnType<typeof createProcess>): Promise<void> => {
-    const { chance } = around;
+    const { chance } = inputs;
     const key = chance.pick(REGISTER_KEYS);
     const value = `v${++sequence}`;
     const kind = chance.pick(['read', 'write', 'swap'] as const);
     const leading = managers().filter(({ running }) => running?.leading !== undefined);
-    // Clients mostly go to one that leads, or thinks so; anybody may be asked.
-    const isAnybody = leading.length === 0 || chance.happens(kind === 'read' ? 0.4 : 0.1);
-    const manager = chance.pick(isAnybody ? managers() : leading);
-    const seen = heldBy(manager.running?.store.view().networks.get(`register-${key}`));
+    // Clients mostly contact a manager that considers itself the leader, but sometimes any manager.
+    const isAnyManager = leading.length === 0 || chance.happens(kind === 'read' ? 0.4 : 0.1);
+    const manager = chance.pick(isAnyManager ? managers() : leading);
+    const current = registerValue(manager.running?.store.view().networks.get(`register-${key}`));
     const input: RegisterInput =
-      kind === 'read' ? { kind } : kind === 'write' ? { kind, value } : { kind, expected: seen, value };
+      kind === 'read' ? { kind } : kind === 'write' ? { kind, value } : { kind, expected: current, value };
     const recorded: Recorded = { input, calledAt: ++moment, returned: undefined };
     try {
-      const output = await around.rpc.unary(
+      const output = await inputs.rpc.unary(
         { name, process },
         manager,
         () => (input.kind === 'read' ? read(manager, key) : write(manager, key, input)),
@@ -84,7 +84,7 @@ export function startClients(
       histories.get(key)?.push(recorded);
     } catch (thrown) {
       const isRefused = thrown instanceof SkepError && NOTHING_HAPPENED.has(thrown.code);
-      // A read whose answer is not known says nothing.
+      // A read without a known result proves nothing.
       if (!isRefused && input.kind !== 'read') histories.get(key)?.push(recorded);
     }
   };
@@ -92,12 +92,12 @@ export function startClients(
   for (let client = 1; client <= count; client++) {
     const name = `c${client}`;
     const process = createProcess(name);
-    const again = (): void => {
-      around.schedule.after(process, around.chance.fraction() * 2 * pauseMs, 'client acts', () => {
-        void runOne(name, process).then(again);
+    const scheduleNext = (): void => {
+      inputs.schedule.after(process, inputs.chance.fraction() * 2 * pauseMs, 'client acts', () => {
+        void runOne(name, process).then(scheduleNext);
       });
     };
-    again();
+    scheduleNext();
   }
 
   return {
@@ -115,7 +115,7 @@ export function startClients(
     checkHistories: () => {
       for (const [key, history] of histories) {
         const { isLinearizable, longest } = checkLinearizable(REGISTER, withoutUnseen(history));
-        const outcome = `the history of register ${key} breaks after ${longest} of ${history.length} operations`;
+        const outcome = `only ${longest} of ${history.length} operations on register ${key} can be ordered`;
         assert.ok(isLinearizable, outcome);
       }
     },
@@ -127,10 +127,10 @@ async function read(manager: ManagerMachine, key: string): Promise<RegisterOutpu
   const member = running?.member;
   if (running === undefined || member === undefined) throw new SkepError('NOT_LEADER', 'still starting');
   await member.readIndex();
-  return heldBy(running.store.view().networks.get(`register-${key}`));
+  return registerValue(running.store.view().networks.get(`register-${key}`));
 }
 
-/** The value written; undefined when a swap found another one than it expected. */
+/** Returns the written value, or undefined if a swap found another value than expected. */
 async function write(
   manager: ManagerMachine,
   key: string,
@@ -142,7 +142,7 @@ async function write(
   await running.store.update((view) => {
     const register = view.networks.get(`register-${key}`);
     if (register === undefined) throw new SkepError('FAILED_PRECONDITION', `there is no register ${key} yet`);
-    isMade = input.kind === 'write' || heldBy(register) === input.expected;
+    isMade = input.kind === 'write' || registerValue(register) === input.expected;
     return isMade ? [{ kind: 'put', object: registerOf(key, input.value) }] : [];
   });
   return isMade ? input.value : undefined;

@@ -6,19 +6,19 @@ import type { Network } from '../world/network.ts';
 import type { Rpc } from '../world/rpc.ts';
 import type { Schedule } from '../world/schedule.ts';
 
-/** How much there is of everything. */
+/** The size and speed of the simulation, as factors of the smallest cluster. */
 export interface Scale {
-  /** So many times the nodes, and replicas, of the smallest cluster. */
+  /** Factor for the number of nodes and replicas. */
   readonly size: number;
-  /** So many times as long are the pauses between two changes of users. */
+  /** Factor for the time between two changes by users. */
   readonly userPause: number;
-  /** The same for faults and for changes of the managers. */
+  /** Factor for the time between two faults, and between two changes of managers. */
   readonly faultPause: number;
-  /** The same between heartbeats, of managers and of nodes. */
+  /** Factor for the time between heartbeats of managers and nodes. */
   readonly beat: number;
 }
 
-/** The world as its parts see it. */
+/** What all parts of the simulation share. */
 export interface Inputs {
   readonly scale: Scale;
   readonly schedule: Schedule;
@@ -29,8 +29,8 @@ export interface Inputs {
   readonly random: Random;
   readonly consensusCheck: ConsensusCheck;
   readonly clusterCheck: ClusterCheck;
-  /** Where agents and clients look for a leader. */
+  /** Returns the managers that agents and clients can ask for the leader. */
   readonly managerNames: () => readonly string[];
-  /** Something is wrong: the simulation ends here. */
+  /** Reports an error, which ends the simulation. */
   readonly fail: (error: Error) => void;
 }

@@ -18,47 +18,47 @@ import type { Endpoint } from '../world/rpc.ts';
 import { createProcess, type SimProcess } from '../world/schedule.ts';
 import type { Inputs } from './inputs.ts';
 
-/** Small, so that a short life sees snapshots, new segments and members that are too far behind. */
+/** Small values, so that a short simulation includes snapshots, new segments and members that are far behind. */
 const SNAPSHOT_EVERY_ENTRIES = 40;
 const RETAIN_ENTRIES = 15;
 const TICK_MS = 100;
 const SEGMENT_BYTES = 24 * 1024;
 const KEY = new Uint8Array(32).fill(7);
-/** What a controller overlooks is a fault; it is looked for often here. */
+/** The period in which controllers look for work that they missed, which is an error. Shorter than usual. */
 const AUDIT_PERIOD_MS = 500;
 
-/** A manager while its process runs. */
+/** A manager while its process is running. */
 export interface RunningManager {
   readonly process: SimProcess;
   readonly store: ReplicatedStore;
-  /** Undefined until it has started. */
+  /** Undefined during the start. */
   member: Member | undefined;
   leading: Leading | undefined;
 }
 
-/** What only the leader has. */
+/** The parts that only a leader runs. */
 interface Leading {
   readonly dispatcher: Dispatcher;
   readonly loop: ControlLoop;
   readonly api: ControlApi;
 }
 
-/** A machine that a manager runs on, now and then. */
+/** A machine for a manager, which may be stopped. */
 export interface ManagerMachine extends Endpoint {
   readonly raftId: number;
   readonly disk: SimDisk;
   running: RunningManager | undefined;
-  /** It was removed from the cluster, and stays away. */
+  /** Whether it was removed from the cluster, and does not return. */
   isRetired: boolean;
-  /** Its power is cut in the middle of its next sync. */
+  /** Whether it loses power during its next sync. */
   isDoomed: boolean;
-  /** That loss of power is a moment away. */
+  /** Whether this power failure is scheduled. */
   isCutDue: boolean;
-  /** Its process has been asked for, and is not there yet. */
+  /** Whether its process is about to start. */
   isStarting: boolean;
 }
 
-/** A machine with an empty disk; `start` brings its manager up. */
+/** Creates a machine with an empty disk. */
 export function createManagerMachine(raftId: number): ManagerMachine {
   const machine: ManagerMachine = {
     name: `m${raftId}`,
@@ -74,21 +74,21 @@ export function createManagerMachine(raftId: number): ManagerMachine {
   return machine;
 }
 
-/** How a manager is told about the others. */
+/** What a manager knows about the others when it starts. */
 export interface StartFacts {
   readonly peers: Readonly<Record<string, MemberAddress>>;
-  /** Absent on one that joins. */
+  /** Undefined for a manager that joins later. */
   readonly bootstrapVoters?: readonly number[];
 }
 
-/** Starts the manager's process on whatever its disk holds. A manager that cannot start ends the simulation. */
-export function startManager(machine: ManagerMachine, facts: StartFacts, around: Inputs): void {
+/** Starts the process of the manager with the data on its disk. An error ends the simulation. */
+export function startManager(machine: ManagerMachine, facts: StartFacts, inputs: Inputs): void {
   if (machine.isStarting) return;
   machine.isStarting = true;
   const process = createProcess(machine.name);
-  around.schedule.after(process, 1, 'manager starts', () => {
-    boot(machine, process, facts, around).catch((cause: unknown) =>
-      around.fail(new Error(`manager ${machine.name} could not start`, { cause })),
+  inputs.schedule.after(process, 1, 'manager starts', () => {
+    boot(machine, process, facts, inputs).catch((cause: unknown) =>
+      inputs.fail(new Error(`manager ${machine.name} could not start`, { cause })),
     );
   });
 }
@@ -97,15 +97,15 @@ async function boot(
   machine: ManagerMachine,
   process: SimProcess,
   facts: StartFacts,
-  around: Inputs,
+  inputs: Inputs,
 ): Promise<void> {
-  const store = createStore({ nowMs: around.clock.nowMs, log: () => undefined });
+  const store = createStore({ nowMs: inputs.clock.nowMs, log: () => undefined });
   const running: RunningManager = { process, store, member: undefined, leading: undefined };
   machine.running = running;
   machine.isStarting = false;
-  store.watch((changes, index) => around.clusterCheck.noteApplied(store.view(), changes, index));
+  store.watch((changes, index) => inputs.clusterCheck.noteApplied(store.view(), changes, index));
   const { peers, bootstrapVoters } = facts;
-  const { size, beat } = around.scale;
+  const { size, beat } = inputs.scale;
   const member = await startMember({
     folder: `/${machine.name}/raft`,
     key: KEY,
@@ -116,8 +116,8 @@ async function boot(
     apply: store.apply,
     snapshot: store.snapshot,
     restore: store.restore,
-    onLeadership: (leadership) => followLeadership(running, leadership, around),
-    onFailure: (error) => around.fail(new Error(`manager ${machine.name} stopped`, { cause: error })),
+    onLeadership: (leadership) => followLeadership(running, leadership, inputs),
+    onFailure: (error) => inputs.fail(new Error(`manager ${machine.name} stopped`, { cause: error })),
     log: () => undefined,
     tickMs: TICK_MS * beat,
     snapshotEveryEntries: SNAPSHOT_EVERY_ENTRIES * size,
@@ -126,26 +126,32 @@ async function boot(
   });
   running.member = member;
   store.connect(member);
-  // It may have begun to lead before the store could propose.
-  followLeadership(running, member.leadership(), around);
+  // The manager may have become the leader before the store was connected.
+  followLeadership(running, member.leadership(), inputs);
 }
 
-function followLeadership(running: RunningManager, { isLeader }: Leadership, around: Inputs): void {
-  if (isLeader && running.leading === undefined && running.member !== undefined) lead(running, around);
+function followLeadership(running: RunningManager, { isLeader }: Leadership, inputs: Inputs): void {
+  if (isLeader && running.leading === undefined && running.member !== undefined) lead(running, inputs);
   if (isLeader || running.leading === undefined) return;
   running.leading.loop.close();
   running.leading.dispatcher.stop();
   running.leading = undefined;
 }
 
-function lead(running: RunningManager, around: Inputs): void {
+const ANSWER_MS = 400;
+const ANSWER_RATE = 0.5;
+
+function lead(running: RunningManager, inputs: Inputs): void {
   const { store } = running;
-  const { clock, random } = around;
+  const { clock, random } = inputs;
   const nextId = (): string => newId(random);
   const log = (): void => undefined;
   const managers = (): readonly { nodeId: string; address: string }[] =>
-    around.managerNames().map((name) => ({ nodeId: name, address: name }));
-  const dispatcher = createDispatcher({ store, clock, random, log, managers });
+    inputs.managerNames().map((name) => ({ nodeId: name, address: name }));
+  // A machine may not respond although its programs are running, and vice versa.
+  const isMachineAnswering = (): Promise<boolean> =>
+    new Promise((resolve) => void clock.schedule(ANSWER_MS, () => resolve(random.fraction() < ANSWER_RATE)));
+  const dispatcher = createDispatcher({ store, clock, random, log, managers, isMachineAnswering });
   const newJoinToken = (): string => 'SWMTKN-1-simulated';
   const newUnlockKey = (): string => 'SWMKEY-1-simulated';
   running.leading = {
@@ -153,45 +159,46 @@ function lead(running: RunningManager, around: Inputs): void {
     loop: startControlLoop({
       store,
       controllers: CONTROLLERS.map((controller) =>
-        controller.name === 'update' ? toldTo(around.clusterCheck.noteUpdates, controller) : controller,
+        controller.name === 'update' ? observed(inputs.clusterCheck.noteUpdates, controller) : controller,
       ),
       clock,
       newId: nextId,
-      auditPeriodMs: AUDIT_PERIOD_MS * around.scale.userPause,
+      loads: dispatcher.loads,
+      auditPeriodMs: AUDIT_PERIOD_MS * inputs.scale.userPause,
       log: (_level, message, fields) => {
-        if (message === OVERLOOKED) around.fail(new Error(`${message} ${JSON.stringify(fields)}`));
+        if (message === OVERLOOKED) inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
       },
     }),
     api: createControlApi({ store, nowMs: clock.nowMs, newId: nextId, newJoinToken, newUnlockKey, log }),
   };
-  // Leadership may be lost meanwhile; then the next leader does it.
+  // If the leadership is lost meanwhile, the next leader does this.
   dispatcher.start().catch(() => undefined);
 }
 
-/** Kills the manager's process. A power cut takes with it what its disk had not synced. */
-export function stopManager(machine: ManagerMachine, isPowerCut: boolean, around: Inputs): void {
+/** Kills the process of the manager. A power failure also discards data that its disk had not synced. */
+export function stopManager(machine: ManagerMachine, isPowerCut: boolean, inputs: Inputs): void {
   const { running } = machine;
   if (running === undefined) return;
   running.process.isAlive = false;
   machine.running = undefined;
-  if (isPowerCut) machine.disk.powerCut(around.chance);
-  around.rpc.noteDeath(running.process, machine.name);
+  if (isPowerCut) machine.disk.powerCut(inputs.chance);
+  inputs.rpc.noteDeath(running.process, machine.name);
 }
 
-/** The leader's part of a manager, for a caller. Throws NOT_LEADER where there is none. */
+/** Returns the parts of the leader, or throws NOT_LEADER. */
 export function requireLeading(machine: ManagerMachine): Leading {
   const leading = machine.running?.leading;
   if (leading === undefined) throw new SkepError('NOT_LEADER', `${machine.name} does not lead`);
   return leading;
 }
 
-/** The same controller, which tells somebody what it decides: a task's first state may never be in the log. */
-function toldTo(hear: (changes: Decision['changes']) => void, { name, decide }: Controller): Controller {
+/** Returns a controller that also reports its decisions, because the log may not contain the first state of a task. */
+function observed(report: (changes: Decision['changes']) => void, { name, decide }: Controller): Controller {
   return {
     name,
     decide: (...input) => {
       const decision = decide(...input);
-      hear(decision.changes);
+      report(decision.changes);
       return decision;
     },
   };

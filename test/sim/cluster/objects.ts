@@ -7,16 +7,16 @@ import { clusterSample } from '../../samples/cluster.ts';
 const ADDRESS_POOL_6 = 'fd00:5c3e:1::/48';
 const META = { version: 0, createdAtMs: 0, updatedAtMs: 0 } as const;
 export const REGISTER_KEYS: readonly string[] = ['a', 'b'];
-/** The label of a network that clients read and write. */
+/** The label of a network that stores the value of a register. */
 const VALUE_LABEL = 'value';
 
-/** What a machine has, unless some of it is taken out. */
+/** The memory of a machine, unless a fault reduces it. */
 export const MEMORY_BYTES = 2 ** 33;
 
-/** What the label `disk` of a node may be. */
+/** Values of the label `disk` of nodes. */
 export const DISKS: readonly string[] = ['ssd', 'ssd', 'hdd'];
 
-/** Every node has all of them. */
+/** The images that every node has. */
 const IMAGES: readonly NodeImage[] = [0, 1, 2, 3].map((place) => ({
   imageId: `sha256:${String(place).repeat(64)}`,
   references: [`image:${place}`],
@@ -31,7 +31,7 @@ const cluster = clusterSample({
   lastRaftId: 9,
 });
 
-/** What the store of a simulated cluster begins with; `newId` gives ids, and heartbeats are `beat` times as rare. */
+/** Returns the initial objects. `newId` creates IDs, and `beat` is the factor for the time between heartbeats. */
 export function firstObjects(
   agentNames: readonly string[],
   { newId, beat }: { readonly newId: () => string; readonly beat: number },
@@ -45,7 +45,7 @@ export function firstObjects(
   ];
 }
 
-/** The first counts as a manager: once its agent has said so, entries may hold edits. */
+/** The first node is a manager. Entries can contain edits after its agent has reported this. */
 function nodeOf(name: string, place: number): Node {
   return {
     ...META,
@@ -58,13 +58,13 @@ function nodeOf(name: string, place: number): Node {
   };
 }
 
-/** Three zones, fast disks in two nodes of three, and every fifth node in a rack of few. */
+/** Returns labels for three zones, fast disks in two thirds of the nodes, and a small rack with every fifth node. */
 function labelsOf(place: number): Readonly<Record<string, string>> {
   const rack = place % 5 === 4 ? 'small' : 'large';
   return { zone: `z${place % 3}`, disk: DISKS[Math.floor(place / 3) % DISKS.length] ?? '', rack };
 }
 
-/** What an agent says of its node. */
+/** Returns the description that an agent sends for its node. */
 export function describeNode(hostname: string): NodeDescription {
   return {
     hostname,
@@ -80,7 +80,7 @@ export function describeNode(hostname: string): NodeDescription {
   };
 }
 
-/** A register for clients: a network of the host's own, which no controller has to do anything with. */
+/** Returns a register for clients. It is a network with the driver `host`, which controllers ignore. */
 export function registerOf(key: string, value: string): Network {
   const spec = { labels: { [VALUE_LABEL]: value }, internal: false, attachable: false };
   return {
@@ -92,7 +92,7 @@ export function registerOf(key: string, value: string): Network {
   };
 }
 
-/** What a register holds. */
-export function heldBy(network: Network | undefined): string {
+/** Returns the value of a register. */
+export function registerValue(network: Network | undefined): string {
   return network?.spec.labels[VALUE_LABEL] ?? '';
 }

@@ -9,21 +9,21 @@ const PAUSE_MS = 1_500;
 const MAX_MANAGERS = 7;
 const CALL_TIMEOUT_MS = 10_000;
 
-/** Somebody who adds managers, makes them voters and learners, removes them, and hands leadership over. */
+/** An operator who adds, removes, promotes and demotes managers, and transfers the leadership. */
 export interface Operator {
   changes(): number;
   transfers(): number;
   rest(): void;
 }
 
-/** Where a member of that id is reached. */
+/** Returns the addresses of members by ID. */
 export function addressesOf(machines: readonly ManagerMachine[]): Record<string, MemberAddress> {
   return Object.fromEntries(machines.map(({ raftId, name }) => [String(raftId), { address: name }]));
 }
 
-/** Begins at once; new machines are added to `machines`. At least `minimum` managers stay. */
-export function startOperator(around: Inputs, machines: ManagerMachine[], minimum: number): Operator {
-  const { chance, rpc, schedule } = around;
+/** Starts the operator, who appends new machines to `machines`, and keeps at least `minimum` managers. */
+export function startOperator(inputs: Inputs, machines: ManagerMachine[], minimum: number): Operator {
+  const { chance, rpc, schedule } = inputs;
   const process = createProcess('operator');
   let changes = 0;
   let transfers = 0;
@@ -39,16 +39,16 @@ export function startOperator(around: Inputs, machines: ManagerMachine[], minimu
       });
       return true;
     } catch (thrown) {
-      if (!(thrown instanceof SkepError) || thrown.code === 'INTERNAL') around.fail(thrown as Error);
+      if (!(thrown instanceof SkepError) || thrown.code === 'INTERNAL') inputs.fail(thrown as Error);
       return false;
     }
   };
   const add = async (): Promise<void> => {
     const machine = createManagerMachine(Math.max(...machines.map(({ raftId }) => raftId)) + 1);
-    // Its id is used up, whatever comes of it.
+    // The ID is used, even if the manager cannot join.
     machines.push(machine);
     machine.isRetired = true;
-    startManager(machine, { peers: addressesOf(machines) }, around);
+    startManager(machine, { peers: addressesOf(machines) }, inputs);
     if (!(await ask((member) => member.addMember(machine.raftId, { address: machine.name })))) return;
     machine.isRetired = false;
     changes++;
@@ -57,7 +57,7 @@ export function startOperator(around: Inputs, machines: ManagerMachine[], minimu
   const remove = async (machine: ManagerMachine): Promise<void> => {
     if (!(await ask((member) => member.removeMember(machine.raftId)))) return;
     changes++;
-    // It stays up, but is not started again: with two voters, the other may need its vote to learn of the removal.
+    // It keeps running, but does not restart. With two voters, the other one may need its vote to learn of the removal.
     machine.isRetired = true;
   };
   const act = async (): Promise<void> => {
@@ -72,7 +72,7 @@ export function startOperator(around: Inputs, machines: ManagerMachine[], minimu
     if (present.length > minimum && chance.happens(0.5)) await remove(machine);
     else if (machines.length < MAX_MANAGERS) await add();
   };
-  /** A change whose outcome was not heard may have been made: who belongs to the cluster is for its leader to say. */
+  /** Asks the leader for the current members, because changes with an unknown result may have succeeded. */
   const settle = async (): Promise<void> => {
     let members: ReadonlySet<number> | undefined;
     await ask(async (member) => {
@@ -83,18 +83,18 @@ export function startOperator(around: Inputs, machines: ManagerMachine[], minimu
       if (members === undefined) return;
       machine.isRetired = !members.has(machine.raftId);
       if (!machine.isRetired && machine.running === undefined)
-        startManager(machine, { peers: addressesOf(machines) }, around);
+        startManager(machine, { peers: addressesOf(machines) }, inputs);
     }
   };
-  const again = (): void => {
-    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * around.scale.faultPause;
+  const scheduleNext = (): void => {
+    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * inputs.scale.faultPause;
     schedule.after(process, chance.fraction() * 2 * pauseMs, 'operator acts', () => {
-      void (isResting ? settle() : act()).then(again);
+      void (isResting ? settle() : act()).then(scheduleNext);
     });
   };
-  // A learner from the beginning.
+  // Starts with a learner.
   void add();
-  again();
+  scheduleNext();
   return {
     changes: () => changes,
     transfers: () => transfers,

@@ -25,11 +25,12 @@ import type { ConsensusCheck } from '../checks/consensus-check.ts';
 import type { Network } from '../world/network.ts';
 import { createProcess, hostOf, isAlive, type Schedule, type SimProcess } from '../world/schedule.ts';
 
-/** A snapshot on its way takes this much longer than a message. */
+/** The additional delay of a snapshot compared to a message. */
 const SNAPSHOT_MS = 40;
 const SNAPSHOT_TIMEOUT_MS = 5_000;
 const SNAPSHOT_LOOK_MS = 20;
-/** Of the messages that are lost, the sender's connection notices about so many. */
+const ANSWER_TIMEOUT_MS = 300;
+/** The share of lost messages that the connection of the sender notices. */
 const NOTICED_LOSS_RATE = 0.3;
 
 export interface RaftThreadsOptions {
@@ -37,7 +38,7 @@ export interface RaftThreadsOptions {
   readonly network: Network;
   readonly chance: Chance;
   readonly check: ConsensusCheck;
-  /** What members draw their election timeouts from. */
+  /** The random numbers for the election timeouts of members. */
   readonly electionRandom: () => number;
 }
 
@@ -48,13 +49,13 @@ interface RunningThread {
   readonly settings: MemberSettings;
 }
 
-/** The consensus threads of all managers, and what they send each other. */
+/** The consensus threads of all managers, and the messages between them. */
 export interface RaftThreads {
-  /** Stands in for `Worker` of node:worker_threads: runs what thread.ts does, in a process of the simulation. */
+  /** Replaces `Worker` of node:worker_threads. Does the work of thread.ts in a simulated process. */
   readonly Worker: unknown;
-  /** How often a snapshot reached another member. */
+  /** Returns how many snapshots other members have received. */
   snapshotsDelivered(): number;
-  /** Messages of the past arrive again, out of the blue. */
+  /** Sends old messages again. */
   replayOld(): void;
 }
 
@@ -65,7 +66,6 @@ const MAX_OLD_MESSAGES = 200;
 const KEPT_MESSAGES: ReadonlySet<string> = new Set(['MsgApp', 'MsgAppResp', 'MsgVote', 'MsgVoteResp']);
 const PROVOCATION_RATE = 0.5;
 
-/** No threads run yet. */
 export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
   const { schedule, network, chance, check } = options;
   const running = new Map<MemberId, RunningThread>();
@@ -93,9 +93,13 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
   const flush = (id: MemberId, machine: string, queues: Map<MemberId, RaftMessage[]>): void => {
     for (const [to, messages] of queues) {
       const from = running.get(id);
+      const target = running.get(to);
+      if (from !== undefined && target !== undefined && !isAlive(target.process)) {
+        schedule.after(from.process, 1, 'ended', () => from.consensus.reportEnded(to));
+      }
       if (transmit(machine, to, messages) || from === undefined || !chance.happens(NOTICED_LOSS_RATE))
         continue;
-      schedule.after(from.process, 1, 'unreachable', () => from.consensus.unreachable(to));
+      schedule.after(from.process, 1, 'unreachable', () => from.consensus.reportUnreachable(to));
     }
     queues.clear();
   };
@@ -105,12 +109,12 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
     if (old.length < MAX_OLD_MESSAGES) old.push(message);
     else old[chance.below(MAX_OLD_MESSAGES)] = message;
   };
-  const replay = (isMeant: (message: RaftMessage) => boolean): void => {
+  const replay = (isSelected: (message: RaftMessage) => boolean): void => {
     for (const message of old) {
-      if (isMeant(message)) transmit(`m${message.from}`, message.to, [message]);
+      if (isSelected(message)) transmit(`m${message.from}`, message.to, [message]);
     }
   };
-  /** Networks keep messages for the worst moment: votes for the next election, entries for the next leader. */
+  /** Repeats old messages at the worst moment: votes during the next election, and entries for the next leader. */
   const provoke = ({ type, from, term }: RaftMessage): void => {
     if (type === 'MsgVote' && chance.happens(PROVOCATION_RATE)) {
       replay((message) => message.type === 'MsgVoteResp' && message.to === from && message.term < term);
@@ -136,9 +140,9 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
       new Promise((resolve) => schedule.after(sender, delayMs, 'snapshot on its way', resolve));
     await pause(SNAPSHOT_MS);
     const thread = liveThread(message.to);
-    if (thread === undefined) throw new Error('nobody is there');
-    // A connection that breaks has brought some of the chunks.
-    const isBroken = isCut() || chance.happens(network.weather.lossRate);
+    if (thread === undefined) throw new Error('the member is not running');
+    // A connection that breaks has already transferred some chunks.
+    const isBroken = isCut() || chance.happens(network.faults.lossRate);
     const arrived = isBroken ? chunks.slice(0, chance.below(chunks.length)) : chunks;
     let isTaken = false;
     schedule.after(thread.process, 0, 'snapshot', () => {
@@ -159,6 +163,16 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
       setAddresses: () => undefined,
       flush: () => flush(id, machine, queues),
       close: () => undefined,
+      isListening: async (to) => {
+        const sender = schedule.current();
+        await new Promise<void>((resolve) => schedule.after(sender, ANSWER_TIMEOUT_MS, 'no answer', resolve));
+        const target = running.get(to);
+        if (target === undefined) return true;
+        const isCut =
+          network.isCut({ from: machine, to: target.machine }) ||
+          network.isCut({ from: target.machine, to: machine });
+        return !isCut && isAlive(target.process);
+      },
       send: (message) => {
         check.noteSent(storage, message);
         provoke(message);
@@ -218,7 +232,7 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
     const toMain = createChannel(schedule, main, (message: FromConsensus) => emit('message', message));
     const toThread = createChannel(schedule, thread, (message: ToConsensus) => {
       const consensus = restoring.get(thread);
-      assert(consensus !== undefined, 'nothing is asked of a thread before it has started');
+      assert(consensus !== undefined, 'a thread gets no requests before it has started');
       if (message.kind !== 'request' || message.request.kind !== 'close') return consensus.handle(message);
       const { requestId } = message;
       void consensus.stop().then(() => toMain({ kind: 'answer', requestId }));
@@ -248,7 +262,7 @@ export function createRaftThreads(options: RaftThreadsOptions): RaftThreads {
   };
 }
 
-/** What inbox.ts does with a stream of chunks. */
+/** Receives a stream of chunks like inbox.ts. */
 async function takeSnapshot(
   { consensus, settings }: RunningThread,
   chunks: readonly RaftSnapshotChunk[],
@@ -265,7 +279,7 @@ async function takeSnapshot(
 
 function ignore(): void {}
 
-/** Messages in order, each in a turn of its own. */
+/** Delivers messages in order, each in a separate event. */
 function createChannel<Message>(
   schedule: Schedule,
   target: SimProcess,
@@ -281,7 +295,7 @@ function createChannel<Message>(
   };
 }
 
-/** The member's data, with a look at everything that becomes durable in it. */
+/** Returns the data of the member. Passes everything that is written to the check. */
 function watched(data: MemberData, id: MemberId, check: ConsensusCheck): MemberData {
   const { storage } = data;
   const seen: MemoryStorage = {

@@ -2,6 +2,7 @@ import type {
   Dependency,
   PartitionPolicy,
   PlacementPreferences,
+  ReleasePolicy,
   ServiceMode,
   ServiceSpec,
   TaskSpec,
@@ -11,7 +12,7 @@ import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 
-/** One of the services that a simulated user keeps. What is not drawn by chance depends on its name alone. */
+/** A service of the simulated user. Its name determines everything that is not random. */
 interface Kind {
   readonly name: string;
   readonly mode: (chance: Chance, size: number) => ServiceMode;
@@ -41,32 +42,32 @@ const KINDS: readonly Kind[] = [
   { name: 'sweep', mode: () => ({ kind: 'global-job' }) },
 ];
 
-/** Something that a user may ask of any service besides. */
-interface Wish {
+/** An option that any service can have. */
+interface ServiceOption {
   readonly rate: number;
   readonly add: (spec: ServiceSpec, chance: Chance) => ServiceSpec;
 }
 
-/** A further property of services is simulated by a further line here, and what it promises by a rule in ../checks/. */
-const WISHES: readonly Wish[] = [
+/** Add a line here for each new option of services, and a rule in `../checks/` for its guarantees. */
+const OPTIONS: readonly ServiceOption[] = [
   { rate: 0.2, add: (spec) => placed(spec, { preferences: { spread: ['node.labels.zone'] } }) },
   { rate: 0.1, add: (spec, chance) => placed(spec, { preferences: boundedSpread(chance) }) },
   { rate: 0.2, add: (spec) => placed(spec, { constraints: ['node.labels.disk==ssd'] }) },
-  // Only the first node, or none at all: what cannot be placed must say so.
+  // Only the first node fits, or none. Tasks that cannot be placed must show the reason.
   { rate: 0.05, add: (spec) => placed(spec, { constraints: ['node.role==manager'] }) },
   { rate: 0.05, add: (spec) => placed(spec, { constraints: ['node.labels.zone==elsewhere'] }) },
   { rate: 0.1, add: (spec) => placed(spec, { maxReplicasPerNode: 1 }) },
   { rate: 0.1, add: (spec, chance) => placed(spec, { affinity: { rules: [ruleOf(chance)] } }) },
   { rate: 0.1, add: (spec, chance) => placed(spec, { antiAffinity: { rules: [ruleOf(chance)] } }) },
   { rate: 0.1, add: (spec) => placed(spec, { strategy: 'binpack' }) },
-  { rate: 0.2, add: (spec, chance) => reserving(spec, 1 + chance.below(5)) },
-  // Few nodes, so that some have several tasks: there is something to be spread better.
+  { rate: 0.2, add: (spec, chance) => reserved(spec, 1 + chance.below(5)) },
+  // Only a few nodes fit, so that some have several tasks and rebalancing is possible.
   { rate: 0.25, add: (spec) => placed(spec, { constraints: ['node.labels.rack==small'] }) },
-  // The same, with room for one on each: here it counts who comes first.
+  // In addition, each node has room for only one task, so that priorities matter.
   {
     rate: 0.35,
     add: (spec, chance) =>
-      reserving(placed(spec, { constraints: ['node.labels.rack==small'] }), 5 + chance.below(3)),
+      reserved(placed(spec, { constraints: ['node.labels.rack==small'] }), 5 + chance.below(3)),
   },
   { rate: 0.6, add: (spec, chance) => ({ ...spec, priority: chance.below(4) - 1 }) },
   {
@@ -74,9 +75,26 @@ const WISHES: readonly Wish[] = [
     add: (spec, chance) => ({ ...spec, minAvailable: chance.pick(['1', '2', '50%', '75%', '100%']) }),
   },
   { rate: 0.3, add: (spec) => (spec.mode.kind === 'replicated' ? { ...spec, rebalance: 'auto' } : spec) },
+  { rate: 0.3, add: (spec, chance) => autoscaled(spec, chance) },
   { rate: 0.2, add: (spec, chance) => ({ ...spec, onPartition: chance.pick(PARTITION_POLICIES) }) },
   { rate: 0.15, add: (spec, chance) => ({ ...spec, dependsOn: { items: [dependencyOf(spec, chance)] } }) },
+  { rate: 0.3, add: withTwoVersions },
 ];
+
+/** Short pauses, because simulated clusters only run for seconds. */
+const RELEASES: readonly ReleasePolicy[] = [
+  { kind: 'canary', steps: [10, 50], pauseMs: 500 },
+  { kind: 'canary', steps: [30], pauseMs: 1_000 },
+  { kind: 'blue-green', steps: [], keepMs: 1_000 },
+];
+
+/** Managers refuse a release policy for services whose versions cannot run at the same time. */
+function withTwoVersions(spec: ServiceSpec, chance: Chance): ServiceSpec {
+  const release = chance.pick(RELEASES);
+  const isPossible =
+    spec.mode.kind === 'replicated' && spec.endpoint.ports.every(({ publishMode }) => publishMode !== 'host');
+  return isPossible ? { ...spec, release, update: { ...spec.update, order: 'start-first' } } : spec;
+}
 
 const PARTITION_POLICIES: readonly PartitionPolicy[] = [
   { action: 'keep' },
@@ -90,7 +108,13 @@ function placed(spec: ServiceSpec, change: Partial<TaskSpec['placement']>): Serv
   return { ...spec, task: { ...spec.task, placement: { ...placement, ...change, constraints } } };
 }
 
-function reserving(spec: ServiceSpec, gib: number): ServiceSpec {
+function autoscaled(spec: ServiceSpec, chance: Chance): ServiceSpec {
+  if (spec.mode.kind !== 'replicated') return spec;
+  const minReplicas = 1 + chance.below(2);
+  return { ...spec, autoscale: { minReplicas, maxReplicas: minReplicas + chance.below(6), cpu: 0.7 } };
+}
+
+function reserved(spec: ServiceSpec, gib: number): ServiceSpec {
   return { ...spec, task: { ...spec.task, reservations: { memoryBytes: gib * 2 ** 30 } } };
 }
 
@@ -100,25 +124,58 @@ function boundedSpread(chance: Chance): PlacementPreferences {
   return { spread: [], bounds: { items: [bound] } };
 }
 
-/** Which services are meant by a wish to be near others, or far from them, and how near that is. */
+/** Returns a random affinity rule, for the same node or the same zone. */
 function ruleOf(chance: Chance): string {
   const place = chance.pick(['', ',per=node.labels.zone']);
   return `service=${pickServiceName(chance)}${place}${chance.pick(['', ',soft'])}`;
 }
 
-/** Some of these would close a circle, and are refused. */
+/** Some dependencies would form a cycle, and are refused. */
 function dependencyOf({ name }: ServiceSpec, chance: Chance): Dependency {
   const service = chance.pick(KINDS.map((kind) => kind.name).filter((other) => other !== name));
   const isWork = service === 'import' || service === 'sweep';
   return { service, condition: isWork ? 'completed' : chance.pick(['started', 'healthy']) };
 }
 
-/** A name of one of the few services that a simulated user keeps. */
+const OVERLAPS = ['skip', 'replace', 'allow'] as const;
+
+/** Returns services that only long simulations have: three with a run every minute, and one with deploy commands. */
+export function rareSpecs(chance: Chance, size: number): readonly ServiceSpec[] {
+  return [...scheduledSpecs(chance, size), deployedSpec(chance, size)];
+}
+
+function deployedSpec(chance: Chance, size: number): ServiceSpec {
+  const blank = blankServiceSpec('shop', replicated(chance, size), `image:${chance.below(4)}`);
+  const work = () => ({ command: [WORK, String(chance.below(20_000))] });
+  return {
+    ...blank,
+    task: { ...blank.task, drainMs: 200 },
+    deployCommands: { before: work(), after: work() },
+  };
+}
+
+/** Some runs take longer than a minute. */
+function scheduledSpecs(chance: Chance, size: number): readonly ServiceSpec[] {
+  return OVERLAPS.map((overlap) => {
+    const mode: ServiceMode = { kind: 'replicated-job', replicas: 1 + chance.below(2 * size) };
+    const blank = blankServiceSpec(`report-${overlap}`, mode, `image:${chance.below(4)}`);
+    const { container, restart } = blank.task;
+    const task: TaskSpec = {
+      ...blank.task,
+      drainMs: 0,
+      restart: { ...restart, condition: chance.pick(['none', 'on-failure']), delayMs: 500 },
+      container: { ...container, stopGracePeriodMs: 1_000, args: [WORK, String(chance.below(90_000))] },
+    };
+    return { ...blank, task, schedule: { cron: '* * * * *', timeZone: 'Europe/Berlin', overlap } };
+  });
+}
+
+/** Returns the name of a random service. */
 export function pickServiceName(chance: Chance): string {
   return chance.pick(KINDS).name;
 }
 
-/** A service of that name as a user might want it, in a cluster `size` times as large as the smallest. */
+/** Returns a random specification for the service with this name. `size` is the factor for replicas. */
 export function serviceSpecOf(name: string, chance: Chance, size: number): ServiceSpec {
   const place = KINDS.findIndex((kind) => kind.name === name);
   const kind = KINDS[place];
@@ -150,8 +207,8 @@ export function serviceSpecOf(name: string, chance: Chance, size: number): Servi
     rollback: policy,
     endpoint: endpointOf(kind, place),
   };
-  return WISHES.reduce(
-    (wished, { rate, add }) => (chance.happens(rate) ? add(wished, chance) : wished),
+  return OPTIONS.reduce(
+    (result, { rate, add }) => (chance.happens(rate) ? add(result, chance) : result),
     spec,
   );
 }
@@ -162,10 +219,10 @@ function endpointOf({ port }: Kind, place: number): ServiceSpec['endpoint'] {
   return { mode: 'vip', ports: [{ protocol: 'tcp', targetPort: 80, publishedPort, publishMode: port }] };
 }
 
-/** The first argument of a program that ends by itself after as many ms as the second one says. */
+/** The first argument of a program that ends by itself. The second one is its duration in ms. */
 const WORK = 'work';
 
-/** How long the program of such a container works; undefined for one that serves until it is told to stop. */
+/** Returns the duration of a program, or undefined if it runs until it is stopped. */
 export function workMs({ container }: TaskSpec): number | undefined {
   return container.args[0] === WORK ? Number(container.args[1]) : undefined;
 }

@@ -5,7 +5,7 @@ import { createProcess } from '../world/schedule.ts';
 import type { Inputs } from './inputs.ts';
 import { type ManagerMachine, requireLeading } from './manager.ts';
 import { DISKS } from './objects.ts';
-import { pickServiceName, serviceSpecOf } from './services.ts';
+import { pickServiceName, rareSpecs, serviceSpecOf } from './services.ts';
 
 const PAUSE_MS = 150;
 const FIRST_SERVICES = 4;
@@ -13,7 +13,7 @@ const FIRST_SERVICES = 4;
 type NodeSpec = Node['spec'];
 type Api = ReturnType<typeof requireLeading>['api'];
 
-/** What a user does to a node now and then. All of it is taken back before the cluster is to come to rest. */
+/** Changes of nodes by the user. They are reverted before the end of the simulation. */
 const NODE_CHANGES: readonly ((spec: NodeSpec, chance: Chance) => NodeSpec)[] = [
   (spec) => ({ ...spec, availability: 'drain' }),
   (spec, chance) => ({ ...spec, availability: 'drain', drainDeadlineMs: 500 + chance.below(4_000) }),
@@ -21,22 +21,23 @@ const NODE_CHANGES: readonly ((spec: NodeSpec, chance: Chance) => NodeSpec)[] = 
   (spec, chance) => ({ ...spec, labels: { ...spec.labels, disk: chance.pick(DISKS) } }),
 ];
 
-/** Somebody who keeps changing the services and the nodes of the cluster. */
+/** A user who changes services and nodes. */
 export interface User {
   requests(): number;
-  /** Changes nothing more, and lets every node take tasks again. */
+  /** Stops changing things, and makes all nodes active again. */
   rest(): void;
-  /** Removes every service, soon. */
+  /** Removes all services soon. */
   removeServices(): void;
 }
 
-/** Begins at once, at whichever manager leads. */
+/** Starts the user, who sends requests to the current leader. */
 export function startUser(
-  around: Inputs,
+  inputs: Inputs,
   nodeNames: readonly string[],
   managers: () => readonly ManagerMachine[],
 ): User {
   const process = createProcess('user');
+  const isLong = inputs.scale.userPause > 1;
   const changed = new Set<string>();
   let requests = 0;
   let isResting = false;
@@ -46,14 +47,14 @@ export function startUser(
     const manager = managers().find(({ running }) => running?.leading !== undefined);
     if (manager === undefined) return false;
     try {
-      await around.rpc.unary({ name: 'user', process }, manager, async () =>
+      await inputs.rpc.unary({ name: 'user', process }, manager, async () =>
         act(requireLeading(manager).api),
       );
       requests++;
       return true;
     } catch (thrown) {
       if (thrown instanceof SkepError && thrown.code !== 'INTERNAL') return false;
-      around.fail(thrown as Error);
+      inputs.fail(thrown as Error);
       return false;
     }
   };
@@ -62,18 +63,18 @@ export function startUser(
       const { spec, version } = await api.getNode({ reference });
       return api.updateNode({ reference, version, spec: change(spec) });
     });
-  const takeBack = async (name: string): Promise<void> => {
-    const isBack = await changeNode(name, ({ drainDeadlineMs: _over, ...spec }) => ({
+  const restoreNode = async (name: string): Promise<void> => {
+    const isRestored = await changeNode(name, ({ drainDeadlineMs: _removed, ...spec }) => ({
       ...spec,
       availability: 'active',
     }));
-    if (isBack) changed.delete(name);
+    if (isRestored) changed.delete(name);
   };
 
   const changeService = async (): Promise<void> => {
-    const name = pickServiceName(around.chance);
-    const spec = serviceSpecOf(name, around.chance, around.scale.size);
-    const kind = around.chance.pick([
+    const name = pickServiceName(inputs.chance);
+    const spec = serviceSpecOf(name, inputs.chance, inputs.scale.size);
+    const kind = inputs.chance.pick([
       'update',
       'update',
       'update',
@@ -90,7 +91,7 @@ export function startUser(
       if (found === undefined) return api.createService(spec);
       if (kind === 'remove') return api.removeService({ reference: found.id });
       if (kind === 'rebalance') return api.rebalanceService({ reference: found.id });
-      if (kind === 'revision') return goBackFar(api, found);
+      if (kind === 'revision') return revertToRevision(api, found);
       const request = { reference: found.id, version: found.version, rollback: kind === 'rollback' };
       if (kind === 'rollback') return api.updateService(request);
       const { task, mode } = found.spec;
@@ -100,18 +101,30 @@ export function startUser(
       });
     });
   };
-  const goBackFar = async (api: Api, { id, version }: Service): Promise<unknown> => {
+  /** Creates, changes or runs a service that only long simulations have. */
+  const changeRare = async (): Promise<void> => {
+    const spec = inputs.chance.pick(rareSpecs(inputs.chance, inputs.scale.size));
+    const isRun = inputs.chance.happens(0.3);
+    await ask(async (api) => {
+      const { services } = await api.listServices();
+      const found = services.find((service) => service.spec.name === spec.name);
+      if (found === undefined) return api.createService(spec);
+      if (isRun && spec.schedule !== undefined) return api.runService({ reference: found.id });
+      return api.updateService({ reference: found.id, version: found.version, rollback: false, spec });
+    });
+  };
+  const revertToRevision = async (api: Api, { id, version }: Service): Promise<unknown> => {
     const { revisions } = await api.listRevisions({ reference: id });
-    const { number } = around.chance.pick(revisions);
+    const { number } = inputs.chance.pick(revisions);
     return api.rollBackService({ reference: id, version, number }, 'user');
   };
   const changeSomeNode = async (): Promise<void> => {
-    const name = around.chance.pick(nodeNames);
-    if (changed.has(name)) return takeBack(name);
+    const name = inputs.chance.pick(nodeNames);
+    if (changed.has(name)) return restoreNode(name);
     if (changed.size >= nodeNames.length / 4) return;
     changed.add(name);
-    const change = around.chance.pick(NODE_CHANGES);
-    await changeNode(name, (spec) => change(spec, around.chance));
+    const change = inputs.chance.pick(NODE_CHANGES);
+    await changeNode(name, (spec) => change(spec, inputs.chance));
   };
   const removeAll = async (api: Api): Promise<void> => {
     const { services } = await api.listServices();
@@ -119,18 +132,19 @@ export function startUser(
   };
   const act = async (): Promise<void> => {
     if (isLeaving) await ask(removeAll);
-    if (!isResting) return around.chance.happens(0.8) ? changeService() : changeSomeNode();
-    for (const name of [...changed]) await takeBack(name);
+    if (!isResting && isLong && inputs.chance.happens(0.3)) return changeRare();
+    if (!isResting) return inputs.chance.happens(0.8) ? changeService() : changeSomeNode();
+    for (const name of [...changed]) await restoreNode(name);
   };
-  const again = (): void => {
-    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * around.scale.userPause;
-    around.schedule.after(process, around.chance.fraction() * 2 * pauseMs, 'user acts', () => {
-      void act().then(again);
+  const scheduleNext = (): void => {
+    const pauseMs = isResting ? PAUSE_MS : PAUSE_MS * inputs.scale.userPause;
+    inputs.schedule.after(process, inputs.chance.fraction() * 2 * pauseMs, 'user acts', () => {
+      void act().then(scheduleNext);
     });
   };
-  // The first services come before anything goes wrong.
+  // Creates the first services before any fault happens.
   for (let count = 0; count < FIRST_SERVICES; count++) void changeService();
-  again();
+  scheduleNext();
   return {
     requests: () => requests,
     rest: () => {

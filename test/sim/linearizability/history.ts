@@ -1,16 +1,16 @@
-/** One operation of one client, between its call and its return. `Input` is what was asked, `Output` what came of it. */
+/** An operation of a client, from its call to its return. */
 export interface Operation<Input, Output> {
   readonly input: Input;
   readonly calledAt: number;
-  /** Undefined while nothing is known of the outcome: it may have happened, happen yet, or never. */
+  /** Undefined if the result is unknown: the operation may take effect at any time, or never. */
   readonly returned: { readonly at: number; readonly output: Output } | undefined;
 }
 
-/** What a thing does that serves one operation after the other. */
+/** The behavior of an object that executes one operation at a time. */
 export interface SequentialModel<State, Input, Output> {
   readonly initial: State;
-  /** The state after the operation; undefined when the output cannot be. An unknown output always can. */
+  /** Returns the next state, or undefined if the output is impossible. Unknown outputs are always possible. */
   step(state: State, input: Input, output: Output | undefined): State | undefined;
-  /** The same for states that are the same. */
+  /** Returns the same key for equal states. */
   keyOf(state: State): string;
 }

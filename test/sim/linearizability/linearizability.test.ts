@@ -20,38 +20,39 @@ const read = (output: string, from: number, to: number): RegisterOperation =>
 const isLinearizable = (history: readonly RegisterOperation[]): boolean =>
   checkLinearizable(REGISTER, history).isLinearizable;
 
-const GOOD: readonly (readonly [string, readonly RegisterOperation[]])[] = [
-  ['nothing at all', []],
-  ['a read of what was written before', [write('a', 1, 2), read('a', 3, 4)]],
+/** Unknown operations are those without a known result. */
+const VALID: readonly (readonly [string, readonly RegisterOperation[]])[] = [
+  ['an empty history', []],
+  ['a read of the last written value', [write('a', 1, 2), read('a', 3, 4)]],
   ['a read during a write that sees the old value', [write('a', 1, 4), read('', 2, 3)]],
   ['a read during a write that sees the new value', [write('a', 1, 4), read('a', 2, 3)]],
-  ['overlapping writes seen in either order', [write('a', 1, 6), write('b', 2, 5), read('a', 7, 8)]],
-  ['an unknown write that was made much later', [write('a', 1), read('', 2, 3), read('a', 4, 5)]],
-  ['an unknown write that was never made', [write('a', 1), read('', 2, 3), read('', 4, 5)]],
-  ['swaps one on top of the other', [swap('', 'a', 1, 2), swap('a', 'b', 3, 4), read('b', 5, 6)]],
-  ['an unknown swap in between', [swap('', 'a', 1), swap('a', 'b', 2, 3), read('b', 4, 5)]],
+  ['overlapping writes in reverse order', [write('a', 1, 6), write('b', 2, 5), read('a', 7, 8)]],
+  ['an unknown write that takes effect later', [write('a', 1), read('', 2, 3), read('a', 4, 5)]],
+  ['an unknown write that never takes effect', [write('a', 1), read('', 2, 3), read('', 4, 5)]],
+  ['two consecutive swaps', [swap('', 'a', 1, 2), swap('a', 'b', 3, 4), read('b', 5, 6)]],
+  ['a swap after an unknown one', [swap('', 'a', 1), swap('a', 'b', 2, 3), read('b', 4, 5)]],
   [
-    'three clients that overlap all the time',
+    'overlapping operations of several clients',
     [write('a', 1, 10), write('b', 2, 9), read('a', 3, 5), read('b', 6, 8), read('b', 11, 12)],
   ],
 ];
 
-const BAD: readonly (readonly [string, readonly RegisterOperation[]])[] = [
+const INVALID: readonly (readonly [string, readonly RegisterOperation[]])[] = [
   ['a lost write', [write('a', 1, 2), read('', 3, 4)]],
   ['a stale read', [write('a', 1, 2), write('b', 3, 4), read('a', 5, 6)]],
-  ['a value out of nowhere', [write('a', 1, 2), read('z', 3, 4)]],
-  ['a value that comes back', [write('a', 1, 2), write('b', 3, 4), read('b', 5, 6), read('a', 7, 8)]],
-  ['a read from the future', [read('a', 1, 2), write('a', 3, 4)]],
+  ['a read of a value that was never written', [write('a', 1, 2), read('z', 3, 4)]],
+  ['an old value after the new one', [write('a', 1, 2), write('b', 3, 4), read('b', 5, 6), read('a', 7, 8)]],
+  ['a read of a value that is written later', [read('a', 1, 2), write('a', 3, 4)]],
   [
-    'two readers that disagree on the order',
+    'reads that alternate between two values',
     [write('a', 1, 4), write('b', 2, 3), read('a', 5, 6), read('b', 7, 8), read('a', 9, 10)],
   ],
-  ['a swap that succeeded on a value long gone', [write('a', 1, 2), write('b', 3, 4), swap('a', 'c', 5, 6)]],
-  ['the same swap made by two', [swap('', 'a', 1, 4), swap('', 'b', 2, 3)]],
-  ['an unknown write that was made, and then was not', [write('a', 1), read('a', 2, 3), read('', 4, 5)]],
+  ['a successful swap of an old value', [write('a', 1, 2), write('b', 3, 4), swap('a', 'c', 5, 6)]],
+  ['two successful swaps of the same value', [swap('', 'a', 1, 4), swap('', 'b', 2, 3)]],
+  ['an unknown write that is read and then disappears', [write('a', 1), read('a', 2, 3), read('', 4, 5)]],
 ];
 
-/** Tries every order: slow, and without anything that could be wrong. */
+/** Tries every order. This is slow, but simple enough to be obviously correct. */
 function isLinearizableByTrying(history: readonly RegisterOperation[], state = REGISTER.initial): boolean {
   if (history.every(({ returned }) => returned === undefined)) return true;
   const firstReturn = Math.min(...history.map(({ returned }) => returned?.at ?? Number.POSITIVE_INFINITY));
@@ -74,9 +75,9 @@ const historyArbitrary: fc.Arbitrary<readonly RegisterOperation[]> = fc
     }),
     { maxLength: 7 },
   )
-  .map((wishes) =>
-    wishes.flatMap(({ kind, from, length, value, expected, isUnknown }, place): RegisterOperation[] => {
-      // No two moments are the same.
+  .map((operations) =>
+    operations.flatMap(({ kind, from, length, value, expected, isUnknown }, place): RegisterOperation[] => {
+      // Each time is unique.
       const calledAt = from + place / 100;
       const to = isUnknown ? undefined : calledAt + length + 0.001;
       if (kind === 'read') return to === undefined ? [] : [read(value, calledAt, to)];
@@ -85,10 +86,10 @@ const historyArbitrary: fc.Arbitrary<readonly RegisterOperation[]> = fc
   );
 
 describe('the linearizability checker', () => {
-  for (const [title, history] of GOOD) it(`accepts ${title}`, () => assert.ok(isLinearizable(history)));
-  for (const [title, history] of BAD) it(`rejects ${title}`, () => assert.ok(!isLinearizable(history)));
+  for (const [title, history] of VALID) it(`accepts ${title}`, () => assert.ok(isLinearizable(history)));
+  for (const [title, history] of INVALID) it(`rejects ${title}`, () => assert.ok(!isLinearizable(history)));
 
-  it('agrees with trying every order, on histories of all kinds', (t) => {
+  it('gives the same result as trying every order, for random histories', (t) => {
     const seen = { good: 0, bad: 0 };
     fc.assert(
       fc.property(historyArbitrary, (history) => {
@@ -99,10 +100,10 @@ describe('the linearizability checker', () => {
       { numRuns: 3_000, seed: 5 },
     );
     t.diagnostic(JSON.stringify(seen));
-    assert.ok(seen.good > 300 && seen.bad > 300, 'there were enough histories of both kinds');
+    assert.ok(seen.good > 300 && seen.bad > 300, 'there are enough histories of both types');
   });
 
-  it('gives the same answer without writes that nobody saw, when no value is written twice', () => {
+  it('gives the same result without unknown writes that no client saw, if all values are unique', () => {
     fc.assert(
       fc.property(historyArbitrary, (history) => {
         const distinct = history.map((one, place): RegisterOperation => {
@@ -129,7 +130,7 @@ describe('the linearizability checker', () => {
     );
   });
 
-  it('finds its way through hundreds of operations of many clients', () => {
+  it('checks hundreds of operations by several clients', () => {
     const history: RegisterOperation[] = [];
     for (let round = 0; round < 100; round++) {
       const at = round * 10;

@@ -1,27 +1,26 @@
 import type { Operation, SequentialModel } from './history.ts';
 
-/** A call or a return. Those that have not been put in order yet form a list; a call knows its return. */
+/** The call or return of an operation, in a linked list of those that are not ordered yet. */
 interface Moment {
   readonly operation: number;
-  /** Of a call: its return; undefined for a return itself. */
+  /** The return that belongs to a call. Undefined for a return. */
   readonly match: Moment | undefined;
   previous: Moment | undefined;
   next: Moment | undefined;
 }
 
-/** What came of a check. `longest` operations could be put in order at most. */
+/** `longest` is the maximum number of operations that could be ordered. */
 export interface LinearizabilityResult {
   readonly isLinearizable: boolean;
   readonly longest: number;
 }
 
 /**
- * Whether some order of the operations that agrees with time explains all that was returned. An operation whose outcome
- * is not known may stand anywhere after its call, or nowhere.
- *
- * Wing and Gong's search ("Testing and verifying concurrent objects", 1993), which tries each operation that may come
- * next, with Lowe's memory of what was tried ("Testing for linearizability", 2017): the same set of operations that led
- * to the same state before leads nowhere again.
+ * Returns whether some order of the operations explains all results, and agrees with the times of calls and returns. An
+ * operation with an unknown result may take effect at any time after its call, or never. This is the search by Wing and
+ * Gong ("Testing and verifying concurrent objects", 1993), which tries each operation that may be next, with the cache
+ * by Lowe ("Testing for linearizability", 2017), which skips a set of operations that has already led to the same
+ * state.
  */
 export function checkLinearizable<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
@@ -38,7 +37,7 @@ export function checkLinearizable<State, Input, Output>(
 
   while (missing > 0) {
     if (at === undefined || at.match === undefined) {
-      // A return whose call is not in order yet, or the end: the last choice was wrong.
+      // This is the end, or a return whose call is not ordered yet, so the last choice was wrong.
       const last = stack.pop();
       if (last === undefined) return { isLinearizable: false, longest };
       const { operation } = last.call;
@@ -72,7 +71,7 @@ export function checkLinearizable<State, Input, Output>(
   return { isLinearizable: true, longest };
 }
 
-/** All calls and returns in the order of time; an unknown return comes after everything. Returns what stands before. */
+/** Returns the head of a list with all calls and returns, sorted by time. Unknown returns come last. */
 function listMoments(operations: readonly Operation<unknown, unknown>[]): Moment {
   const moments: { readonly at: number; readonly isReturn: boolean; readonly moment: Moment }[] = [];
   for (const [operation, { calledAt, returned }] of operations.entries()) {
@@ -81,7 +80,7 @@ function listMoments(operations: readonly Operation<unknown, unknown>[]): Moment
     moments.push({ at: calledAt, isReturn: false, moment: call });
     moments.push({ at: returned?.at ?? Number.POSITIVE_INFINITY, isReturn: true, moment: end });
   }
-  // What happened at the same moment overlaps.
+  // Operations overlap if one returns at the same time as the other is called.
   moments.sort((one, other) =>
     one.at < other.at ? -1 : one.at > other.at ? 1 : Number(one.isReturn) - Number(other.isReturn),
   );
@@ -95,13 +94,13 @@ function listMoments(operations: readonly Operation<unknown, unknown>[]): Moment
   return head;
 }
 
-/** Takes a call and its return out of the list. */
+/** Removes a call and its return from the list. */
 function remove(call: Moment): void {
   unlink(call);
   if (call.match !== undefined) unlink(call.match);
 }
 
-/** Puts a call and its return back where they were; the last one removed first. */
+/** Inserts a call and its return at their old positions. Must be called in reverse order of the removals. */
 function restore(call: Moment): void {
   if (call.match !== undefined) link(call.match);
   link(call);

@@ -1,18 +1,18 @@
 import type { Operation, SequentialModel } from './history.ts';
 
-/** What can be asked of a register. */
+/** The operations of a register. */
 export type RegisterInput =
   | { readonly kind: 'read' }
   | { readonly kind: 'write'; readonly value: string }
-  /** Writes if the register holds `expected`. */
+  /** Writes only if the current value is `expected`. */
   | { readonly kind: 'swap'; readonly expected: string; readonly value: string };
 
-/** What a read saw; of a write and of a swap that was made, the value written. */
+/** The value that was read or written. */
 export type RegisterOutput = string;
 
 export type RegisterOperation = Operation<RegisterInput, RegisterOutput>;
 
-/** A register that begins empty. A swap that is not made leaves no operation behind, as it says nothing. */
+/** A register that is initially empty. Swaps that fail are not recorded, because they prove nothing. */
 export const REGISTER: SequentialModel<string, RegisterInput, RegisterOutput> = {
   initial: '',
   step: (state, input, output) => {
@@ -30,8 +30,8 @@ export const REGISTER: SequentialModel<string, RegisterInput, RegisterOutput> = 
 };
 
 /**
- * The history without the writes of unknown outcome whose value nobody ever saw. Every value must be written by one
- * operation only: then such a write explains nothing that could not be explained without it.
+ * Removes writes with an unknown result whose value no client saw. They cannot explain any result, provided that all
+ * written values are unique.
  */
 export function withoutUnseen(history: readonly RegisterOperation[]): readonly RegisterOperation[] {
   let kept = history;

@@ -5,7 +5,7 @@ import { it } from 'node:test';
 import { projectRoot } from '../../../cli/project.ts';
 import { PLANTED_BUGS } from './bugs.ts';
 
-it('each planted bug replaces code that exists', () => {
+it('each planted bug replaces existing code', () => {
   for (const { name, replacements } of PLANTED_BUGS) {
     for (const { module, from } of replacements) {
       const source = readFileSync(join(projectRoot(), `${module}.ts`), 'utf8');

@@ -1,18 +1,18 @@
-/** A text that stands in the source of a module, as written and as compiled, and what is put in its place. */
+/** A replacement in the source of a module. The text must be identical in the source and the compiled code. */
 export interface Replacement {
-  /** End of the module's path, without its extension. */
+  /** The end of the path of the module, without its extension. */
   readonly module: string;
   readonly from: string;
-  /** Does the same as `from` where `isPlanted` is false, so that all bugs can be planted in one process. */
+  /** Must behave like `from` if `isPlanted` is false, because one process contains all bugs. */
   readonly to: string;
 }
 
-/** A fault that the simulation must find. */
+/** A bug that the simulation must find. */
 export interface PlantedBug {
   readonly name: string;
   readonly replacements: readonly Replacement[];
   readonly hasLyingDisks?: boolean;
-  /** Where the search begins: the first seed that is known to find it; 1 without it. */
+  /** The first seed to try, which is known to find the bug. 1 by default. */
   readonly firstSeed?: number;
 }
 
@@ -21,27 +21,27 @@ const RAFT_LOG = 'manager/raft/core/log/raft-log';
 const TRACKER = 'manager/raft/core/tracker';
 const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 
-/** Five in the consensus, and some around it, that the simulation is known to find. They exist in copies of the text only, made while a module loads. */
+/** Bugs that the simulation finds. They are only inserted into modules while these are loaded. */
 export const PLANTED_BUGS: readonly PlantedBug[] = [
-  { name: 'skips a sync', firstSeed: 5, replacements: [], hasLyingDisks: true },
+  { name: 'does not sync its disks', firstSeed: 6, replacements: [], hasLyingDisks: true },
   {
-    name: 'counts a stale vote',
+    name: 'counts votes of an earlier term',
     firstSeed: 3,
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgVoteResp')` },
-      // Nor are the votes of the round before forgotten.
+      // Votes of the previous election are also kept.
       { module: TRACKER, from: 'tracker.votes.clear()', to: 'isPlanted || tracker.votes.clear()' },
     ],
   },
   {
-    name: 'forgets the term check',
-    firstSeed: 70,
+    name: 'accepts entries from the leader of an earlier term',
+    firstSeed: 78,
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
     ],
   },
   {
-    name: 'applies before commit',
+    name: 'applies entries before they are committed',
     firstSeed: 5,
     replacements: [
       {
@@ -49,7 +49,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         from: 'allowUnstable ? log.committed : Math.min(log.committed, log.unstable.offset - 1)',
         to: 'isPlanted ? log.unstable.offset - 1 : allowUnstable ? log.committed : Math.min(log.committed, log.unstable.offset - 1)',
       },
-      // Of course the core itself would notice.
+      // Disables assertions that would detect the bug.
       {
         module: RAFT_LOG,
         from: 'assert(index <= log.committed,',
@@ -64,7 +64,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 26,
+    firstSeed: 32,
     replacements: [
       {
         module: TRACKER,
@@ -79,18 +79,18 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'reads without asking the others',
-    firstSeed: 179,
+    name: 'reads without asking a majority of managers',
+    firstSeed: 292,
     replacements: [
       {
-        module: 'manager/raft/core/leader-reads',
+        module: 'manager/raft/core/membership',
         from: "decidesAlone || state.readOnly.option === 'lease-based'",
         to: "decidesAlone || isPlanted || state.readOnly.option === 'lease-based'",
       },
     ],
   },
   {
-    name: 'gives an address twice',
+    name: 'assigns an address twice',
     replacements: [
       {
         module: 'manager/allocator/subnets',
@@ -104,23 +104,23 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/handover',
-        from: '!canStart(context.view.nodes, next) && !isStuck',
-        to: '!isPlanted && !canStart(context.view.nodes, next) && !isStuck',
+        from: '!canStart(context.view.nodes, successor) && !isStuck',
+        to: '!isPlanted && !canStart(context.view.nodes, successor) && !isStuck',
       },
     ],
   },
   {
-    name: 'updates more at a time than it may',
+    name: 'updates more tasks at a time than allowed',
     replacements: [
       {
         module: 'manager/orchestrator/update',
-        from: 'Math.max(0, most - changing.length - countLateStarts(progress, isDirty))',
-        to: 'isPlanted ? dirty.length : Math.max(0, most - changing.length - countLateStarts(progress, isDirty))',
+        from: 'Math.max(0, limit - changing.length - countLateStarts(progress, isDirty))',
+        to: 'isPlanted ? dirty.length : Math.max(0, limit - changing.length - countLateStarts(progress, isDirty))',
       },
     ],
   },
   {
-    name: 'stops more tasks than a budget allows',
+    name: 'stops more tasks than a disruption budget allows',
     replacements: [
       {
         module: 'lib/services/disruption-budget',
@@ -130,7 +130,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'starts tasks before those that they depend on',
+    name: 'starts tasks before their dependencies',
     firstSeed: 3,
     replacements: [
       {
@@ -141,7 +141,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'stops no task at the word that all nodes turned from it',
+    name: 'stops tasks that still get connections',
     replacements: [
       {
         module: 'agent/session/session',

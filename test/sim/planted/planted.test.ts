@@ -26,7 +26,7 @@ describe('the simulation finds a cluster that', () => {
     });
   }
 
-  it('has such a bug, and no other: the same seeds find nothing without it', () => {
+  it('has a planted bug, and finds nothing in the same seeds without bugs', () => {
     const search = searches.get('nothing');
     assert.equal(search?.seed, 0, search?.message);
   });

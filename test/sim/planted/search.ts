@@ -1,24 +1,24 @@
-// `node search.js [NAME …]`: plants the bugs, all or those, one after the other, and simulates seeds until one of them
-// shows it; at last the same seeds without a bug. Prints a line of JSON for each, see `Search`. One process for all, as
-// loading the modules and compiling what runs often takes longer than a search.
+// `node search.js [NAME …]` simulates seeds with each planted bug until one fails, and then the same seeds without a
+// bug. Prints a `Search` as a line of JSON for each. All searches share one process, because loading and compiling the
+// modules often takes longer than a search.
 import { register } from 'node:module';
 import { describeFailure, SEEDS_OF_EACH_RUN } from '../seeds.ts';
 import { PLANTED_BUGS, type PlantedBug } from './bugs.ts';
 
-/** Most bugs are found far earlier. */
+/** Most bugs are found much earlier. */
 const MAX_SEEDS = 200;
 
-/** What the search for a bug came to. */
+/** The result of a search. */
 export interface Search {
-  /** Of the bug; `nothing` where none was planted. */
+  /** The name of the bug, or `nothing` without a bug. */
   readonly name: string;
-  /** Which shows it; 0 when none did. */
+  /** The seed that finds the bug, or 0. */
   readonly seed: number;
   readonly message: string;
 }
 
 declare global {
-  /** The name of the bug that is there now. */
+  /** The name of the active bug. */
   var plantedBug: string;
 }
 
@@ -31,7 +31,7 @@ const data = bugs.flatMap(({ name, replacements }) =>
   })),
 );
 register(new URL('./replace-text.js', import.meta.url), { data });
-// Only now, so that the modules are loaded with their replacements.
+// Imported here, so that the replacements apply to the modules.
 const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
 Error.stackTraceLimit = 0;
 
@@ -44,7 +44,7 @@ async function search({ name, hasLyingDisks }: PlantedBug, seeds: readonly numbe
       return { name, seed, message: describeFailure(thrown) };
     }
   }
-  return { name, seed: 0, message: `${seeds.length} seeds show nothing` };
+  return { name, seed: 0, message: `${seeds.length} seeds find nothing` };
 }
 
 const found: number[] = [];
@@ -57,6 +57,6 @@ for (const bug of bugs) {
   console.log(JSON.stringify(result));
   if (result.seed > 0) found.push(result.seed);
 }
-// The first seeds are simulated without a bug by simulation.test.ts.
+// simulation.test.ts already simulates the first seeds without a bug.
 const others = [...new Set(found)].filter((seed) => seed > SEEDS_OF_EACH_RUN);
 console.log(JSON.stringify(await search({ name: 'nothing', replacements: [] }, others)));

@@ -5,11 +5,11 @@ type FileChange =
   | { readonly kind: 'write'; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: 'truncate'; readonly byteLength: number };
 
-/** A file without its name. */
+/** The content of a file, without its name. */
 export interface SimFile {
-  /** What every reader sees. */
+  /** The content that programs read. */
   content: Bytes;
-  /** What would be left after a power cut. */
+  /** The content after a power failure. */
   durable: Bytes;
   unsynced: FileChange[];
 }
@@ -24,13 +24,13 @@ type NameChange =
   | { readonly kind: 'remove'; readonly path: string };
 
 /**
- * The disk of one machine. Content is durable once its file is synced, and a name once its folder is. A power cut keeps
- * the first few of the changes since then, and may tear the last of these in the middle.
+ * The disk of a machine. Content is durable after a sync of the file, and names after a sync of the folder. After a
+ * power failure, only some of the first unsynced changes remain, and the last of them may be incomplete.
  */
 export interface SimDisk {
   readonly names: Map<string, SimFile>;
   readonly folders: Set<string>;
-  /** What is to sync the data of a file says that it is done and is not: a bug to be found. */
+  /** Whether syncs of file data are confirmed, but not done. This is a planted bug. */
   isLying: boolean;
   setName(path: string, file: SimFile): void;
   removeName(path: string): void;
@@ -42,17 +42,15 @@ export interface SimDisk {
   tornWrites(): number;
 }
 
-/** A file without content. */
 export function createFile(): SimFile {
   return { content: noBytes(), durable: noBytes(), unsynced: [] };
 }
 
-/** The bytes that a reader sees, as a copy. */
+/** Returns a copy of the current content. */
 export function readBytes(file: SimFile): Buffer {
   return Buffer.from(file.content.buffer.subarray(0, file.content.byteLength));
 }
 
-/** An empty disk. */
 export function createDisk(): SimDisk {
   const durableNames = new Map<string, SimFile>();
   const names = new Map<string, SimFile>();
@@ -71,7 +69,7 @@ export function createDisk(): SimDisk {
     setName: (name, file) => changeName({ kind: 'set', path: name, file }),
     removeName: (name) => changeName({ kind: 'remove', path: name }),
     write: (file, position, bytes) => {
-      // The caller may use its buffer again.
+      // Copies the data, because the caller may reuse its buffer.
       changeFile(file, { kind: 'write', position, bytes: Uint8Array.from(bytes) });
     },
     truncate: (file, byteLength) => changeFile(file, { kind: 'truncate', byteLength }),
@@ -85,7 +83,7 @@ export function createDisk(): SimDisk {
       unsyncedNames = unsyncedNames.filter((change) => !isInside(change));
     },
     powerCut: (chance) => {
-      // A journal keeps changes of names in order.
+      // A journal preserves the order of name changes.
       for (const change of unsyncedNames.slice(0, chance.below(unsyncedNames.length + 1))) {
         applyName(durableNames, change);
       }
@@ -99,7 +97,7 @@ export function createDisk(): SimDisk {
   return disk;
 }
 
-/** Returns 1 when a change was torn in the middle. */
+/** Discards unsynced changes. Returns 1 if one was written partially. */
 function cutFile(file: SimFile, chance: Chance): number {
   const kept = chance.below(file.unsynced.length + 1);
   for (const change of file.unsynced.slice(0, kept)) applyChange(file.durable, change);

@@ -2,16 +2,16 @@ import { constants } from 'node:fs';
 import path from 'node:path';
 import { createFile, readBytes, type SimDisk, type SimFile } from './disk.ts';
 
-/** What the calls below need of the machine that they run on. */
+/** The machine that runs file operations. */
 export interface Machine {
   readonly disk: SimDisk;
-  /** Resolves when the disk has done what takes time: a sync. */
+  /** Waits for the duration of a sync. */
   wait(): Promise<void>;
 }
 
 type FileCalls = Readonly<Record<string, (...values: never[]) => unknown>>;
 
-/** The part of `node:fs/promises` that managers use, on the disk of whichever machine `machine` says. */
+/** Returns the functions of `node:fs/promises` that managers use, for the disk of the current machine. */
 export function createFileCalls(machine: () => Machine): FileCalls {
   return {
     mkdir: async (folder: string) => {
@@ -20,11 +20,11 @@ export function createFileCalls(machine: () => Machine): FileCalls {
       return undefined;
     },
     open: async (file: string, flags: string | number) => {
-      const present = machine();
-      if (present.disk.folders.has(file)) return folderHandle(present, file);
+      const current = machine();
+      if (current.disk.folders.has(file)) return folderHandle(current, file);
       const isWriteThrough = typeof flags === 'number' && (flags & constants.O_DSYNC) !== 0;
-      const found = openFile(present.disk, file, typeof flags === 'number' ? 'r+' : flags);
-      return fileHandle(present, found, isWriteThrough);
+      const found = openFile(current.disk, file, typeof flags === 'number' ? 'r+' : flags);
+      return fileHandle(current, found, isWriteThrough);
     },
     readFile: async (file: string, encoding?: unknown) => {
       const bytes = readBytes(requireFile(machine().disk, file, 'open'));
@@ -80,7 +80,7 @@ function openFile(disk: SimDisk, file: string, flags: string): SimFile {
   return fresh;
 }
 
-/** With write-through, each write returns once it is durable. */
+/** With write-through, each write is durable when it returns. */
 function fileHandle({ disk, wait }: Machine, file: SimFile, isWriteThrough: boolean) {
   const sync = async (): Promise<void> => {
     if (file.unsynced.length === 0) return;

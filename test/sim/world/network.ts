@@ -1,15 +1,15 @@
 import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 import type { Schedule, SimProcess } from './schedule.ts';
 
-/** How the network treats datagrams at the moment. */
-export interface Weather {
+/** How unreliable datagrams are at the moment. */
+export interface NetworkFaults {
   lossRate: number;
   duplicateRate: number;
-  /** Part of the messages that take far longer than the others. */
+  /** The share of messages that take much longer than usual. */
   lateRate: number;
 }
 
-/** What the network did. */
+/** The number of datagrams by result. */
 export interface NetworkCounts {
   delivered: number;
   lost: number;
@@ -17,22 +17,22 @@ export interface NetworkCounts {
   late: number;
 }
 
-/** From which machine to which, by name. */
+/** The names of the sender and receiver. */
 export interface Route {
   readonly from: string;
   readonly to: string;
 }
 
-/** What is between the machines. */
+/** The network between the machines. */
 export interface Network {
-  readonly weather: Weather;
+  readonly faults: NetworkFaults;
   readonly counts: NetworkCounts;
-  /** `from>to` of links that lose everything. */
+  /** The broken links in the form `from>to`. */
   readonly cut: Set<string>;
   isCut(route: Route): boolean;
-  /** Delivers after a delay, perhaps twice, late or never. `target` is asked on arrival: it may have died. */
+  /** Delivers after a delay, maybe twice, late or never. Calls `target` on arrival, as the process may have ended. */
   sendDatagram(route: Route, target: () => SimProcess | undefined, deliver: () => void): void;
-  /** Delivers once and in order, as a connection does; false when the link is cut at this moment. */
+  /** Delivers once and in order, like a connection. Returns false if the link is broken. */
   sendOrdered(route: Route, target: SimProcess, deliver: () => void): boolean;
 }
 
@@ -40,11 +40,10 @@ const MIN_DELAY_MS = 0.1;
 const SPREAD_MS = 4;
 const MAX_LATE_MS = 3_000;
 
-/** A whole network in fair weather. */
 export function createNetwork(schedule: Schedule, chance: Chance): Network {
   const cut = new Set<string>();
   const counts: NetworkCounts = { delivered: 0, lost: 0, duplicated: 0, late: 0 };
-  const weather: Weather = { lossRate: 0, duplicateRate: 0, lateRate: 0 };
+  const faults: NetworkFaults = { lossRate: 0, duplicateRate: 0, lateRate: 0 };
   const queues = new WeakMap<SimProcess, Map<string, (() => void)[]>>();
   const delay = (): number => MIN_DELAY_MS + chance.fraction() ** 2 * SPREAD_MS;
   const isCut = ({ from, to }: Route): boolean => cut.has(`${from}>${to}`);
@@ -65,19 +64,19 @@ export function createNetwork(schedule: Schedule, chance: Chance): Network {
   };
 
   return {
-    weather,
+    faults,
     counts,
     cut,
     isCut,
     sendDatagram: (route, target, deliver) => {
-      if (chance.happens(weather.lossRate) || isCut(route)) {
+      if (chance.happens(faults.lossRate) || isCut(route)) {
         counts.lost++;
         return;
       }
-      const isLate = chance.happens(weather.lateRate);
+      const isLate = chance.happens(faults.lateRate);
       if (isLate) counts.late++;
       carry(route, isLate ? chance.fraction() * MAX_LATE_MS : delay(), target, deliver);
-      if (!chance.happens(weather.duplicateRate)) return;
+      if (!chance.happens(faults.duplicateRate)) return;
       counts.duplicated++;
       carry(route, chance.fraction() * MAX_LATE_MS, target, deliver);
     },
@@ -89,7 +88,7 @@ export function createNetwork(schedule: Schedule, chance: Chance): Network {
       const queue = queueOf(queues, target, route.from);
       queue.push(deliver);
       counts.delivered++;
-      // Whichever delay is over first takes the oldest message.
+      // The delays are random, but messages are always delivered in order.
       schedule.after(target, delay(), `stream ${route.from}>${route.to}`, () => queue.shift()?.());
       return true;
     },

@@ -2,17 +2,17 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { Network } from './network.ts';
 import { isAlive, type Schedule, type SimProcess } from './schedule.ts';
 
-/** A connection that carries nothing is noticed to be dead after so long, as with gRPC's keepalive. */
+/** The time until a broken connection is noticed, as with keepalives of gRPC. */
 const KEEPALIVE_MS = 4_000;
 const CONNECT_MS = 2;
 
-/** Whoever takes calls, under a name; the process is another one after a restart. */
+/** A named server. Its process changes after a restart. */
 export interface Endpoint {
   readonly name: string;
   process(): SimProcess | undefined;
 }
 
-/** One end of calls: the process that calls, on the machine of that name. */
+/** A process that sends requests, and the name of its machine. */
 export interface Caller {
   readonly name: string;
   readonly process: SimProcess;
@@ -23,7 +23,7 @@ export interface CallSettings {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Calls between machines over connections: nothing is lost without being noticed, but an outcome may stay unknown. */
+/** Requests over connections. Lost messages are noticed, but the result of a request may stay unknown. */
 export interface Rpc {
   unary<Response>(
     caller: Caller,
@@ -37,7 +37,7 @@ export interface Rpc {
     handle: (signal: AbortSignal) => AsyncIterable<Message>,
     settings?: CallSettings,
   ): AsyncGenerator<Message>;
-  /** The process is gone: whoever is connected to it hears of it, if the link is whole. */
+  /** Called when a process ends. Its peers notice this if their link works. */
   noteDeath(process: SimProcess, name: string): void;
 }
 
@@ -48,7 +48,6 @@ interface Listener {
   readonly onDeath: () => void;
 }
 
-/** No calls are under way. */
 export function createRpc(schedule: Schedule, network: Network): Rpc {
   const listeners = new Map<SimProcess, Set<Listener>>();
 
@@ -140,7 +139,7 @@ async function* callStream<Message>(
   const noticeLater = (process: SimProcess, notice: () => void): void =>
     void schedule.after(process, KEEPALIVE_MS, 'keepalive', notice);
   const lose = (): void => noticeLater(caller.process, () => end(unreachable(endpoint)));
-  const onAbort = (): void => end(new SkepError('CANCELLED', 'the stream was given up'));
+  const onAbort = (): void => end(new SkepError('CANCELLED', 'the stream was cancelled'));
   const abort = new AbortController();
   const forth = { from: caller.name, to: endpoint.name };
   const back = { from: endpoint.name, to: caller.name };

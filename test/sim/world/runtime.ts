@@ -8,20 +8,20 @@ import { hostOf } from './schedule.ts';
 export interface RuntimeOptions {
   readonly schedule: Schedule;
   readonly fraction: () => number;
-  /** The machine that the present work runs on. */
+  /** Returns the machine of the current process. */
   readonly machine: () => Machine;
-  /** Stands in for the class `Worker`. */
+  /** Replaces the class `Worker`. */
   readonly Worker: unknown;
 }
 
-/** When virtual time begins, in ms since the epoch. */
+/** The start of virtual time, in ms since the epoch. */
 export const EPOCH_MS = 1_700_000_000_000;
 
 type Patch = readonly [target: Record<string, unknown>, name: string, value: unknown];
 
 /**
- * Puts virtual time, chance, disks and threads in the place of Node's own, for all code of this thread: managers
- * and agents run as they are. Returns what undoes it. Nothing else may run in the thread meanwhile.
+ * Replaces the time, random numbers, files and threads of Node.js with simulated ones, for all code of this thread.
+ * Managers and agents run unchanged. Returns a function that reverts this. Nothing else may run in it.
  */
 export function installRuntime(options: RuntimeOptions): () => void {
   const { schedule, fraction, machine, Worker } = options;

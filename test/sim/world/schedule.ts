@@ -1,73 +1,68 @@
-/** A process of the simulated world: what it asked for is done only while it lives. */
+/** A simulated process. Its events only happen while it is alive. */
 export interface SimProcess {
   readonly name: string;
-  /** Dies with its parent, as a thread with its process. */
+  /** The process that contains it, for a thread. It ends with this process. */
   readonly parent: SimProcess | undefined;
   isAlive: boolean;
-  /** Stands still until then, as if stopped by a signal; what falls due meanwhile comes after. */
+  /** The process is paused until this time, as if stopped by a signal. Its events happen afterwards. */
   pausedUntilMs: number;
-  /** Its delays are that many times as long. */
+  /** Factor for its delays. */
   slowness: number;
-  /** Its clock is ahead of the world's by so much. */
+  /** Difference between its clock and virtual time. */
   clockOffsetMs: number;
 }
 
 interface Event {
   readonly atMs: number;
   readonly sequence: number;
-  /** Asked when the time has come. Nothing happens without one. */
+  /** Returns the process at the time of the event. Without one, the event is skipped. */
   readonly owner: () => SimProcess | undefined;
   readonly label: string;
   readonly run: () => void;
   isCancelled: boolean;
 }
 
-/** Virtual time, and all that is to happen in it. */
+/** Virtual time and all future events. */
 export interface Schedule {
   nowMs(): number;
-  /** Whose work runs at the moment. */
+  /** Returns the process whose event is running. */
   current(): SimProcess;
-  /** Calls back in `delayMs`, on behalf of `process`. The returned function cancels. */
+  /** Calls `run` for `process` after `delayMs`. Returns a function that cancels this. */
   after(process: SimProcess, delayMs: number, label: string, run: () => void): () => void;
-  /** The same for whichever process `owner` names then. */
+  /** The same, but calls `owner` for the process when the time has come. */
   arrive(owner: () => SimProcess | undefined, delayMs: number, label: string, run: () => void): void;
-  /** Lets the next thing happen, with everything that follows from it at once. Undefined when nothing is left. */
+  /** Runs the next event and its immediate effects. Returns its label, or undefined if no event is left. */
   next(): Promise<string | undefined>;
-  /** A number that depends on everything that has happened so far, and in which order. */
+  /** Returns a checksum of all events so far, including their order. */
   digest(): number;
-  /** Mixes something that was observed into the digest. */
+  /** Adds a text to the checksum. */
   note(text: string): void;
 }
 
-/** The world itself: what belongs to nobody. It never dies or pauses. */
+/** The owner of events that belong to no process. It never ends or pauses. */
 export const WORLD = createProcess('world');
 
-/** A process that is alive. */
 export function createProcess(name: string, parent?: SimProcess): SimProcess {
   return { name, parent, isAlive: true, pausedUntilMs: 0, slowness: 1, clockOffsetMs: 0 };
 }
 
-/** True while neither the process nor one that it is part of has died. */
+/** Returns whether the process and its parents are alive. */
 export function isAlive(process: SimProcess): boolean {
   return process.isAlive && (process.parent === undefined || isAlive(process.parent));
 }
 
-/** The outermost process: it is what pauses, is slow, and has a clock. */
+/** Returns the outermost process, which has the clock and can be paused or slow. */
 export function hostOf(process: SimProcess): SimProcess {
   return process.parent === undefined ? process : hostOf(process.parent);
 }
 
-/**
- * Everything promised by what ran is done before the next tick: Node runs its ticks only once no promise has
- * anything left to do.
- */
-function settled(): Promise<void> {
+/** Waits until all promises of the event are settled. Node.js only runs the next tick after that. */
+function allSettled(): Promise<void> {
   return new Promise((resolve) => {
     void Promise.resolve().then(() => process.nextTick(resolve));
   });
 }
 
-/** An empty schedule at time 0. */
 export function createSchedule(): Schedule {
   const heap: Event[] = [];
   let nowMs = 0;
@@ -89,7 +84,7 @@ export function createSchedule(): Schedule {
     current = owner;
     note(`${Math.round(nowMs * 1_000)} ${owner.name} ${event.label}`);
     event.run();
-    await settled();
+    await allSettled();
     current = WORLD;
   };
 

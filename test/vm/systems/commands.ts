@@ -4,7 +4,7 @@ import type { ScriptResult } from '../../package/server/machine.ts';
 
 const HELLO_PERIOD_MS = 500;
 
-/** A line of the machine: it is there, or has run a script. Others are undefined. */
+/** Parses a line of the machine, which is ready or has run a script. Returns undefined for any other line. */
 export function readAnswer(
   line: string,
 ): { readonly bootId: string } | ({ readonly number: number } & ScriptResult) | undefined {
@@ -16,7 +16,7 @@ export function readAnswer(
   return { number: Number(number), exitCode: Number(exitCode), output };
 }
 
-/** The port by which scripts are run in a machine (`inside/commands.sh`), one after another. */
+/** Sends scripts to a machine (`inside/commands.sh`), which runs them one after another. */
 export class CommandPort {
   readonly #socket: Socket;
   readonly #waiting = new Map<number, (result: ScriptResult) => void>();
@@ -36,12 +36,12 @@ export class CommandPort {
   static async open(path: string): Promise<CommandPort> {
     const socket = connect(path);
     await new Promise((resolve, reject) => socket.once('connect', resolve).once('error', reject));
-    // The machine may end at any time; whoever waits for an answer has a bound.
+    // The machine can stop at any time. Each request has a timeout.
     socket.removeAllListeners('error').on('error', () => undefined);
     return new CommandPort(socket);
   }
 
-  /** Waits until the machine answers that was started, or started again after `before`: tells the start by an id. */
+  /** Waits until the machine has booted, with another boot ID than `before`. Returns the boot ID. */
   async ready(timeoutMs: number, before = ''): Promise<string> {
     const deadlineMs = Date.now() + timeoutMs;
     this.#bootId = '';
@@ -56,19 +56,19 @@ export class CommandPort {
   async run(script: string, timeoutMs: number): Promise<ScriptResult> {
     this.#number += 1;
     const number = this.#number;
-    const late = new AbortController();
+    const timeout = new AbortController();
     try {
       return await Promise.race([
         new Promise<ScriptResult>((resolve) => {
           this.#waiting.set(number, resolve);
           this.#socket.write(`${number} ${Buffer.from(script).toString('base64')}\n`);
         }),
-        pause(timeoutMs, undefined, { signal: late.signal }).then(() => {
+        pause(timeoutMs, undefined, { signal: timeout.signal }).then(() => {
           throw new Error(`no answer within ${timeoutMs / 1000} s to:\n${script}`);
         }),
       ]);
     } finally {
-      late.abort();
+      timeout.abort();
       this.#waiting.delete(number);
     }
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
-import { beginService, purge, restartMachine } from '../../package/server/life.ts';
+import { purge, restartMachine, startService } from '../../package/server/lifecycle.ts';
 import { runOn } from '../../package/server/machine.ts';
 import { bootEmulated } from './emulated.ts';
 import { makePackage } from './package.ts';
@@ -13,7 +13,7 @@ import { skip } from './skip.ts';
 import { obtainSystem } from './system.ts';
 
 describe('a server with Debian 13', { skip }, () => {
-  it('runs services over a restart, and is left as it was when Skep is purged', async (test) => {
+  it('runs services again after a restart, and is clean after a purge', async (test) => {
     const folder = await mkdtemp(join(tmpdir(), 'skep-debian-13-'));
     const closing = [() => rm(folder, { recursive: true, force: true })];
     const close = closeInAnyCase(async () => {
@@ -30,8 +30,8 @@ describe('a server with Debian 13', { skip }, () => {
       });
       closing.unshift(server.close);
       assert.match(await runOn(server, 'cat /etc/debian_version'), /^13/);
-      const seconds = await beginService(server);
-      test.diagnostic(`from the package to an answer: ${seconds.toFixed(0)} s in an emulator`);
+      const seconds = await startService(server);
+      test.diagnostic(`from installation to the first response: ${seconds.toFixed(0)} s in an emulator`);
       await runOn(server, 'skep system check');
       await restartMachine(server);
       assert.equal(await purge(server), '');

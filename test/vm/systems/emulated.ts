@@ -10,7 +10,7 @@ import { CommandPort } from './commands.ts';
 import type { System } from './system.ts';
 
 const MEMORY_MEBIBYTES = 1536;
-/** An emulated processor on a busy machine takes minutes for a start. */
+/** On a busy machine, an emulated boot takes minutes. */
 const BOOT_TIMEOUT_MS = 20 * 60_000;
 const SCRIPT_TIMEOUT_MS = 20 * 60_000;
 const SOCKET_POLL_MS = 50;
@@ -18,24 +18,24 @@ const MOUNT_FILES = 'mount -o ro /dev/vdb /mnt';
 const CONSOLE_TAIL_CHARACTERS = 4000;
 
 export interface EmulatedOptions {
-  /** Also its host name. */
+  /** The name of the machine, and its host name. */
   readonly name: string;
   readonly system: System;
-  /** Its place in the network of at most two: 192.0.2.1 or 192.0.2.2. */
+  /** Selects the address in a network of two machines: 192.0.2.1 or 192.0.2.2. */
   readonly number: 1 | 2;
-  /** Where the sockets of that network are; both machines have the same. */
+  /** The folder with the sockets of the network, which both machines share. */
   readonly networkFolder?: string;
-  /** What the machine finds in /mnt, after a restart too. */
+  /** A folder whose content the machine has in /mnt, also after a reboot. */
   readonly files?: string;
   readonly kernelParameters?: readonly string[];
 }
 
-/** Where the sockets and the console of a running machine are. */
+/** The folder with the sockets and the console output of a running machine. */
 export const machineFolder = (name: string): string => join(tmpdir(), `skep-system-${name}`);
 export const commandSocket = (name: string): string => join(machineFolder(name), 'commands');
 export const consolePath = (name: string): string => join(machineFolder(name), 'console');
 
-/** A card for a machine alone, too: it would wait in vain for its network to come up. What it sends there is lost. */
+/** A single machine also needs a network device, or else its boot waits for one. Its packets are lost. */
 function network({ name, number, networkFolder = machineFolder(name) }: EmulatedOptions): readonly string[] {
   const card = ['-device', `virtio-net-pci,netdev=network,romfile=,mac=52:54:00:00:00:0${number}`];
   const end = (side: 'local' | 'remote', of: number) =>
@@ -46,9 +46,9 @@ function network({ name, number, networkFolder = machineFolder(name) }: Emulated
 function emulatorArguments(options: EmulatedOptions, filesDisk?: string): readonly string[] {
   const { system, name } = options;
   const parameters = [
-    // On a busy machine the emulator's processor counts its ticks wrongly, and waits in the guest would end too early.
+    // On a busy machine, the emulated time stamp counter is wrong, and timeouts in the machine would end too early.
     ...['tsc=unstable', 'clocksource=hpet'],
-    // Nor may systemd give up what only takes long.
+    // systemd must not stop services that are only slow.
     ...['systemd.default_timeout_start_sec=1800', 'systemd.service_watchdogs=0'],
     ...['console=ttyS0', 'panic=-1', 'mitigations=off', 'net.ifnames=0', `systemd.hostname=${name}`],
     ...(options.kernelParameters ?? ['security=apparmor']),
@@ -59,7 +59,7 @@ function emulatorArguments(options: EmulatedOptions, filesDisk?: string): readon
     ...['-m', String(MEMORY_MEBIBYTES)],
     ...['-nodefaults', '-no-user-config', '-display', 'none', '-device', 'virtio-rng-pci'],
     ...['-serial', `file:${consolePath(name)}`],
-    // What the machine writes is gone with it.
+    // All changes are discarded when the emulator stops.
     ...disk(system.diskPath, 'snapshot=on,cache=unsafe'),
     ...(filesDisk === undefined ? [] : disk(filesDisk, 'readonly=on')),
     ...['-device', 'virtio-serial-pci', '-device', 'virtserialport,chardev=commands,name=skep.commands'],
@@ -69,7 +69,7 @@ function emulatorArguments(options: EmulatedOptions, filesDisk?: string): readon
   ];
 }
 
-/** Files as a disk that the machine can read. */
+/** Makes a disk image with the files of a folder. */
 async function makeFilesDisk(folder: string, files: string): Promise<string> {
   const path = join(folder, 'files.ext4');
   const size = await requireCommand(['du', '--summarize', '--block-size=1M', files]);
@@ -89,7 +89,7 @@ async function makeFilesDisk(folder: string, files: string): Promise<string> {
   return path;
 }
 
-/** Ends the emulator like a power cut, and waits for it. */
+/** Stops the emulator immediately, like a power failure. */
 async function endEmulator(emulator: ChildProcess): Promise<void> {
   if (emulator.exitCode !== null || emulator.signalCode !== null) return;
   const ended = new Promise((resolve) => emulator.once('exit', resolve));
@@ -97,7 +97,7 @@ async function endEmulator(emulator: ChildProcess): Promise<void> {
   await ended;
 }
 
-/** Each call connects anew: the port has one place, and `main.ts` of another process may want it meanwhile. */
+/** Connects for each call, because the port accepts one connection, and `main.ts` in another process may need it. */
 export async function usePort<Result>(
   name: string,
   use: (port: CommandPort) => Promise<Result>,
@@ -117,7 +117,7 @@ async function untilListening(emulator: ChildProcess, name: string): Promise<voi
   }
 }
 
-/** Boots a system in an emulator, where it reaches nothing but the other machine of its network. */
+/** Boots a system in an emulator. It can only connect to the other machine of its network. */
 export async function bootEmulated(options: EmulatedOptions): Promise<Machine> {
   const { name } = options;
   const folder = machineFolder(name);
@@ -154,8 +154,8 @@ export async function bootEmulated(options: EmulatedOptions): Promise<Machine> {
     if (filesDisk !== undefined) await runOn(machine, MOUNT_FILES);
     return machine;
   } catch (cause) {
-    const said = await readFile(consolePath(name), 'utf8').catch(() => '');
+    const consoleText = await readFile(consolePath(name), 'utf8').catch(() => '');
     await close();
-    throw new Error(`${name} did not boot:\n${said.slice(-CONSOLE_TAIL_CHARACTERS)}`, { cause });
+    throw new Error(`${name} did not boot:\n${consoleText.slice(-CONSOLE_TAIL_CHARACTERS)}`, { cause });
   }
 }

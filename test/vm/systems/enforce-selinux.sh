@@ -1,11 +1,11 @@
 #!/bin/sh
 # usage: enforce-selinux.sh ROOT
-# Has a system that is being made, with Debian's policy installed, enforce it from its first start. Its files get their
-# labels here: the machine itself would need an hour of an emulated processor for that.
+# Makes a system with Debian's SELinux policy enforce it from the first boot. The files are labelled here, because this
+# would take an hour in an emulator.
 set -eu
 cd "$1"
 sed -i 's/^SELINUX=.*/SELINUX=enforcing/' etc/selinux/config
-# Tests work as an administrator does who has logged in, whose programs begin with a shell.
+# Scripts of tests run with the SELinux context of an administrator who has logged in.
 mkdir etc/systemd/system/skep-test.service.d
 cat >etc/systemd/system/skep-test.service.d/administrator.conf <<'END'
 [Service]
@@ -13,7 +13,7 @@ SELinuxContext=unconfined_u:unconfined_r:unconfined_t:s0-s0:c0.c1023
 ExecStart=
 ExecStart=/bin/sh /usr/lib/skep-test/commands.sh
 END
-# Files are named by their descriptors there.
+# setfiles needs /proc/self/fd.
 mount -t proc proc proc
 chroot . setfiles -F -e /proc /etc/selinux/default/contexts/files/file_contexts /
 umount proc

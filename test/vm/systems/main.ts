@@ -1,6 +1,5 @@
-// Boots a whole system to try things in: `node dist/test/vm/systems/main.js boot NAME [bookworm|trixie|firewalls]
-// [--files FOLDER] [--kernel "PARAMETER …"]` stays until it is interrupted; `… run NAME SCRIPT` runs a script of the
-// shell in it as root.
+// Boots a complete system for interactive use: `node dist/test/vm/systems/main.js boot NAME [SYSTEM] [--files FOLDER]
+// [--kernel "PARAMETER …"]` runs it until it is interrupted. `… run NAME SCRIPT` runs a shell script in it as root.
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { bootEmulated, consolePath, usePort } from './emulated.ts';
@@ -21,7 +20,7 @@ async function boot(name: string, systemName: string, values: { files?: string; 
   if (!isSystemName(systemName)) {
     refuse(`there is no system ${systemName}, only ${Object.keys(SYSTEMS).join(', ')}`);
   }
-  // The machine goes with this process.
+  // The exit of this process stops the machine.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(0));
   await bootEmulated({
     name,
@@ -30,7 +29,7 @@ async function boot(name: string, systemName: string, values: { files?: string; 
     ...(values.files === undefined ? {} : { files: values.files }),
     ...(values.kernel === undefined ? {} : { kernelParameters: values.kernel.split(' ') }),
   });
-  console.log(`${name} takes scripts; its console is in ${consolePath(name)}`);
+  console.log(`${name} is ready for scripts; its console output is in ${consolePath(name)}`);
 }
 
 async function run(name: string, script: string): Promise<void> {

@@ -7,24 +7,24 @@ import { requireCommand } from '../../../cli/playground/command.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
 import { bootInNamespaces, joinByWire } from '../../package/server/in-namespaces.ts';
-import { waitFor } from '../../package/server/life.ts';
+import { waitFor } from '../../package/server/lifecycle.ts';
 import { type Machine, runOn } from '../../package/server/machine.ts';
 import { makePackage } from './package.ts';
 import { skipOwnSystem } from './skip.ts';
 
-/** Packages of other programs that decide about packets and links, by which of them a test installs. */
+/** Packages of other programs that manage firewalls and networks. */
 const PACKAGES = ['ufw', 'firewalld', 'network-manager'];
 const INSTALL = 'DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --no-install-recommends';
 const OFFLINE = '--no-download -o Dir::Cache::archives=/mnt/packages';
-/** So many that it is no chance when both tasks are among those who answer. */
-const QUESTIONS = 24;
+/** Enough requests to reach both tasks with near certainty. */
+const REQUESTS = 24;
 
-/** Asks again and again, each time in vain or not: who answered. */
-const ask = (address: string, through = '') =>
-  `for question in $(seq ${QUESTIONS}); do ${through} curl --silent --max-time 10 http://${address}/ || echo failed; done |
+/** Sends requests, and prints the names of the nodes that responded, and `failed` if a request failed. */
+const request = (address: string, prefix = '') =>
+  `for number in $(seq ${REQUESTS}); do ${prefix} curl --silent --max-time 10 http://${address}/ || echo failed; done |
   sed 's/.* node=\\([a-z]*\\) .*/\\1/' | sort -u`;
 
-describe('two servers with other programs that look after the network', { skip: skipOwnSystem() }, () => {
+describe('two servers with other programs that manage the network', { skip: skipOwnSystem() }, () => {
   let one: Machine;
   let two: Machine;
   let vip = '';
@@ -71,7 +71,7 @@ describe('two servers with other programs that look after the network', { skip: 
   });
   after(() => close());
 
-  /** A published port answers from the other node, and tasks of both reach each other: each question is answered. */
+  /** Requires that both tasks respond to published ports of the other node, and to tasks of both nodes. */
   async function requireTraffic(): Promise<void> {
     const inTask = 'nsenter --net --target $(pgrep --exact --oldest httpd)';
     await runOn(one, waitFor(`[ "$(skep node ls | grep --count Ready)" = 2 ]`));
@@ -79,18 +79,18 @@ describe('two servers with other programs that look after the network', { skip: 
       [one, '192.0.2.2'],
       [two, '192.0.2.1'],
     ] as const) {
-      assert.equal(await runOn(machine, ask(other)), 'one\ntwo\n', `${machine.name} asks ${other}`);
+      assert.equal(await runOn(machine, request(other)), 'one\ntwo\n', `from ${machine.name} to ${other}`);
       assert.equal(
-        await runOn(machine, ask(`${vip}:8080`, inTask)),
+        await runOn(machine, request(`${vip}:8080`, inTask)),
         'one\ntwo\n',
-        `a task on ${machine.name}`,
+        `from a task on ${machine.name}`,
       );
     }
   }
 
-  it('answer at first', requireTraffic);
+  it('respond before any of these programs is installed', requireTraffic);
 
-  it('answer with ufw on, and after its restart', async () => {
+  it('respond with ufw enabled, and after its restart', async () => {
     await runOn(two, `${INSTALL} ${OFFLINE} ufw && ufw --force enable`);
     await runOn(two, waitFor('iptables --list SKEP-FORWARD'));
     await requireTraffic();
@@ -99,7 +99,7 @@ describe('two servers with other programs that look after the network', { skip: 
     await runOn(two, 'ufw --force disable');
   });
 
-  it('answer with firewalld on once it was told what `system check` says, and after its restart', async () => {
+  it('respond with firewalld after the command that `system check` suggests, and after its restart', async () => {
     await runOn(two, `${INSTALL} ${OFFLINE} firewalld && systemctl restart firewalld`);
     const [command = ''] = /firewall-cmd .*/.exec((await two.attempt('skep system check')).output) ?? [];
     await runOn(two, command);
@@ -109,7 +109,7 @@ describe('two servers with other programs that look after the network', { skip: 
     await runOn(two, 'systemctl disable --now firewalld');
   });
 
-  it('answer with systemd-networkd and NetworkManager, and after their restart', async () => {
+  it('respond after a restart of systemd-networkd and NetworkManager', async () => {
     await runOn(two, `${INSTALL} ${OFFLINE} network-manager`);
     await runOn(two, 'systemctl restart systemd-networkd NetworkManager && nmcli device');
     await requireTraffic();

@@ -12,15 +12,15 @@ import { projectRoot } from '../../../cli/project.ts';
 import { aptOptionsOf, obtainPackage } from '../packages.ts';
 import { skip } from './skip.ts';
 
-/** Its nft is 0.9.8: older than that of Ubuntu 22.04, 1.0.2, which Skep has to do with. */
+/** Its nft is version 0.9.8. The oldest that Skep supports is 1.0.2, of Ubuntu 22.04. */
 const RELEASE = 'bullseye';
-/** The program and its own libraries; it shares the others with newer ones. */
+/** The program and the libraries that have to be of the same version. */
 const PACKAGES = ['nftables', 'libnftables1', 'libnftnl11'];
-const ALONE = ['--fork', '--pid', '--mount-proc', '--kill-child', '--net', '--mount'];
-const PATIENCE_MS = 300_000;
-const NO_SWARM = { peers: [], networks: [], backends: [], balancers: [] };
+const NAMESPACES = ['--fork', '--pid', '--mount-proc', '--kill-child', '--net', '--mount'];
+const TIMEOUT_MS = 300_000;
+const EMPTY_STATE = { peers: [], networks: [], backends: [], balancers: [] };
 
-describe('on a machine with the nft of Debian 11', { skip }, () => {
+describe('the nft of Debian 11', { skip }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'skep-old-nft-'));
   after(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -37,10 +37,10 @@ describe('on a machine with the nft of Debian 11', { skip }, () => {
     writeFileSync(join(folder, 'nft'), script, { mode: 0o755 });
   });
 
-  /** Runs a program on a network of its own, where `nft` is the old one. */
+  /** Runs a program in new namespaces, with the old `nft` in PATH. */
   const run = (...words: readonly string[]) => {
     const env = { ...process.env, PATH: `${folder}${delimiter}${process.env.PATH}` };
-    return spawnSync('unshare', [...ALONE, ...words], { encoding: 'utf8', timeout: PATIENCE_MS, env });
+    return spawnSync('unshare', [...NAMESPACES, ...words], { encoding: 'utf8', timeout: TIMEOUT_MS, env });
   };
 
   const check = (rules: string) => {
@@ -49,22 +49,22 @@ describe('on a machine with the nft of Debian 11', { skip }, () => {
   };
 
   for (const family of MESH_FAMILIES) {
-    it(`all rules are in words that it knows, but for maps that lead to an address and a port (${family})`, () => {
-      const rules = renderTable(planMesh(NO_SWARM, { nodeId: 'node', dataPathPort: 4789 })[family]);
+    it(`accepts all rules except maps to an address and a port (${family})`, () => {
+      const rules = renderTable(planMesh(EMPTY_STATE, { nodeId: 'node', dataPathPort: 4789 })[family]);
       assert.match(check(rules).stderr, /datatype mismatch, expected concatenation/);
       const withoutPorts = rules.replaceAll(/: (ip6? daddr) \. th dport;/g, ': $1;');
       assert.deepEqual([check(withoutPorts).stderr, withoutPorts === rules], ['', false]);
     });
   }
 
-  it('so are those for encrypted networks', () => {
+  it('accepts the rules of encrypted networks', () => {
     assert.equal(
       check(renderEncryptionTable({ subnets: ['10.0.1.0/24'], subnets6: ['fd00::/64'] })).stderr,
       '',
     );
   });
 
-  it('the daemon does not start, and says so in one sentence', () => {
+  it('stops the daemon with an error', () => {
     const [data, sockets] = ['data', 'run'].map((name) => join(folder, name)) as [string, string];
     for (const path of [data, sockets]) mkdirSync(path);
     const skepd = join(projectRoot(), 'bin', 'skepd');
@@ -73,9 +73,9 @@ describe('on a machine with the nft of Debian 11', { skip }, () => {
     assert.match(stderr, /^skepd: nft 0\.9\.8 is older than 1\.0\.2, and refuses .*Debian 12.*\n$/);
   });
 
-  it('the check of the machine says what that costs', () => {
-    const nobody = ['--host', `unix://${join(folder, 'skep.sock')}`];
-    const { status, stdout } = run(join(projectRoot(), 'bin', 'skep'), ...nobody, 'system', 'check');
+  it('is reported by `skep system check`, with the consequences', () => {
+    const missingDaemon = ['--host', `unix://${join(folder, 'skep.sock')}`];
+    const { status, stdout } = run(join(projectRoot(), 'bin', 'skep'), ...missingDaemon, 'system', 'check');
     assert.equal(status, 1);
     assert.match(stdout, /^fails +firewall +nft 0\.9\.8 .*published ports\n +→ upgrade to /m);
   });

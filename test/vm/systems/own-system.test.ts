@@ -7,13 +7,13 @@ import { requireCommand } from '../../../cli/playground/command.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
 import { bootInNamespaces } from '../../package/server/in-namespaces.ts';
-import { beginService, changeDaemon, purge, restartMachine } from '../../package/server/life.ts';
+import { purge, restartMachine, startService, upgradeDaemon } from '../../package/server/lifecycle.ts';
 import type { Machine } from '../../package/server/machine.ts';
 import { makePackage } from './package.ts';
 import { skip, skipOwnSystem } from './skip.ts';
 import { obtainSystem } from './system.ts';
 
-/** What is booted: this machine's own system, or the disk of one that was made. */
+/** The systems that are booted. Without a disk, this is a copy of this machine's system. */
 const SYSTEMS = {
   'a copy of this machine': { skip: skipOwnSystem(), disk: () => '' },
   'Debian 13': { skip: skipOwnSystem() || skip, disk: () => obtainSystem('trixie').diskPath },
@@ -35,16 +35,16 @@ describe('a server with systemd as its first process, in namespaces', { skip: sk
   after(() => close());
 
   for (const [name, system] of Object.entries(SYSTEMS)) {
-    it(`serves over restarts and upgrades, and is left as it was when Skep is purged: ${name}`, {
+    it(`keeps services running over restarts and upgrades, and is clean after a purge: ${name}`, {
       skip: system.skip,
     }, async (test) => {
       const machineFolder = await mkdtemp(join(folder, 'machine-'));
       await requireCommand(['cp', '--recursive', '--link', join(folder, 'files'), machineFolder]);
       server = await bootInNamespaces(machineFolder, system.disk());
       try {
-        const seconds = await beginService(server);
-        test.diagnostic(`from the package to an answer: ${seconds.toFixed(1)} s`);
-        await changeDaemon(server);
+        const seconds = await startService(server);
+        test.diagnostic(`from installation to the first response: ${seconds.toFixed(1)} s`);
+        await upgradeDaemon(server);
         await restartMachine(server);
         assert.equal(await purge(server), '');
       } finally {

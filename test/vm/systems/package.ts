@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { requireCommand } from '../../../cli/playground/command.ts';
 import { clientVersion, projectRoot } from '../../../cli/project.ts';
 
-/** Makes the Debian package of what was built, below `folder`. Answers with its path. */
+/** Makes a Debian package of the current build in `folder`. Returns its path. */
 export async function makePackage(folder: string): Promise<string> {
   const packages = join(folder, 'packages');
   await mkdir(packages);

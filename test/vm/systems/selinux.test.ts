@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
-import { beginService, changeDaemon, purge } from '../../package/server/life.ts';
+import { purge, startService, upgradeDaemon } from '../../package/server/lifecycle.ts';
 import { type Machine, runOn } from '../../package/server/machine.ts';
 import { bootEmulated } from './emulated.ts';
 import { makePackage } from './package.ts';
@@ -34,7 +34,7 @@ describe("a server that enforces Debian's SELinux policy", { skip }, () => {
   });
   after(() => close());
 
-  /** What a container prints that runs a script with these options. */
+  /** Runs a script in a container with these options, and returns its output. */
   const inContainer = async (options: string, script: string): Promise<string> => {
     const { output } = await machine.attempt(
       `skep run --rm --network none ${options} web:1 sh -c '${script.replaceAll("'", `'\\''`)}'`,
@@ -42,9 +42,9 @@ describe("a server that enforces Debian's SELinux policy", { skip }, () => {
     return output.trim();
   };
 
-  it('runs services that the policy keeps apart, and is left as it was', async () => {
+  it('separates containers by their labels, and is clean after a purge', async () => {
     assert.equal(await runOn(machine, 'cat /sys/fs/selinux/enforce'), '1');
-    await beginService(machine);
+    await startService(machine);
     assert.match(
       await runOn(machine, 'skep system check || true'),
       /SELinux +.*containers are skep_container_t/,
@@ -56,7 +56,7 @@ describe("a server that enforces Debian's SELinux policy", { skip }, () => {
     assert.match(another, OWN);
     assert.notEqual(another, label);
 
-    // A folder of the node, as it is, then labelled for one container, then for all.
+    // A folder without a label, then labelled for one container (:Z), then for all containers (:z).
     await runOn(machine, 'mkdir -p /srv/site && echo read >/srv/site/page');
     const page = (option: string) => inContainer(`--volume /srv/site:/site${option}`, 'cat /site/page');
     assert.match(await page(''), /Permission denied/);
@@ -76,16 +76,16 @@ describe("a server that enforces Debian's SELinux policy", { skip }, () => {
       /take the label .*nothing_t/,
     );
 
-    await changeDaemon(machine);
+    await upgradeDaemon(machine);
     assert.equal(await runOn(machine, `tr -d '\\0' </proc/$(pgrep --exact httpd)/attr/current`), label);
-    // But for the page that was not labelled.
-    const refused = await runOn(
+    // Ignores the expected refusals of the folder above.
+    const refusals = await runOn(
       machine,
       `dmesg | grep 'avc: *denied' | grep -vE 'name="(site|page)"' || true`,
     );
-    assert.doesNotMatch(refused, /skep|unconfined_execmem_t/);
+    assert.doesNotMatch(refusals, /skep|unconfined_execmem_t/);
     await runOn(machine, 'rm -r /srv/site');
-    // Beside its modules, the policy's store has what semodule made of them.
+    // semodule leaves compiled files in this folder.
     assert.doesNotMatch(await purge(machine), /^(?!file .var.lib.selinux.)./m);
     assert.doesNotMatch(await runOn(machine, 'semodule --list-modules'), /skep/);
   });

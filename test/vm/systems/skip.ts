@@ -1,14 +1,14 @@
 import { existsSync } from 'node:fs';
 import { whyNoSystems } from './system.ts';
 
-/** The variable by which `npm run test:vm` asks for tests that boot whole systems. */
+/** The variable with which `npm run test:vm` enables tests that boot complete systems. */
 export const WHOLE_SYSTEMS = 'SKEP_WHOLE_SYSTEMS';
 
-/** Why tests that boot whole systems are left out; false when they run. */
+/** The reason to skip tests that boot complete systems, or false. */
 export const skip: string | false =
   process.env[WHOLE_SYSTEMS] === undefined ? 'takes long: npm run test:vm' : (whyNoSystems() ?? false);
 
-/** The same for copies of this machine's own system, which take no emulator. */
+/** The reason to skip tests that boot a copy of this machine's system in namespaces, or false. */
 export function skipOwnSystem(): string | false {
   if (process.env[WHOLE_SYSTEMS] === undefined) return 'takes long: npm run test:vm';
   if (process.getuid?.() !== 0) return 'needs root';

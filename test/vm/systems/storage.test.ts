@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
-import { beginService, waitFor } from '../../package/server/life.ts';
+import { startService, waitFor } from '../../package/server/lifecycle.ts';
 import { type Machine, runOn } from '../../package/server/machine.ts';
 import { bootEmulated } from './emulated.ts';
 import { makePackage } from './package.ts';
@@ -57,17 +57,17 @@ const SMB_SETTINGS = `[global]
 
 const write = (path: string, text: string) => `cat >${path} <<'END'\n${text}END\n`;
 
-/** Drops what goes to the NFS server, so that it seems to be gone, until the table is deleted. */
+/** Drops packets to the NFS server until the table is deleted. */
 const SILENCE = `nft 'add table inet silent
   add chain inet silent out { type filter hook output priority 0; }
   add rule inet silent out tcp dport 2049 drop'\n`;
 const UNMOUNTED = waitFor('! grep --quiet 127.0.0.1 /proc/mounts');
 
-/** The kernel keeps nothing in mind of it, so that every look at it asks the server. */
+/** `actimeo=0` disables the cache, so that every access sends a request to the server. */
 const mountOf = (name: string, address: string) =>
   `--mount 'source=${name},target=/data,volume-opt=type=nfs,volume-opt=device=:/srv/share,"volume-opt=o=addr=${address},nfsvers=4,actimeo=0"'`;
 
-describe('a server with storage of other servers', { skip }, () => {
+describe('a server with network storage', { skip }, () => {
   let folder: string;
   let machine: Machine;
   let close = async () => undefined as unknown;
@@ -85,7 +85,7 @@ describe('a server with storage of other servers', { skip }, () => {
     machines.push(machine);
     const exported = '/srv/share *(rw,no_root_squash,insecure,no_subtree_check)';
     await runOn(machine, `mkdir -p /srv/share; echo '${exported}' >/etc/exports; exportfs -ra`);
-    await beginService(machine);
+    await startService(machine);
   });
   after(() => close());
 
@@ -102,19 +102,19 @@ describe('a server with storage of other servers', { skip }, () => {
     });
   }
 
-  it('goes on when a server does not answer, and tells the tasks that need it', async () => {
+  it('starts other tasks while an NFS server does not respond, and shows an error for tasks that need it', async () => {
     const create = 'skep service create --detach --restart-condition none --name';
     const sleep = 'web:1 sleep 100000';
     await runOn(machine, `skep service create --quiet --name first ${mountOf('kept', '127.0.0.1')} ${sleep}`);
     await runOn(machine, SILENCE);
-    // More than the threads that Node has for files.
+    // More than the four threads of Node.js for file operations.
     const names = ['a', 'b', 'c', 'd', 'e'];
     for (const name of names) {
       await runOn(machine, `${create} ${name} --mount source=kept,target=/data ${sleep}`);
     }
     await runOn(machine, `${create} lost ${mountOf('lost', '127.0.0.2')} ${sleep}`);
-    const other = `skep service create --quiet --name other --mount source=own,target=/data ${sleep}`;
-    await runOn(machine, other);
+    const createOther = `skep service create --quiet --name other --mount source=own,target=/data ${sleep}`;
+    await runOn(machine, createOther);
     const errors = `skep service ps --no-trunc ${names.join(' ')} lost`;
     await runOn(machine, waitFor(`[ "$(${errors} | grep --count "did not answer within")" = 6 ]`));
     await runOn(machine, `skep service rm first other lost ${names.join(' ')}; ${UNMOUNTED}`);
@@ -133,9 +133,9 @@ describe('a server with storage of other servers', { skip }, () => {
     await runOn(machine, `${write('smb.yml', SHARE_STACK)} skep stack deploy -c smb.yml smb`);
     await runOn(machine, waitFor('[ -s /srv/share/smb ]'));
     assert.equal(await runOn(machine, 'cat /srv/share/smb'), 'by smb\n');
-    const seen =
+    const printFiles =
       'skep volume inspect smb_share; journalctl --no-pager; cat /var/lib/skep/volumes/smb_share/volume.json';
-    assert.doesNotMatch(await runOn(machine, seen), /open sesame/);
+    assert.doesNotMatch(await runOn(machine, printFiles), /open sesame/);
     await runOn(machine, `skep stack rm smb; ${UNMOUNTED}`);
   });
 });

@@ -8,14 +8,14 @@ import { makeInitramfs } from '../initramfs.ts';
 import { findKernel } from '../kernel.ts';
 
 const SOURCES = join(projectRoot(), 'test', 'vm', 'systems');
-/** All clones of a user share them: making one takes minutes. */
+/** Creating a system takes minutes, so all clones of a user share them. */
 const CACHE = join(homedir(), '.cache', 'skep', 'systems');
-/** Sparse: it takes what is in it. */
+/** The file is sparse, and only uses the space of its content. */
 const DISK_MEBIBYTES = 6 * 1024;
-const MAKING_TIMEOUT_MS = 60 * 60_000;
+const CREATION_TIMEOUT_MS = 60 * 60_000;
 const NEEDED_PROGRAMS = ['qemu-system-x86_64', 'mmdebstrap', 'mke2fs', 'busybox', 'xz'];
 
-/** Whole systems that tests boot: a release of Debian, and what it has besides systemd, AppArmor and nftables. */
+/** Complete systems that tests boot, with packages in addition to systemd, AppArmor and nftables. */
 export const SYSTEMS = {
   bookworm: { release: 'bookworm', packages: [] },
   trixie: { release: 'trixie', packages: [] },
@@ -27,14 +27,14 @@ export const SYSTEMS = {
 >;
 export type SystemName = keyof typeof SYSTEMS;
 
-/** A system that is kept: nothing writes to its disk. */
+/** A cached system, whose disk is never changed. */
 export interface System {
   readonly diskPath: string;
   readonly initramfsPath: string;
   readonly kernelPath: string;
 }
 
-/** What keeps this machine from booting others; undefined when nothing does. */
+/** The reason why this machine cannot boot these systems, or undefined. */
 export function whyNoSystems(): string | undefined {
   if (process.platform !== 'linux' || process.arch !== 'x64') return 'needs Linux on x86-64';
   if (process.getuid?.() !== 0) return 'needs root';
@@ -43,13 +43,13 @@ export function whyNoSystems(): string | undefined {
   return `${missing.join(', ')} missing (apt-get install qemu-system-x86 mmdebstrap e2fsprogs busybox-static xz-utils)`;
 }
 
-/** What a system has done to its files, besides `make-system.sh`: a script or nothing. */
+/** The scripts that change the files of a system after `make-system.sh`. */
 const scriptOf = (name: SystemName): readonly string[] => {
   const system = SYSTEMS[name];
   return 'script' in system ? [system.script] : [];
 };
 
-/** Changes with everything that a system is made of, but for Debian's packages. */
+/** A hash of the definition and scripts of a system, but not of the versions of Debian's packages. */
 function fingerprint(name: SystemName): string {
   const hash = createHash('sha256').update(JSON.stringify([SYSTEMS[name], DISK_MEBIBYTES]));
   const inside = readdirSync(join(SOURCES, 'inside')).sort();
@@ -62,19 +62,19 @@ function fingerprint(name: SystemName): string {
 
 function make(name: SystemName, folder: string): void {
   const { release, packages } = SYSTEMS[name];
-  // What it mounts is gone with it, however it ends: the folder can be removed.
+  // Its mounts end with the namespace, so that the folder can always be removed.
   const argv = ['--mount', 'sh', join(SOURCES, 'make-system.sh'), release, folder, ...packages];
-  command('unshare', argv, { timeoutMs: MAKING_TIMEOUT_MS });
+  command('unshare', argv, { timeoutMs: CREATION_TIMEOUT_MS });
   for (const script of scriptOf(name))
     command('unshare', ['--mount', 'sh', join(SOURCES, script), join(folder, 'root')]);
   finish(name, folder);
 }
 
-/** Makes of the files below `root` what an emulator boots. */
+/** Makes the disk, kernel and initramfs from the files in `root`. */
 function finish(name: SystemName, folder: string): void {
   const root = join(folder, 'root');
   const kernel = findKernel(root);
-  if (kernel === undefined) throw new Error(`the packages of ${SYSTEMS[name].release} hold no kernel`);
+  if (kernel === undefined) throw new Error(`the packages of ${SYSTEMS[name].release} contain no kernel`);
   copyFileSync(kernel.imagePath, join(folder, 'kernel'));
   makeInitramfs(folder, root, kernel, findProgram('busybox') ?? 'busybox');
   command('mke2fs', ['-q', '-t', 'ext4', '-d', root, join(folder, 'disk.ext4'), `${DISK_MEBIBYTES}m`]);
@@ -83,18 +83,18 @@ function finish(name: SystemName, folder: string): void {
 
 const folderOf = (name: SystemName): string => join(CACHE, `${name}-${fingerprint(name)}`);
 
-/** A system of that name, made the first time and kept in the user's cache. */
+/** Returns a system from the user's cache. The first call creates it. */
 export function obtainSystem(name: SystemName): System {
   const folder = folderOf(name);
   if (!existsSync(folder)) {
-    const making = `${folder}.${process.pid}`;
-    mkdirSync(making, { recursive: true });
+    const temporary = `${folder}.${process.pid}`;
+    mkdirSync(temporary, { recursive: true });
     try {
-      make(name, making);
-      // Another clone may have made the same meanwhile.
-      if (!existsSync(folder)) renameSync(making, folder);
+      make(name, temporary);
+      // Another clone may have created the same system in the meantime.
+      if (!existsSync(folder)) renameSync(temporary, folder);
     } finally {
-      rmSync(making, { recursive: true, force: true });
+      rmSync(temporary, { recursive: true, force: true });
     }
   }
   return {

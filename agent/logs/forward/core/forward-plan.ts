@@ -1,6 +1,6 @@
 import type { RetryPauses } from '../../../../lib/time/timing.ts';
 import type { LogReceiver } from '../../../../lib/validation/log-driver.ts';
-import type { LogRecord } from '../../log-row.ts';
+import type { LogRecord } from '../../log-files.ts';
 
 /** A position after a log record, with the bytes before it, which identify the file. */
 export interface Cursor {
@@ -15,13 +15,13 @@ export interface FileSize {
   readonly size: number;
 }
 
-/** How far a log was forwarded. The whole state is on disk. */
+/** The progress of forwarding a log. It is stored on disk. */
 export interface ForwardState {
-  /** The receiver has everything before this position, as far as can be known; null for nothing. */
+  /** Everything before this position counts as received; null for nothing. */
   readonly cursor: Cursor | null;
   /** The files from the cursor on at the last check, oldest first. */
   readonly files: readonly FileSize[];
-  /** The least number of bytes that rotation removed before they were sent, since the last report to the receiver. */
+  /** At least this many bytes were removed by rotation before they were sent, since the last report to the receiver. */
   readonly lostBytes: number;
 }
 
@@ -39,7 +39,6 @@ export const NOTHING_SENT: ForwardState = { cursor: null, files: [], lostBytes: 
 export const CONFIRM_MS = 5_000;
 /** A receiver that reads nothing for this long has failed. */
 export const SEND_TIMEOUT_MS = 30_000;
-/** Pauses between attempts to reach the receiver. */
 export const RETRIES: RetryPauses = { firstMs: 100, longestMs: 30_000 };
 
 /** Divides the sent batches into received and unconfirmed ones. */
@@ -53,22 +52,26 @@ export function confirm(
 }
 
 /**
- * Updates the state with the existing files, oldest first. Files that disappeared before they were sent are counted;
- * one that came and went between two checks is not, so the count is a lower bound. `cursorHolds` tells whether the
- * cursor's file still exists.
+ * Updates the state with the existing files, oldest first, and counts the unsent bytes of files that were removed. A
+ * file that was created and removed between two checks is not counted, so the count is a lower bound. `isCursorValid`
+ * tells whether the cursor's file still exists.
  */
-export function surveyed(state: ForwardState, row: readonly FileSize[], cursorHolds: boolean): ForwardState {
+export function withExistingFiles(
+  state: ForwardState,
+  existing: readonly FileSize[],
+  isCursorValid: boolean,
+): ForwardState {
   const { cursor } = state;
-  const isThere = ({ key }: FileSize): boolean =>
-    row.some((file) => file.key === key) && (key !== cursor?.file || cursorHolds);
-  const lost = state.files
-    .filter((file) => !isThere(file))
-    .reduce((sum, { key, size }) => sum + Math.max(0, size - (key === cursor?.file ? cursor.offset : 0)), 0);
-  const from = cursorHolds ? row.findIndex(({ key }) => key === cursor?.file) : 0;
+  const stillExists = ({ key }: FileSize): boolean =>
+    existing.some((file) => file.key === key) && (key !== cursor?.file || isCursorValid);
+  const unsentBytes = ({ key, size }: FileSize): number =>
+    key === cursor?.file ? Math.max(0, size - cursor.offset) : size;
+  const removed = state.files.filter((file) => !stillExists(file));
+  const first = isCursorValid ? existing.findIndex(({ key }) => key === cursor?.file) : 0;
   return {
-    cursor: cursorHolds ? cursor : null,
-    files: row.slice(Math.max(0, from)),
-    lostBytes: state.lostBytes + lost,
+    cursor: isCursorValid ? cursor : null,
+    files: existing.slice(Math.max(0, first)),
+    lostBytes: removed.reduce((sum, file) => sum + unsentBytes(file), state.lostBytes),
   };
 }
 
@@ -83,7 +86,7 @@ function isCursor(value: unknown): value is Cursor {
   return typeof file === 'string' && typeof mark === 'string' && Number.isSafeInteger(offset);
 }
 
-/** Reads the state from a file. An unreadable one starts again, so that lines are sent twice instead of lost. */
+/** Reads the state from a file. An empty or damaged one starts again, so that lines are sent twice instead of lost. */
 export function parseState(text: string): ForwardState {
   try {
     const { cursor, files, lostBytes } = JSON.parse(text) as Partial<ForwardState>;

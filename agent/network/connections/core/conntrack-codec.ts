@@ -14,6 +14,7 @@ import {
   parseAttributes,
   parseMessage,
   u8Attribute,
+  u32Bytes,
 } from '../../netlink/core/netlink-attributes.ts';
 import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 
@@ -28,11 +29,13 @@ const CTA_TUPLE_REPLY = 2;
 const CTA_ID = 12;
 const CTA_ZONE = 18;
 const CTA_FILTER = 25;
-const CTA_FILTER_ASKED_FLAGS = 1;
+const CTA_FILTER_REQUEST_FLAGS = 1;
 const CTA_FILTER_REPLY_FLAGS = 2;
 const FILTER_IP_SOURCE = 1;
 const FILTER_PROTOCOL = 1 << 3;
 const FILTER_DESTINATION_PORT = 1 << 5;
+const TUPLE_IP = 1;
+const TUPLE_PROTOCOL = 2;
 const PROTOCOL_NUMBER = 1;
 const PROTOCOL_PORT = 3;
 /** The source address of a tuple: CTA_IP_V4_SRC and CTA_IP_V6_SRC. */
@@ -43,7 +46,7 @@ const HEAD_BYTES = 4;
 
 /** The fields of a tracked connection that are needed to select and delete it. */
 export interface TrackedConnection {
-  /** The address that answers: after translation, that of the task. */
+  /** The source address of the responses: after translation, the task's address. */
   readonly answeringAddress: string;
   /** The address that the client used, before translation. */
   readonly askedAddress: string;
@@ -64,39 +67,43 @@ export interface ConnectionFilter {
   readonly askedPort: number | null;
 }
 
-/** Builds a request for tracked connections. */
 export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
   const { answeringAddress, protocol, askedPort } = filter;
-  const family = answeringAddress === null ? filter.family : familyWord(answeringAddress);
-  const replyIp =
-    answeringAddress === null
-      ? []
-      : [
-          nestedAttribute(1, [
-            bytesAttribute(SOURCE_TYPES[familyWord(answeringAddress)], addressBytes(answeringAddress)),
-          ]),
-        ];
-  const number = protocol === null ? [] : [u8Attribute(PROTOCOL_NUMBER, protocol)];
-  const port = askedPort === null ? [] : [be16Attribute(PROTOCOL_PORT, askedPort)];
-  const asked = number.length + port.length === 0 ? [] : [nestedAttribute(2, [...number, ...port])];
-  const askedFlags =
-    (protocol === null ? 0 : FILTER_PROTOCOL) | (askedPort === null ? 0 : FILTER_DESTINATION_PORT);
+  const requestFields: Attribute[] = [];
   const attributes: Attribute[] = [];
-  if (asked.length > 0) attributes.push(nestedAttribute(CTA_TUPLE_ORIG, asked));
-  if (replyIp.length > 0) attributes.push(nestedAttribute(CTA_TUPLE_REPLY, replyIp));
-  if (asked.length + replyIp.length > 0) {
-    attributes.push(
-      nestedAttribute(CTA_FILTER, [
-        bytesAttribute(CTA_FILTER_ASKED_FLAGS, flags(askedFlags)),
-        bytesAttribute(CTA_FILTER_REPLY_FLAGS, flags(replyIp.length === 0 ? 0 : FILTER_IP_SOURCE)),
-      ]),
-    );
+  let requestFlags = 0;
+  let replyFlags = 0;
+  if (protocol !== null) {
+    requestFields.push(u8Attribute(PROTOCOL_NUMBER, protocol));
+    requestFlags |= FILTER_PROTOCOL;
   }
-  const description = `list connections ${answeringAddress === null ? '' : `answered by ${answeringAddress}`}`;
-  return message(family, CTNL_GET, NLM_F_REQUEST | NLM_F_DUMP, attributes, description.trim());
+  if (askedPort !== null) {
+    requestFields.push(be16Attribute(PROTOCOL_PORT, askedPort));
+    requestFlags |= FILTER_DESTINATION_PORT;
+  }
+  if (requestFields.length > 0) {
+    attributes.push(nestedAttribute(CTA_TUPLE_ORIG, [nestedAttribute(TUPLE_PROTOCOL, requestFields)]));
+  }
+  let { family } = filter;
+  let description = 'list connections';
+  if (answeringAddress !== null) {
+    family = familyWord(answeringAddress);
+    description += ` answered by ${answeringAddress}`;
+    const source = bytesAttribute(SOURCE_TYPES[family], addressBytes(answeringAddress));
+    attributes.push(nestedAttribute(CTA_TUPLE_REPLY, [nestedAttribute(TUPLE_IP, [source])]));
+    replyFlags = FILTER_IP_SOURCE;
+  }
+  if (attributes.length > 0) {
+    const flagAttributes = [
+      bytesAttribute(CTA_FILTER_REQUEST_FLAGS, u32Bytes(requestFlags)),
+      bytesAttribute(CTA_FILTER_REPLY_FLAGS, u32Bytes(replyFlags)),
+    ];
+    attributes.push(nestedAttribute(CTA_FILTER, flagAttributes));
+  }
+  return message(family, CTNL_GET, NLM_F_REQUEST | NLM_F_DUMP, attributes, description);
 }
 
-/** Builds a request to delete a connection. It succeeds when the connection is already gone. */
+/** Succeeds when the connection is already gone. */
 export function deleteConnection(connection: TrackedConnection): NetlinkMessage {
   const attributes = connection.identity.map(
     ({ type, bytes }): Attribute =>
@@ -114,7 +121,6 @@ export function deleteConnection(connection: TrackedConnection): NetlinkMessage 
   );
 }
 
-/** Parses the answer to a dump. */
 export function parseConnections(messages: readonly Uint8Array[]): readonly TrackedConnection[] {
   const connections: TrackedConnection[] = [];
   for (const bytes of messages) {
@@ -124,16 +130,16 @@ export function parseConnections(messages: readonly Uint8Array[]): readonly Trac
     const reply = parsed.attributes.get(CTA_TUPLE_REPLY);
     if (reply === undefined) continue;
     const tuple = attributesOf(reply);
-    const source = inner(tuple.get(1), SOURCE_TYPES[family]);
+    const source = inner(tuple.get(TUPLE_IP), SOURCE_TYPES[family]);
     const answeringAddress = source === undefined ? null : formatAddressBytes(source);
-    const protocol = inner(tuple.get(2), 1);
-    const asked = attributesOf(parsed.attributes.get(CTA_TUPLE_ORIG));
-    const target = inner(asked.get(1), DESTINATION_TYPES[family]);
     if (answeringAddress === null) continue;
+    const protocol = inner(tuple.get(TUPLE_PROTOCOL), PROTOCOL_NUMBER);
+    const original = attributesOf(parsed.attributes.get(CTA_TUPLE_ORIG));
+    const target = inner(original.get(TUPLE_IP), DESTINATION_TYPES[family]);
     connections.push({
       answeringAddress,
       askedAddress: (target === undefined ? null : formatAddressBytes(target)) ?? '',
-      askedPort: portOf(inner(asked.get(2), PROTOCOL_PORT)),
+      askedPort: portOf(inner(original.get(TUPLE_PROTOCOL), PROTOCOL_PORT)),
       protocol: protocol?.[0] ?? 0,
       identity: [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE].flatMap((type) => {
         const value = parsed.attributes.get(type);
@@ -161,12 +167,6 @@ function portOf(bytes: Uint8Array | undefined): number {
 function inner(bytes: Uint8Array | undefined, type: number): Uint8Array | undefined {
   if (bytes === undefined) return undefined;
   return parseAttributes(bytes).find((attribute) => attribute.type === type)?.bytes;
-}
-
-function flags(value: number): Uint8Array {
-  const bytes = new Uint8Array(4);
-  new Uint32Array(bytes.buffer)[0] = value;
-  return bytes;
 }
 
 function message(

@@ -15,18 +15,17 @@ import type { ConnectionFilter, TrackedConnection } from './conntrack-codec.ts';
 /** The number of the protocol (RFC 768). */
 export const UDP = 17;
 
-/** With more addresses than this, the whole table is read once instead of once for each address. */
-const MAX_ADDRESS_LOOKS = 8;
+/** The whole table is read once, instead of once for each address, when there are more addresses than this. */
+const MAX_ADDRESS_FILTERS = 8;
 /** The same limit for UDP flows, of which there are fewer. */
-const MAX_FLOW_LOOKS = 1;
+const MAX_FLOW_FILTERS = 1;
 
-/** Addresses whose connections must end: all connections, or only those of protocols without an end of their own. */
+/** Addresses whose connections must end: all connections (`gone`), or only UDP flows (`unready`). */
 export interface EndedAddresses {
   readonly gone: ReadonlySet<string>;
   readonly unready: ReadonlySet<string>;
 }
 
-/** The changes for which connections must end. */
 export interface Endings extends EndedAddresses {
   /**
    * UDP ports that now lead to tasks. A client that sent packets earlier has a connection tracking entry without a
@@ -34,8 +33,8 @@ export interface Endings extends EndedAddresses {
    */
   readonly opened: ReadonlySet<number>;
   /**
-   * Published UDP ports that no longer lead to one of their addresses, in the format of {@link closedWay}. A client
-   * that keeps sending would otherwise reach the old task forever.
+   * Published UDP ports that no longer lead to a task's address, as `port . address`. A client that keeps sending would
+   * otherwise reach the old task forever.
    */
   readonly closed: ReadonlySet<string>;
 }
@@ -47,10 +46,6 @@ export const NO_ENDINGS: Endings = {
   closed: new Set(),
 };
 
-function closedWay(publishedPort: number | string, address: string): string {
-  return `${publishedPort} . ${address}`;
-}
-
 export function mergeEndings(one: Endings, other: Endings): Endings {
   return {
     gone: new Set([...one.gone, ...other.gone]),
@@ -60,10 +55,7 @@ export function mergeEndings(one: Endings, other: Endings): Endings {
   };
 }
 
-/**
- * Returns the endings that still apply with a later network state. An address may have a new task by then, or be ready
- * again. This runs over everything, so it allocates nothing.
- */
+/** Leaves out addresses that have a new task, or are ready again. Builds no set of all addresses: there may be many. */
 export function remainingEndings(endings: Endings, networkState: NetworkState): Endings {
   const gone = new Set(endings.gone);
   const unready = new Set(endings.unready);
@@ -82,41 +74,34 @@ export function remainingEndings(endings: Endings, networkState: NetworkState): 
   return { ...endings, gone, unready };
 }
 
-/**
- * Returns UDP ports that lead to tasks or containers after a change of plan, but did not before; null without an
- * earlier plan.
- */
+/** Returns the UDP ports that lead to tasks or containers only after the change of plan. */
 export function openedPorts(before: MeshPlan | null, after: MeshPlan): ReadonlySet<number> {
   const open = new Set(before === null ? [] : MESH_FAMILIES.flatMap((family) => portKeys(before[family])));
   const opened = MESH_FAMILIES.flatMap((family) => portKeys(after[family])).filter((key) => !open.has(key));
   return new Set(opened.flatMap((key) => udpPort(key) ?? []));
 }
 
-/** Returns the routes from published UDP ports to tasks or containers that a change of plan removed. */
-export function closedWays(before: MeshPlan, after: MeshPlan): ReadonlySet<string> {
-  const left = new Set(MESH_FAMILIES.flatMap((family) => udpWays(after[family])));
-  const lost = MESH_FAMILIES.flatMap((family) => udpWays(before[family])).filter((way) => !left.has(way));
-  return new Set(
-    lost.map((way) => {
-      const [port = '', address = ''] = way.split(' . ');
-      return closedWay(port, address);
-    }),
+/** Returns the published UDP ports whose tasks or containers a change of plan removed, as `port . address`. */
+export function closedPorts(before: MeshPlan, after: MeshPlan): ReadonlySet<string> {
+  const current = new Set(MESH_FAMILIES.flatMap((family) => udpTargets(after[family])));
+  const closed = MESH_FAMILIES.flatMap((family) => udpTargets(before[family])).filter(
+    (target) => !current.has(target),
   );
+  return new Set(closed.map((target) => target.split(' . ', 2).join(' . ')));
 }
 
-/** Returns keys of the form `published port . address . port of the task`. */
-function udpWays({ elements }: FamilyPlan): readonly string[] {
-  const isUdp = (protocol: string | undefined): boolean => protocol === String(UDP);
-  const ways: string[] = [];
+/** Returns texts of the form `published port . address . port of the task`. */
+function udpTargets({ elements }: FamilyPlan): readonly string[] {
+  const targets: string[] = [];
   for (const [key, target] of elements.port_backends) {
     const [protocol, port] = key.split(' . ');
-    if (isUdp(protocol)) ways.push(`${port} . ${target}`);
+    if (protocol === String(UDP)) targets.push(`${port} . ${target}`);
   }
   for (const [key, target] of [...elements.local_ports, ...elements.local_ports_at]) {
-    const fields = key.split(' . ');
-    if (isUdp(fields.at(-2))) ways.push(`${fields.at(-1)} . ${target}`);
+    const port = udpPort(key);
+    if (port !== null) targets.push(`${port} . ${target}`);
   }
-  return ways;
+  return targets;
 }
 
 function portKeys({ family, elements }: FamilyPlan): readonly string[] {
@@ -132,7 +117,6 @@ function udpPort(key: string): number | null {
   return fields.at(-2) === String(UDP) ? Number(fields.at(-1)) : null;
 }
 
-/** Selects all UDP flows. */
 export const UDP_FLOWS: readonly ConnectionFilter[] = MESH_FAMILIES.map((family) => ({
   family,
   answeringAddress: null,
@@ -140,24 +124,25 @@ export const UDP_FLOWS: readonly ConnectionFilter[] = MESH_FAMILIES.map((family)
   askedPort: null,
 }));
 
-/** Returns filters that find the connections to end. */
+/** Returns filters for all connections that may have to end. `endedConnections` then selects among them. */
 export function endingFilters({ gone, unready, opened, closed }: Endings): readonly ConnectionFilter[] {
-  const nothing = { family: null, answeringAddress: null, protocol: null, askedPort: null };
-  if (gone.size > MAX_ADDRESS_LOOKS) return [nothing];
-  const filters = [...gone].map((answeringAddress): ConnectionFilter => ({ ...nothing, answeringAddress }));
-  if (unready.size + opened.size + closed.size > MAX_FLOW_LOOKS) return [...filters, ...UDP_FLOWS];
+  const anyConnection = { family: null, answeringAddress: null, protocol: null, askedPort: null };
+  if (gone.size > MAX_ADDRESS_FILTERS) return [anyConnection];
+  const filters = [...gone].map(
+    (answeringAddress): ConnectionFilter => ({ ...anyConnection, answeringAddress }),
+  );
+  if (unready.size + opened.size + closed.size > MAX_FLOW_FILTERS) return [...filters, ...UDP_FLOWS];
+  const ports = [...opened, ...[...closed].map((portAndAddress) => Number.parseInt(portAndAddress, 10))];
   return [
     ...filters,
-    ...[...unready].map((answeringAddress) => ({ ...nothing, protocol: UDP, answeringAddress })),
-    ...[...opened, ...[...closed].map((way) => Number.parseInt(way, 10))].flatMap((askedPort) =>
-      UDP_FLOWS.map((flows) => ({ ...flows, askedPort })),
-    ),
+    ...[...unready].map((answeringAddress) => ({ ...anyConnection, protocol: UDP, answeringAddress })),
+    ...ports.flatMap((askedPort) => UDP_FLOWS.map((flows) => ({ ...flows, askedPort }))),
   ];
 }
 
 /**
- * Returns the addresses of tasks that disappeared between two network states, or are no longer ready. A UDP flow would
- * go on forever; a TCP connection to a leaving task may end by itself.
+ * Returns the addresses of tasks that disappeared between two network states, or are no longer ready. TCP connections
+ * to a task that is no longer ready may finish, but a UDP flow has no end.
  */
 export function endedAddresses(before: NetworkState, after: NetworkState): EndedAddresses {
   const current = new Set(after.backends.flatMap(addresses));
@@ -173,10 +158,7 @@ export function endedAddresses(before: NetworkState, after: NetworkState): Ended
   return { gone, unready };
 }
 
-/**
- * Returns the addresses of containers whose published ports were closed, so that the next holder of the port starts
- * without old connections.
- */
+/** Returns addresses that lost their ports. Their connections must end, so that the next holder starts without them. */
 export function closedAddresses(
   before: readonly LocalPort[],
   after: readonly LocalPort[],
@@ -185,7 +167,6 @@ export function closedAddresses(
   return before.filter(({ address }) => !current.has(address)).flatMap(bothAddresses);
 }
 
-/** Returns those of the found connections that must end. */
 export function endedConnections(
   found: readonly TrackedConnection[],
   { gone, unready, opened, closed }: Endings,
@@ -194,24 +175,23 @@ export function endedConnections(
     if (gone.has(answeringAddress)) return true;
     if (protocol !== UDP) return false;
     if (unready.has(answeringAddress)) return true;
+    // Equal addresses mean that the kernel did not translate the packets to the address of a task.
     return askedAddress === answeringAddress
       ? opened.has(askedPort)
-      : closed.has(closedWay(askedPort, answeringAddress));
+      : closed.has(`${askedPort} . ${answeringAddress}`);
   });
 }
 
-/**
- * Returns connections to overlay addresses without a task. Used at the start, when there is no earlier network state.
- */
+/** Finds connections to addresses without a task at the start, when there is no earlier network state. */
 export function orphanConnections(
   found: readonly TrackedConnection[],
   networkState: NetworkState,
 ): readonly TrackedConnection[] {
   const current = new Set(networkState.backends.flatMap(addresses));
   const ready = new Set(networkState.backends.filter((backend) => backend.ready).flatMap(addresses));
-  const ours = overlayMembership(networkState);
+  const isOverlayAddress = overlayMembership(networkState);
   return found.filter(({ answeringAddress, protocol }) => {
-    if (!ours(answeringAddress)) return false;
+    if (!isOverlayAddress(answeringAddress)) return false;
     return !current.has(answeringAddress) || (protocol === UDP && !ready.has(answeringAddress));
   });
 }

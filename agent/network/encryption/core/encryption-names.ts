@@ -11,15 +11,15 @@ export const SLOTS: readonly Slot[] = [0, 1];
 export const ENCRYPTED_LINK_PREFIX = 'skep-wg';
 /** The RTPROT number of routes to tasks on encrypted networks. `reconcile` leaves these routes alone. */
 export const ENCRYPTED_ROUTE_PROTOCOL = 84;
-/** A key is used for this long, and stays valid for as long again. */
+/** Nodes send with a key for this time, and accept it for the same time afterwards. */
 export const KEY_PERIOD_MS = 12 * 60 * 60_000;
-/** At the start of each period, nobody sends over the slot whose key changes. */
+/** The time at the start of each period during which no node sends over the slot whose key changes. */
 export const REST_MS = 15 * 60_000;
 /** Keys change only within this time from the start of a period. The remaining rest allows for clocks that differ. */
 export const RENEWAL_MS = 10 * 60_000;
-/** Each node changes its key at its own moment within this time. */
+/** The nodes change their keys at different moments within this time. */
 const KEY_SPREAD_MS = 5 * 60_000;
-/** The overhead of VXLAN, and that of WireGuard over IPv6: 40 + 8 + 32. */
+/** The overhead of VXLAN, and the overhead of WireGuard over IPv6 (40 + 8 + 32). */
 const VXLAN_BYTES = 50;
 const WIREGUARD_BYTES = 80;
 const LARGEST_PORT = 65_535;
@@ -41,7 +41,6 @@ export function hasEncryptedPorts(dataPathPort: number): boolean {
   return dataPathPort > 0 && encryptedPort(dataPathPort, 1) <= LARGEST_PORT;
 }
 
-/** Returns the MTU of encrypted networks, given that of the overlay. */
 export function encryptedMtu(overlayMtu: number = OVERLAY_MTU): number {
   return overlayMtu + VXLAN_BYTES - WIREGUARD_BYTES;
 }

@@ -35,9 +35,8 @@ export interface EncryptedDevice {
   readonly device: WireguardDevice | null;
 }
 
-/** The kernel's state for encrypted networks. */
 export interface EncryptionState {
-  /** Devices by slot. */
+  /** The node's two WireGuard devices. The index is their slot. */
   readonly devices: readonly [EncryptedDevice | null, EncryptedDevice | null];
   readonly routes: readonly EncryptedRoute[];
 }
@@ -56,13 +55,12 @@ export interface EncryptionInput {
   readonly nodeId: string;
   readonly dataPathPort: number;
   /** Contact all peers without a handshake, including those that should contact this node. */
-  readonly asksAll: boolean;
-  /** The MTU of the devices. */
+  readonly contactsAll: boolean;
   readonly mtu: number;
   /** The ID of WireGuard's netlink family. */
   readonly family: number;
   /** New key pairs by slot, in case they are needed. */
-  readonly spares: readonly [KeyPair, KeyPair];
+  readonly newKeys: readonly [KeyPair, KeyPair];
 }
 
 export interface EncryptionPlan {
@@ -81,10 +79,7 @@ type Step = 'keep' | 'renew' | 'make';
 
 const ALIAS = 'skep: key of period ';
 
-/**
- * Returns the messages that bring the kernel to the state of the view. Routes leave a device before its key changes,
- * and move to a peer after the device knows it.
- */
+/** Existing routes leave a device before its key changes. New routes follow after the device knows their peers. */
 export function planEncryption(input: EncryptionInput): EncryptionPlan {
   const { state, schedule, family } = input;
   const view = input.view ?? EMPTY_VIEW;
@@ -92,26 +87,26 @@ export function planEncryption(input: EncryptionInput): EncryptionPlan {
   const step = (slot: Slot): Step => steps[slot] ?? 'make';
   const peersOf = (slot: Slot): readonly WireguardPeer[] =>
     step(slot) === 'keep' ? (state.devices[slot]?.device?.peers ?? []) : [];
-  const answers = (peer: EncryptedPeer, slot: Slot): boolean =>
+  const isConnected = (peer: EncryptedPeer, slot: Slot): boolean =>
     peersOf(slot).some(
       ({ publicKey, hasHandshake }) => hasHandshake && publicKey === peer.ends[slot]?.publicKey,
     );
-  const isWaitedFor = (peer: EncryptedPeer): boolean =>
+  const lacksHandshake = (peer: EncryptedPeer): boolean =>
     view.hasTasks &&
     peer.addresses.length > 0 &&
     peer.ends[schedule.preferred] !== null &&
-    !answers(peer, schedule.preferred);
+    !isConnected(peer, schedule.preferred);
   // When two nodes start a handshake at the same time, both fail, so one of them starts.
-  const isAsked = (peer: EncryptedPeer, slot: Slot): boolean =>
-    slot === schedule.preferred && isWaitedFor(peer) && (input.asksAll || input.nodeId < peer.nodeId);
+  const startsHandshake = (peer: EncryptedPeer, slot: Slot): boolean =>
+    slot === schedule.preferred && lacksHandshake(peer) && (input.contactsAll || input.nodeId < peer.nodeId);
 
-  const routes = planRoutes(view, state, (peer) => chooseSlot(peer, schedule.preferred, answers), step);
+  const routes = planRoutes(view, state, (peer) => chooseSlot(peer, schedule.preferred, isConnected), step);
   const devices = SLOTS.flatMap((slot) => deviceMessages(input, slot, step(slot)));
   if (input.view === null) {
     return { messages: devices, keys: keysOf(input, step), renewed: renewedOf(step), unanswered: 0 };
   }
   const peers = SLOTS.flatMap((slot) =>
-    planPeers(peersOf(slot), view.peers, slot, isAsked).map((changes) =>
+    planPeers(peersOf(slot), view.peers, slot, startsHandshake).map((changes) =>
       setDevice(family, encryptedLink(slot), { peers: changes }),
     ),
   );
@@ -119,7 +114,7 @@ export function planEncryption(input: EncryptionInput): EncryptionPlan {
     messages: [...routes.moved, ...devices, ...peers, ...routes.added, ...routes.removed],
     keys: keysOf(input, step),
     renewed: renewedOf(step),
-    unanswered: view.peers.filter(isWaitedFor).length,
+    unanswered: view.peers.filter(lacksHandshake).length,
   };
 }
 
@@ -127,13 +122,13 @@ export function planEncryption(input: EncryptionInput): EncryptionPlan {
 function chooseSlot(
   peer: EncryptedPeer,
   preferred: Slot,
-  answers: (peer: EncryptedPeer, slot: Slot) => boolean,
+  isConnected: (peer: EncryptedPeer, slot: Slot) => boolean,
 ): Slot | null {
   const other: Slot = preferred === 0 ? 1 : 0;
   const order = [preferred, other] as const;
   // The keys of the other device were announced earlier, so both sides are more likely to know them.
   return (
-    order.find((slot) => answers(peer, slot)) ??
+    order.find((slot) => isConnected(peer, slot)) ??
     [other, preferred].find((slot): slot is Slot => peer.ends[slot] !== null) ??
     null
   );
@@ -145,23 +140,23 @@ function stepOf({ view, state, schedule }: EncryptionInput, slot: Slot): Step {
   if (found.device.publicKey === '') return 'renew';
   // Routes cannot leave the device before the first network state.
   if (view === null) return 'keep';
-  return schedule.renewed === slot && periodOf(found.link) < schedule.period ? 'renew' : 'keep';
+  return schedule.renewed === slot && periodOf(found.link.alias) < schedule.period ? 'renew' : 'keep';
 }
 
-/** Returns the period of a device's key; −1 when the device does not record it. */
-function periodOf(link: EncryptedLink): number {
-  const period = link.alias.startsWith(ALIAS) ? link.alias.slice(ALIAS.length) : '';
+/** Returns the period of a device's key from its alias; −1 when the alias does not contain a period. */
+function periodOf(alias: string): number {
+  const period = alias.startsWith(ALIAS) ? alias.slice(ALIAS.length) : '';
   return /^\d+$/.test(period) ? Number(period) : -1;
 }
 
 function deviceMessages(input: EncryptionInput, slot: Slot, step: Step): readonly NetlinkMessage[] {
-  const { state, schedule, family, mtu, spares } = input;
+  const { state, schedule, family, mtu, newKeys } = input;
   const name = encryptedLink(slot);
   const index = encryptedLinkIndex(slot);
   const port = encryptedPort(input.dataPathPort, slot);
   const alias = `${ALIAS}${schedule.period}`;
   const found = state.devices[slot];
-  const key = setDevice(family, name, { privateKey: spares[slot].privateKey, port, replacePeers: true });
+  const key = setDevice(family, name, { privateKey: newKeys[slot].privateKey, port, replacePeers: true });
   if (step === 'make') {
     return [
       ...(found === null ? [] : [deleteLink(name)]),
@@ -208,11 +203,11 @@ function planRoutes(
   const moved: NetlinkMessage[] = [];
   const added: NetlinkMessage[] = [];
   for (const [destination, linkIndex] of wanted) {
-    const there = actual.get(destination);
-    if (there === linkIndex) continue;
+    const currentIndex = actual.get(destination);
+    if (currentIndex === linkIndex) continue;
     const isReady = SLOTS.some((slot) => encryptedLinkIndex(slot) === linkIndex && step(slot) === 'keep');
     const change = replaceEncryptedRoute({ destination, linkIndex });
-    if (there !== undefined && isReady && !lost.has(linkIndex)) moved.push(change);
+    if (currentIndex !== undefined && isReady && !lost.has(linkIndex)) moved.push(change);
     else added.push(change);
   }
   const removed = [...actual]
@@ -226,23 +221,20 @@ function renewedOf(step: (slot: Slot) => Step): readonly Slot[] {
 }
 
 function keysOf(
-  { state, spares, schedule, dataPathPort }: EncryptionInput,
+  { state, newKeys, schedule, dataPathPort }: EncryptionInput,
   step: (slot: Slot) => Step,
 ): readonly EncryptionKey[] {
   const keys = SLOTS.map((slot) => ({
     publicKey:
-      step(slot) === 'keep' ? (state.devices[slot]?.device?.publicKey ?? '') : spares[slot].publicKey,
+      step(slot) === 'keep' ? (state.devices[slot]?.device?.publicKey ?? '') : newKeys[slot].publicKey,
     port: encryptedPort(dataPathPort, slot),
-    period: step(slot) === 'keep' ? periodOf(state.devices[slot]?.link ?? NO_LINK) : schedule.period,
+    period: step(slot) === 'keep' ? periodOf(state.devices[slot]?.link.alias ?? '') : schedule.period,
   }));
   return keys
     .sort((one, other) => other.period - one.period)
     .map(({ publicKey, port }) => ({ publicKey, port }));
 }
 
-const NO_LINK: EncryptedLink = { index: 0, name: '', isWireguard: false, mtu: 0, up: false, alias: '' };
-
-/** The state of a node's keys at one moment. */
 interface KeySchedule {
   /** The number of periods since the epoch. */
   readonly period: number;
@@ -281,25 +273,21 @@ const KEEPALIVE_SECONDS = 25;
 const MAX_ADDRESSES = 500;
 const MAX_PEERS = 100;
 /**
- * The base point of Curve25519, which is nobody's key. Kernels before 6.16 cannot remove one address from a peer. The
- * address is moved to a peer with this key instead, which is then removed, so that all other addresses stay reachable.
+ * The base point of Curve25519, which no peer has as its key. Kernels before 6.16 cannot remove a single address from a
+ * peer. The address is moved to a temporary peer with this key instead, so that all other addresses stay reachable.
  */
-export const GRAVE_KEY = 'CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=';
+export const DISCARD_KEY = 'CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=';
 
-/** The changes of one message to a device's peers. */
 type PeerChanges = readonly PeerChange[];
 
-/**
- * Returns the messages that bring a device's peers to the state of the view. `isAsked` tells whether to contact a peer
- * without traffic from tasks.
- */
+/** `startsHandshake` tells whether to contact a peer without traffic from tasks. */
 function planPeers(
   actual: readonly WireguardPeer[],
   view: readonly EncryptedPeer[],
   slot: Slot,
-  isAsked: (peer: EncryptedPeer, slot: Slot) => boolean,
+  startsHandshake: (peer: EncryptedPeer, slot: Slot) => boolean,
 ): readonly PeerChanges[] {
-  const there = new Map(actual.map((peer) => [peer.publicKey, peer]));
+  const actualByKey = new Map(actual.map((peer) => [peer.publicKey, peer]));
   const changes: PeerChange[] = [];
   const kept = new Set<string>();
   const allowed = new Set<string>();
@@ -309,8 +297,8 @@ function planPeers(
     if (end === null || kept.has(end.publicKey)) continue;
     kept.add(end.publicKey);
     for (const address of peer.addresses) allowed.add(address);
-    const keepaliveSeconds = isAsked(peer, slot) ? KEEPALIVE_SECONDS : 0;
-    const found = there.get(end.publicKey);
+    const keepaliveSeconds = startsHandshake(peer, slot) ? KEEPALIVE_SECONDS : 0;
+    const found = actualByKey.get(end.publicKey);
     const known = new Set(found?.allowed);
     const missing = peer.addresses.filter((address) => !known.has(address));
     const change: PeerChange = {
@@ -327,7 +315,7 @@ function planPeers(
     .flatMap((peer) => peer.allowed.filter((address) => !allowed.has(address)));
   changes.push(...gone.map(({ publicKey }) => ({ publicKey, remove: true })));
   if (surplus.length > 0) {
-    changes.push({ publicKey: GRAVE_KEY, allowed: surplus }, { publicKey: GRAVE_KEY, remove: true });
+    changes.push({ publicKey: DISCARD_KEY, allowed: surplus }, { publicKey: DISCARD_KEY, remove: true });
   }
   return messagesOf(changes);
 }
@@ -349,7 +337,7 @@ function messagesOf(changes: readonly PeerChange[]): readonly PeerChanges[] {
   return messages;
 }
 
-/** Splits a change. Addresses are added to existing ones, so the rest can follow in another message. */
+/** Splits a change with many addresses. Each message adds its addresses to those that the peer already has. */
 function inParts(change: PeerChange): readonly PeerChange[] {
   const { publicKey, allowed = [] } = change;
   if (allowed.length <= MAX_ADDRESSES) return [change];

@@ -7,8 +7,8 @@ const TABLE = 'inet skep_encryption';
 const TASKS = `"${TASK_LINK_PREFIX}*"`;
 const ENCRYPTED = `"${ENCRYPTED_LINK_PREFIX}*"`;
 
-/** Matches packets of every other link, with one comparison each, because nft before 1.0.3 has no `*` in sets. */
-const elsewhere = (side: 'iifname' | 'oifname'): string =>
+/** Matches packets of all other links. nft before 1.0.3 has no `*` in sets, so each link has its own comparison. */
+const otherLinks = (side: 'iifname' | 'oifname'): string =>
   [TASKS, ENCRYPTED, '"lo"'].map((link) => `${side} != ${link}`).join(' ');
 
 /**
@@ -33,13 +33,13 @@ export function renderEncryptionTable(view: Pick<EncryptionView, 'subnets' | 'su
       'type filter hook prerouting priority raw; policy accept;',
       ...families.flatMap(({ word, set }) => [
         // Plain text from another node, or from a host beside the nodes.
-        `${elsewhere('iifname')} ${word} saddr @${set} drop`,
+        `${otherLinks('iifname')} ${word} saddr @${set} drop`,
         `iifname "${OVERLAY_LINK}" ${word} daddr @${set} drop`,
       ]),
     ],
     shorten: [
       'type filter hook forward priority mangle; policy accept;',
-      // For tasks with a larger MTU whose peers never receive the ICMP message about it.
+      // Limits the size of TCP segments, because a peer may not receive the ICMP message about the smaller MTU.
       `oifname ${ENCRYPTED} tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu`,
     ],
     forward: [
@@ -50,10 +50,10 @@ export function renderEncryptionTable(view: Pick<EncryptionView, 'subnets' | 'su
       'type filter hook input priority filter; policy accept;',
       `iifname ${ENCRYPTED} meta l4proto != { icmp, ipv6-icmp } drop`,
     ],
-    // Also for packets of the node itself.
+    // Packets that the node itself sends also pass this chain.
     send: [
       'type filter hook postrouting priority filter; policy accept;',
-      ...families.map(({ word, set }) => `${elsewhere('oifname')} ${word} daddr @${set} drop`),
+      ...families.map(({ word, set }) => `${otherLinks('oifname')} ${word} daddr @${set} drop`),
     ],
   };
   const body = [

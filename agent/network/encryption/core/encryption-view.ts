@@ -4,12 +4,11 @@ import { tryAddressBytes } from '../../core/address.ts';
 import { SLOTS, type Slot, slotOfPort } from './encryption-names.ts';
 import { keyBytes, socketAddress } from './wireguard-codec.ts';
 
-/** A node with tasks on encrypted networks. */
 export interface EncryptedPeer {
   readonly nodeId: string;
-  /** Key and address by slot; null when the node has none there. */
+  /** Key and address for each of the two WireGuard devices; null when the node has no key for the device. */
   readonly ends: readonly [PeerEnd | null, PeerEnd | null];
-  /** Addresses of its tasks on encrypted networks: `10.0.0.3/32`, `fd00::3/128`. */
+  /** Addresses of the node's tasks on encrypted networks: `10.0.0.3/32`, `fd00::3/128`. */
   readonly addresses: readonly string[];
 }
 
@@ -28,21 +27,19 @@ export interface EncryptionView {
   readonly peers: readonly EncryptedPeer[];
 }
 
-/** Facts about this node that the view depends on. */
 interface OwnFacts {
   readonly nodeId: string;
   readonly dataPathPort: number;
 }
 
-/** Without encrypted networks a node only keeps its keys ready. */
+/** The view when there are no encrypted networks. The node only keeps its keys ready. */
 export const EMPTY_VIEW: EncryptionView = { subnets: [], subnets6: [], hasTasks: false, peers: [] };
 
-/** Returns the IDs of networks whose packets must be encrypted between nodes. */
 export function encryptedNetworkIds(networks: readonly NetworkItem[]): ReadonlySet<string> {
   return new Set(networks.filter((network) => network.encrypted === true).map(({ id }) => id));
 }
 
-/** Returns the view of a network state. Equal views have equal JSON. */
+/** Equal views have equal JSON. */
 export function encryptionView(networkState: NetworkState, facts: OwnFacts): EncryptionView {
   const ids = encryptedNetworkIds(networkState.networks);
   if (ids.size === 0) return EMPTY_VIEW;

@@ -1,8 +1,7 @@
 import { ENOENT } from '../../../../lib/errno.ts';
 import { joinBytes } from '../../../../lib/text/units.ts';
 import { AF_INET, AF_INET6, familyOf, formatAddressBytes, tryAddressBytes } from '../../core/address.ts';
-import type { KernelRoute } from '../../core/kernel-state.ts';
-import { MAIN_TABLE } from '../../core/names.ts';
+import { type KernelRoute, PLAIN_ROUTE } from '../../core/kernel-state.ts';
 import {
   type Attribute,
   bytesAttribute,
@@ -25,6 +24,7 @@ import {
   deleteRoute,
   IFF_UP,
   IFLA,
+  LINK_INFO,
   RTM_NEWLINK,
   replaceRoute,
 } from '../../netlink/core/netlink-codec.ts';
@@ -57,7 +57,6 @@ const HEAD_BYTES = 4;
 /** The length of a Curve25519 key. */
 const KEY_BYTES = 32;
 
-/** A WireGuard peer in the kernel. */
 export interface WireguardPeer {
   /** Base64. */
   readonly publicKey: string;
@@ -73,7 +72,7 @@ export interface WireguardPeer {
 
 export interface WireguardDevice {
   readonly name: string;
-  /** In base64; empty without a key. */
+  /** In base64; empty when the device has no key. */
   readonly publicKey: string;
   readonly port: number;
   readonly peers: readonly WireguardPeer[];
@@ -98,7 +97,7 @@ export interface DeviceChange {
 }
 
 /** Asks for the ID of WireGuard's family. ENOENT means that the kernel has no WireGuard. */
-export function askFamily(): NetlinkMessage {
+export function getFamily(): NetlinkMessage {
   return generic(
     { family: CONTROL_FAMILY, command: CONTROL_GET_FAMILY, flags: NLM_F_REQUEST | NLM_F_ACK },
     [textAttribute(CONTROL_FAMILY_NAME, 'wireguard')],
@@ -107,7 +106,7 @@ export function askFamily(): NetlinkMessage {
   );
 }
 
-/** Parses the answer to `askFamily`; null without WireGuard. */
+/** Parses the answer to `getFamily`; null when the kernel has no WireGuard. */
 export function parseFamily(messages: readonly Uint8Array[]): number | null {
   for (const message of messages) {
     const id = parseMessage(message, HEAD_BYTES)?.attributes.get(CONTROL_FAMILY_ID);
@@ -116,7 +115,6 @@ export function parseFamily(messages: readonly Uint8Array[]): number | null {
   return null;
 }
 
-/** Builds a request for the state of a device. */
 export function getDevice(family: number, name: string): NetlinkMessage {
   return generic(
     { family, command: GET_DEVICE, flags: NLM_F_REQUEST | NLM_F_ACK | NLM_F_DUMP },
@@ -126,7 +124,6 @@ export function getDevice(family: number, name: string): NetlinkMessage {
   );
 }
 
-/** Builds a request that changes a device. */
 export function setDevice(family: number, name: string, change: DeviceChange): NetlinkMessage {
   const attributes = [textAttribute(DEVICE.name, name)];
   if (change.replacePeers === true) attributes.push(u32Attribute(DEVICE.flags, DEVICE_REPLACE_PEERS));
@@ -135,11 +132,11 @@ export function setDevice(family: number, name: string, change: DeviceChange): N
   if (change.peers !== undefined) {
     attributes.push(nestedAttribute(DEVICE.peers, change.peers.map(peerAttribute)));
   }
-  const asked = { family, command: SET_DEVICE, flags: NLM_F_REQUEST | NLM_F_ACK };
-  return generic(asked, attributes, [], `set ${name}`);
+  const header = { family, command: SET_DEVICE, flags: NLM_F_REQUEST | NLM_F_ACK };
+  return generic(header, attributes, [], `set ${name}`);
 }
 
-/** Parses the answer to `getDevice`; null without a device. A long answer has several messages. */
+/** Parses the answer to `getDevice`; null when there is no device. A long answer has several messages. */
 export function parseDevice(messages: readonly Uint8Array[]): WireguardDevice | null {
   let device: WireguardDevice | null = null;
   const peers = new Map<string, WireguardPeer>();
@@ -157,7 +154,7 @@ export function parseDevice(messages: readonly Uint8Array[]): WireguardDevice | 
     for (const { bytes } of parseAttributes(attributes.get(DEVICE.peers) ?? new Uint8Array(0))) {
       const peer = parsePeer(bytes);
       const known = peers.get(peer.publicKey);
-      // More addresses of a peer that did not fit into the previous message.
+      // The addresses of a peer can continue in the next message.
       peers.set(
         peer.publicKey,
         known === undefined ? peer : { ...known, allowed: [...known.allowed, ...peer.allowed] },
@@ -167,7 +164,7 @@ export function parseDevice(messages: readonly Uint8Array[]): WireguardDevice | 
   return device === null ? null : { ...device, peers: [...peers.values()] };
 }
 
-/** Returns a key in base64; empty for no bytes, or for zeros, which mean no key. */
+/** Returns a key in base64; empty when there is none, which the kernel may report as zeros. */
 export function keyText(bytes: Uint8Array | undefined): string {
   if (bytes === undefined || bytes.every((byte) => byte === 0)) return '';
   return btoa(String.fromCharCode(...bytes));
@@ -181,17 +178,17 @@ export function keyBytes(text: string): Uint8Array | null {
 }
 
 function generic(
-  asked: { readonly family: number; readonly command: number; readonly flags: number },
+  { family, command, flags }: { readonly family: number; readonly command: number; readonly flags: number },
   attributes: readonly Attribute[],
   tolerated: readonly number[],
   description: string,
 ): NetlinkMessage {
   return encodeMessage({
     protocol: NETLINK_GENERIC,
-    type: asked.family,
-    flags: asked.flags,
+    type: family,
+    flags,
     // struct genlmsghdr.
-    head: new Uint8Array([asked.command, FAMILY_VERSION, 0, 0]),
+    head: new Uint8Array([command, FAMILY_VERSION, 0, 0]),
     attributes,
     tolerated,
     description,
@@ -249,7 +246,6 @@ function parsePeer(bytes: Uint8Array): WireguardPeer {
   };
 }
 
-/** Returns `address:port`, with IPv6 addresses in brackets. */
 export function socketAddress(address: string, port: number): string {
   return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
 }
@@ -259,13 +255,12 @@ export function socketAddressBytes(text: string): Uint8Array | null {
   const [, address = '', port = ''] = /^\[?([^\]]*)\]?:(\d+)$/.exec(text) ?? [];
   const bytes = tryAddressBytes(address);
   if (bytes === null) return null;
-  const number = Number(port);
-  const ported = [new Uint8Array([number >>> 8, number & 255])];
-  if (bytes.length === 4) return joinBytes([u16Bytes(AF_INET), ...ported, bytes, new Uint8Array(8)]);
-  return joinBytes([u16Bytes(AF_INET6), ...ported, new Uint8Array(4), bytes, new Uint8Array(4)]);
+  const portBytes = new Uint8Array([Number(port) >>> 8, Number(port) & 255]);
+  if (bytes.length === 4) return joinBytes([u16Bytes(AF_INET), portBytes, bytes, new Uint8Array(8)]);
+  return joinBytes([u16Bytes(AF_INET6), portBytes, new Uint8Array(4), bytes, new Uint8Array(4)]);
 }
 
-/** Returns the text of a socket address; empty without one. */
+/** Returns the text of a socket address; empty when there is none. */
 export function readSocketAddress(bytes: Uint8Array | undefined): string {
   if (bytes === undefined || bytes.length < 8) return '';
   const port = (bytes[2] ?? 0) * 256 + (bytes[3] ?? 0);
@@ -275,9 +270,8 @@ export function readSocketAddress(bytes: Uint8Array | undefined): string {
 }
 
 const KIND = 'wireguard';
-const IFLA_INFO_KIND = 1;
 
-/** A device with the name of ours, of any kind. */
+/** A device with the name of a WireGuard device of Skep. */
 export interface EncryptedLink {
   readonly index: number;
   readonly name: string;
@@ -306,7 +300,7 @@ export function parseLink(messages: readonly Uint8Array[]): EncryptedLink | null
     return {
       index: readU32(head, 4),
       name: text(attributes.get(IFLA.name)),
-      isWireguard: text(info.find(({ type }) => type === IFLA_INFO_KIND)?.bytes) === KIND,
+      isWireguard: text(info.find(({ type }) => type === LINK_INFO.kind)?.bytes) === KIND,
       mtu: mtu === undefined ? 0 : readU32(mtu, 0),
       up: (readU32(head, 8) & IFF_UP) !== 0,
       alias: text(attributes.get(IFLA.alias)),
@@ -325,12 +319,11 @@ export function replaceEncryptedRoute(route: EncryptedRoute): NetlinkMessage {
   return replaceRoute(inMainTable(route));
 }
 
-/** Builds the request that deletes a route. It succeeds when the route or its device is already gone. */
+/** Succeeds when the route or its device is gone. */
 export function deleteEncryptedRoute(route: EncryptedRoute): NetlinkMessage {
   return deleteRoute(inMainTable(route));
 }
 
-/** Returns the routes to tasks on encrypted networks from a dump of all routes. */
 export function parseEncryptedRoutes(messages: readonly Uint8Array[]): readonly EncryptedRoute[] {
   return parseRoutes(messages).flatMap(({ protocol, destination, linkIndex }) =>
     protocol === ENCRYPTED_ROUTE_PROTOCOL && linkIndex !== null ? [{ destination, linkIndex }] : [],
@@ -338,17 +331,6 @@ export function parseEncryptedRoutes(messages: readonly Uint8Array[]): readonly 
 }
 
 function inMainTable({ destination, linkIndex }: EncryptedRoute): KernelRoute {
-  return {
-    table: MAIN_TABLE,
-    destination,
-    metric: 0,
-    type: 'unicast',
-    gateway: null,
-    linkIndex,
-    onlink: false,
-    scopeLink: familyOf(destination) === 4,
-    source: null,
-    mtu: null,
-    protocol: ENCRYPTED_ROUTE_PROTOCOL,
-  };
+  const scopeLink = familyOf(destination) === 4;
+  return { ...PLAIN_ROUTE, destination, linkIndex, scopeLink, protocol: ENCRYPTED_ROUTE_PROTOCOL };
 }

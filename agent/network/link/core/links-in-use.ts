@@ -6,7 +6,7 @@ import { isLocalAddress, type LinkAddress, localAddress, localLinkAddress } from
 
 /** Links and addresses in use on this node, so that none is assigned twice. */
 export interface LinksInUse {
-  readonly given: ReadonlyMap<string, GivenLink>;
+  readonly assigned: ReadonlyMap<string, AssignedLink>;
   /** The number of readings of the kernel's state. */
   readonly readings: number;
   /** The state at the last reading; null before the first. */
@@ -19,7 +19,7 @@ export interface LinkEnd {
   readonly index: number;
 }
 
-interface GivenLink extends LinkEnd {
+interface AssignedLink extends LinkEnd {
   /** The address in the node-local pool, or an empty text. */
   readonly local: string;
   /** The number of readings when the link was assigned. */
@@ -29,17 +29,16 @@ interface GivenLink extends LinkEnd {
 /** A link stays reserved for this many readings, one a minute, before it must exist in the kernel. */
 const READINGS_BEFORE_FORGOTTEN = 3;
 
-/** The state before the first reading. */
-export const NO_LINKS: LinksInUse = { given: new Map(), readings: 0, state: null };
+export const NO_LINKS: LinksInUse = { assigned: new Map(), readings: 0, state: null };
 
 /** Updates the state after a reading. Links of containers that are gone are released. */
 export function afterReading(before: LinksInUse, state: KernelState): LinksInUse {
-  const there = new Set(state.links.map((link) => link.name));
+  const existing = new Set(state.links.map((link) => link.name));
   const readings = before.readings + 1;
-  const given = [...before.given].filter(
-    ([, link]) => there.has(link.name) || readings - link.reading <= READINGS_BEFORE_FORGOTTEN,
+  const assigned = [...before.assigned].filter(
+    ([, link]) => existing.has(link.name) || readings - link.reading <= READINGS_BEFORE_FORGOTTEN,
   );
-  return { given: new Map(given), readings, state };
+  return { assigned: new Map(assigned), readings, state };
 }
 
 /** Records the link of a container, with its address in the node-local pool or an empty text. */
@@ -49,25 +48,24 @@ export function withLink(
   { name, index }: LinkEnd,
   local: string,
 ): LinksInUse {
-  const link: GivenLink = { name, index, local, reading: before.readings };
-  return { ...before, given: new Map(before.given).set(containerId, link) };
+  const link: AssignedLink = { name, index, local, reading: before.readings };
+  return { ...before, assigned: new Map(before.assigned).set(containerId, link) };
 }
 
-/** Releases the link of a container that ended. */
 export function withoutLink(before: LinksInUse, containerId: string): LinksInUse {
-  return { ...before, given: new Map([...before.given].filter(([id]) => id !== containerId)) };
+  return { ...before, assigned: new Map([...before.assigned].filter(([id]) => id !== containerId)) };
 }
 
 /** Returns the link of a container, or a free one. */
 export function linkEndFor(inUse: LinksInUse, containerId: string): LinkEnd {
   const name = taskLinkName(containerId);
-  const index = inUse.given.get(containerId)?.index;
+  const index = inUse.assigned.get(containerId)?.index;
   return { name, index: index ?? freeTaskLinkIndex(containerId, usedIndexes(inUse, name)) };
 }
 
 export function knownLinkEnd(inUse: LinksInUse, containerId: string): LinkEnd | undefined {
   const name = taskLinkName(containerId);
-  const found = inUse.given.get(containerId) ?? inUse.state?.links.find((link) => link.name === name);
+  const found = inUse.assigned.get(containerId) ?? inUse.state?.links.find((link) => link.name === name);
   return found === undefined ? undefined : { name, index: found.index };
 }
 
@@ -75,29 +73,28 @@ function usedIndexes(inUse: LinksInUse, exceptName: string): ReadonlySet<number>
   const links = (inUse.state?.links ?? []).filter((link) => link.name !== exceptName);
   return new Set([
     ...links.map((link) => link.index),
-    ...[...inUse.given.values()].map(({ index }) => index),
+    ...[...inUse.assigned.values()].map(({ index }) => index),
   ]);
 }
 
-/** Returns the task's local address after a restart of the agent, or a free one. */
+/** Returns the task's address in the node-local pool, also after a restart of the agent, or a free address. */
 export function ownLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress {
   const held = heldLocalAddress(inUse, taskId);
   if (held !== null) return held;
-  const used = new Set([...inUse.given.values()].map(({ local }) => local));
+  const used = new Set([...inUse.assigned.values()].map(({ local }) => local));
   for (const { address } of routedLocalAddresses(inUse)) used.add(address);
   return localAddress(taskId, used);
 }
 
 /** Returns the node-local address of a link; null when it has none. */
 export function heldLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress | null {
-  const given = inUse.given.get(taskId);
+  const assigned = inUse.assigned.get(taskId);
   const name = taskLinkName(taskId);
   const routed = routedLocalAddresses(inUse).find(({ owner }) => owner === name);
-  const address = given === undefined ? (routed?.address ?? '') : given.local;
+  const address = assigned === undefined ? (routed?.address ?? '') : assigned.local;
   return address === '' ? null : localLinkAddress(address);
 }
 
-/** Returns the node-local addresses with a route in the kernel, and their links. */
 function routedLocalAddresses(
   inUse: LinksInUse,
 ): readonly { readonly address: string; readonly owner: string }[] {

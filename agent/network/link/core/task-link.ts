@@ -10,7 +10,12 @@ import {
 } from '../../../../lib/network/ip-address.ts';
 import type { ContainerNetwork } from '../../../executor/executor.ts';
 import { canonicalAddress6, defaultBlock, familyOf, hostBlock } from '../../core/address.ts';
-import type { KernelAddress, KernelNeighbour, KernelRoute } from '../../core/kernel-state.ts';
+import {
+  type KernelAddress,
+  type KernelNeighbour,
+  type KernelRoute,
+  PLAIN_ROUTE,
+} from '../../core/kernel-state.ts';
 import {
   CONTAINER_LINK,
   CONTAINER_LINK_INDEX,
@@ -21,10 +26,8 @@ import {
   LINK_GATEWAY6,
   LOCAL_POOL,
   LOCAL_TABLE,
-  MAIN_TABLE,
   OVERLAY_MTU,
   ROUTE_METRIC6,
-  ROUTE_PROTOCOL,
   taskMac,
 } from '../../core/names.ts';
 import { subnetsOf } from '../../core/usable-networks.ts';
@@ -45,17 +48,15 @@ import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 
 const LOOPBACK_INDEX = 1;
 
-/** The description of a task's link. */
 export interface TaskLink {
   readonly name: string;
   readonly index: number;
-  /** The task's addresses. It sends DNS queries from the first. */
+  /** The task's addresses. The task sends DNS queries from the first one. */
   readonly addresses: readonly LinkAddress[];
   /** The MAC address of the task's end; generated when absent. */
   readonly mac?: string | undefined;
 }
 
-/** The addresses of a link in one network, or in the node-local pool. */
 export interface LinkAddress {
   readonly address: string;
   /** Null in a network without IPv6, and in the node-local pool. */
@@ -67,11 +68,10 @@ export interface LinkAddress {
   readonly internal: boolean;
   /** True when published ports lead to this address. */
   readonly ingress: boolean;
-  /** The MTU between members of the network; null for that of the link. */
+  /** The MTU between members of the network; null when it is the link's MTU. */
   readonly mtu: number | null;
 }
 
-/** Kernel objects on one side of a link. */
 export interface LinkObjects {
   readonly addresses: readonly KernelAddress[];
   readonly neighbours: readonly KernelNeighbour[];
@@ -79,9 +79,8 @@ export interface LinkObjects {
 }
 
 /**
- * Returns the addresses of a task's attachments. Throws FAILED_PRECONDITION when a network is unknown, which means that
- * the task was started before its network state arrived. `encryptedMtu` is the MTU of encrypted networks. Without
- * `ipv6`, IPv6 addresses are left out.
+ * Throws FAILED_PRECONDITION when a network is unknown, which means that the task was started before its network
+ * state arrived. `encryptedMtu` is the MTU of encrypted networks. Without `ipv6`, IPv6 addresses are left out.
  */
 export function attachedAddresses(
   attachments: readonly TaskAttachment[],
@@ -94,9 +93,7 @@ export function attachedAddresses(
       throw new SkepError(
         'FAILED_PRECONDITION',
         `this node does not know network ${attachment.networkId} yet`,
-        {
-          help: 'the task starts once the managers have sent the network',
-        },
+        { help: 'the task starts once the managers have sent the network' },
       );
     }
     const { internal, ingress, encrypted } = network;
@@ -132,55 +129,33 @@ export function localAddress(taskId: string, used: ReadonlySet<string>): LinkAdd
   });
 }
 
-/** Returns the link's entry for a node-local address. */
 export function localLinkAddress(address: string): LinkAddress {
   return { address, address6: null, subnets: [], subnet6: null, internal: false, ingress: false, mtu: null };
 }
 
-/** Reports whether an address is in the node-local pool. */
 export function isLocalAddress(address: number): boolean {
   const pool = parseBlock(LOCAL_POOL);
   return pool !== undefined && blockContains(pool, address);
 }
 
-/** Returns the node's route to one address of a task. */
 export function taskRoute(address: string, linkIndex: number): KernelRoute {
   const isIpv4 = familyOf(address) === 4;
   return {
-    table: MAIN_TABLE,
+    ...PLAIN_ROUTE,
     destination: hostBlock(address),
     metric: isIpv4 ? 0 : ROUTE_METRIC6,
-    type: 'unicast',
-    gateway: null,
     linkIndex,
-    onlink: false,
     scopeLink: isIpv4,
-    // The source address is one that every task can answer, also on internal networks.
+    // Every task can answer this source address, also on internal networks.
     source: isIpv4 ? GATEWAY_ADDRESS : GATEWAY_ADDRESS6,
-    mtu: null,
-    protocol: ROUTE_PROTOCOL,
   };
 }
 
-/**
- * The answer to a packet from ::1 arrives on the device, and the kernel accepts it only with a route for that device.
- * IPv6 has no `route_localnet`.
- */
+/** Makes the kernel accept answers to packets from ::1. For IPv4, the setting `route_localnet` does this. */
 export function loopbackRoute6(linkIndex: number): KernelRoute {
-  return {
-    table: LOCAL_TABLE,
-    destination: '::1/128',
-    // One metric for each device, all with a lower priority than the kernel's own route.
-    metric: linkIndex,
-    type: 'local',
-    gateway: null,
-    linkIndex,
-    onlink: false,
-    scopeLink: false,
-    source: null,
-    mtu: null,
-    protocol: ROUTE_PROTOCOL,
-  };
+  // Each device has another metric, and all have a lower priority than the kernel's own route.
+  const metric = linkIndex;
+  return { ...PLAIN_ROUTE, table: LOCAL_TABLE, destination: '::1/128', metric, type: 'local', linkIndex };
 }
 
 /** Returns the task's IPv6 gateway: the node's end of the link. */
@@ -195,7 +170,6 @@ export const NODE_GATEWAY6: KernelAddress = {
   prefixLength: 128,
 };
 
-/** Returns the MAC address of the task's end. */
 export function macOfLink({ name, mac }: Pick<TaskLink, 'name' | 'mac'>): string {
   return mac ?? taskMac(name);
 }
@@ -219,7 +193,7 @@ export function hostObjects(link: TaskLink): LinkObjects {
 
 /**
  * Returns the objects on the task's side: its addresses, a route for each subnet with a matching source, and a default
- * route. UDP servers rarely choose a source, so that of the default route is the address that published ports lead to.
+ * route. UDP servers rarely choose a source address, so the default route selects the address of published ports.
  */
 export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
   const { addresses } = link;
@@ -263,7 +237,7 @@ function subnetRoutes({ address, address6, subnets, subnet6, mtu }: LinkAddress)
   ];
 }
 
-/** Returns the messages that add the objects. The kernel needs the source address before the route. */
+/** The kernel needs the source address before the route. */
 export function additionMessages({ addresses, neighbours, routes }: LinkObjects): readonly NetlinkMessage[] {
   return [
     ...addresses.map((address) =>
@@ -289,37 +263,38 @@ export function linkMessages(link: TaskLink, mtu: number = OVERLAY_MTU): Contain
     peerMac: macOfLink(link),
     mtu,
   };
-  const hostMessages: NetlinkMessage[] = [
-    deleteLink(link.name),
-    createVeth(pair),
+  const hostMessages = [deleteLink(link.name), createVeth(pair), ...hostSetup(link)];
+  const containerMessages = [setLinkUp(LOOPBACK_INDEX, 'lo'), ...containerSetup(link)];
+  return { kind: 'link', hostMessages, containerMessages };
+}
+
+export function hostSetup(link: TaskLink): readonly NetlinkMessage[] {
+  return [
     disableLinkLocal6(link.index, link.name),
     setLinkAddressing(link.index, link.name),
     setLinkUp(link.index, link.name),
     ...additionMessages(hostObjects(link)),
   ];
-  const containerMessages: NetlinkMessage[] = [
-    setLinkUp(LOOPBACK_INDEX, 'lo'),
+}
+
+export function containerSetup(link: TaskLink): readonly NetlinkMessage[] {
+  return [
     disableLinkLocal6(CONTAINER_LINK_INDEX, CONTAINER_LINK),
     setLinkUp(CONTAINER_LINK_INDEX, CONTAINER_LINK),
     ...additionMessages(taskObjects(link)),
   ];
-  return { kind: 'link', hostMessages, containerMessages };
 }
 
 function containerRoute(destination: string, source: string, mtu: number | null = null): KernelRoute {
   const isIpv4 = familyOf(destination) === 4;
   return {
-    table: MAIN_TABLE,
+    ...PLAIN_ROUTE,
     destination,
     metric: isIpv4 ? 0 : ROUTE_METRIC6,
-    type: 'unicast',
     gateway: isIpv4 ? GATEWAY_ADDRESS : LINK_GATEWAY6,
     linkIndex: CONTAINER_LINK_INDEX,
-    onlink: false,
-    scopeLink: false,
     source,
     mtu,
-    protocol: ROUTE_PROTOCOL,
   };
 }
 
@@ -329,10 +304,7 @@ export interface LinkStep {
   readonly messages: readonly NetlinkMessage[];
 }
 
-/**
- * Returns the steps that change the addresses of a running container's link. New addresses are added first, and
- * addresses that stay are never removed.
- */
+/** New addresses are added first, and addresses that stay are never removed. */
 export function linkSteps(before: TaskLink, after: TaskLink): readonly LinkStep[] {
   const host = { before: hostObjects(before), after: hostObjects(after) };
   const container = { before: taskObjects(before), after: taskObjects(after) };
@@ -358,8 +330,8 @@ function removalMessages(before: LinkObjects, after: LinkObjects): readonly Netl
 }
 
 /**
- * Returns the backends of this node whose networks got new subnets, because their links need routes to them. Without an
- * earlier network state it returns those on all networks with several subnets.
+ * Returns the backends of this node whose networks got new subnets, because their links need routes to them. If
+ * `before` is null, returns the backends on all networks with several subnets.
  */
 export function onGrownNetworks(
   before: NetworkState | null,

@@ -1,10 +1,4 @@
-import {
-  formatBlock,
-  formatBlock6,
-  parseAddress,
-  parseBlock,
-  parseBlock6,
-} from '../../../../lib/network/ip-address.ts';
+import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { AF_INET, AF_INET6, canonicalAddress6, routerAddress6 } from '../../core/address.ts';
 import { GATEWAY_ADDRESS, GATEWAY_ADDRESS6 } from '../../core/names.ts';
 
@@ -17,17 +11,15 @@ export const FAMILY_NUMBERS: Readonly<Record<MeshFamily, number>> = { ip: AF_INE
 
 /** The nft keywords and addresses that differ between the families. */
 export interface FamilyWords {
-  /** The type of addresses in sets and maps. */
   readonly addressType: string;
   /** The name of ICMP as a protocol and in `reject with`. */
   readonly icmp: string;
-  /** The loopback addresses of a node. */
   readonly loopback: string;
   /** Other addresses that are only valid on one link or node. */
-  readonly ofNode: string;
+  readonly localAddresses: string;
   readonly gateway: string;
   /** The addresses at which tasks reach only their own node. */
-  readonly ofLink: string;
+  readonly nodeAddresses: string;
 }
 
 export const FAMILY_WORDS: Readonly<Record<MeshFamily, FamilyWords>> = {
@@ -35,17 +27,17 @@ export const FAMILY_WORDS: Readonly<Record<MeshFamily, FamilyWords>> = {
     addressType: 'ipv4_addr',
     icmp: 'icmp',
     loopback: '127.0.0.0/8',
-    ofNode: '169.254.0.0/16',
+    localAddresses: '169.254.0.0/16',
     gateway: GATEWAY_ADDRESS,
-    ofLink: GATEWAY_ADDRESS,
+    nodeAddresses: GATEWAY_ADDRESS,
   },
   ip6: {
     addressType: 'ipv6_addr',
     icmp: 'icmpv6',
     loopback: '::1',
-    ofNode: `fe80::/10, ${GATEWAY_ADDRESS6}`,
+    localAddresses: `fe80::/10, ${GATEWAY_ADDRESS6}`,
     gateway: GATEWAY_ADDRESS6,
-    ofLink: `{ fe80::/10, ff00::/8, ${GATEWAY_ADDRESS6} }`,
+    nodeAddresses: `{ fe80::/10, ff00::/8, ${GATEWAY_ADDRESS6} }`,
   },
 };
 
@@ -56,18 +48,6 @@ export function canonicalAddress(family: MeshFamily, text: string | undefined): 
   return canonicalAddress6(text);
 }
 
-/** Returns a subnet of this family in the form in which nft lists it, without host bits; null for any other text. */
-export function canonicalSubnet(family: MeshFamily, text: string | undefined): string | null {
-  if (text === undefined) return null;
-  if (family === 'ip') {
-    const block = parseBlock(text);
-    return block === undefined ? null : formatBlock(block);
-  }
-  const block = parseBlock6(text);
-  return block === undefined ? null : formatBlock6(block);
-}
-
-/** Returns the address of a node on the overlay in this family. */
 export function routerIn(family: MeshFamily, router: string): string {
   return family === 'ip' ? router : routerAddress6(router);
 }

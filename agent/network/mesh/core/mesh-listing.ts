@@ -13,7 +13,7 @@ const SET_NAMES = ELEMENT_NAMES.filter((name) => name !== 'counters');
 
 /**
  * Returns the elements in the kernel from the output of `nft -j list table`. Returns null when the rules of the table
- * are not those of the plan, so that the whole table must be replaced.
+ * differ from the plan, so that the whole table must be replaced.
  */
 export function readListing(json: string, plan: FamilyPlan): MeshElements | null {
   return readTable(json, plan) ?? readTable(json, { ...plan, keepsOneZone: true });
@@ -77,7 +77,7 @@ function isElementName(name: string): name is ElementName {
   return (SET_NAMES as readonly string[]).includes(name);
 }
 
-/** Elements of a map are pairs of key and value, those of a set are only keys. */
+/** Adds an element: a key in a set, or a pair of key and value in a map. */
 function addElement(elements: Map<string, string>, element: unknown): void {
   if (Array.isArray(element)) elements.set(formatValue(element[0]), formatValue(element[1]));
   else elements.set(formatValue(element), '');
@@ -95,7 +95,7 @@ function formatValue(value: unknown): string {
   return array(object.concat).map(formatValue).join(' . ');
 }
 
-/** Returns the decimal number of a place. nft lists it as a traffic class such as `none` or `0:1f`. */
+/** Returns a place in a table of backends as a decimal number. nft lists it as a traffic class: `none`, `0:1f`. */
 function withPlainPlace(text: string): string {
   const [, digits] = /^(?:none|0:([0-9a-f]+))$/.exec(text) ?? [text, null];
   return digits === null ? text : String(Number.parseInt(digits ?? '0', 16));

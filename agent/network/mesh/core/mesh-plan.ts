@@ -11,52 +11,43 @@ import type {
   VirtualAddress,
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
-import {
-  blocksOverlap,
-  blocksOverlap6,
-  parseAddress,
-  parseBlock,
-  parseBlock6,
-} from '../../../../lib/network/ip-address.ts';
+import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
 import { peerMark, routerAddress } from '../../core/node-plan.ts';
-import {
-  canonicalAddress,
-  canonicalSubnet,
-  MESH_FAMILIES,
-  type MeshFamily,
-  routerIn,
-} from './mesh-family.ts';
+import { subnetsOf, usableNetworks } from '../../core/usable-networks.ts';
+import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './mesh-family.ts';
 
 /** Protocol numbers, because nft lists names only if /etc/protocols exists. */
 const PROTOCOL_NUMBERS: Readonly<Record<PortProtocol, number>> = { tcp: 6, udp: 17, sctp: 132 };
-/** The weight of a backend without a weight. */
+/** The weight of backends that do not specify one. */
 const FULL_WEIGHT = 4;
+/** Allows very different shares for two versions of a service. */
+const LARGEST_WEIGHT = 400;
 
 /**
- * The sets and maps of the ruleset. There are equally many for any number of services. `counters` is not a set, but
- * stands for one counter object per service. It comes first, because counters must exist before the elements that refer
- * to them, and be removed after them.
+ * The sets and maps of the ruleset. Their number does not depend on the number of services. `counters` is not a set: it
+ * represents one counter object per service. It comes first, because counters must exist before the elements that
+ * refer to them, and be removed after them.
  */
 export const ELEMENT_NAMES = [
   'counters',
   'subnets',
   'internal_subnets',
-  'same_network',
-  'data_paths',
-  'hairpin',
-  'turned_back',
-  'idle_vips',
-  'idle_ports',
-  'entry_nodes',
-  'vips',
-  'ports',
-  'vip_backends',
-  'port_backends',
+  'same_network', // Pairs of subnets or addresses that may communicate.
+  'data_paths', // The addresses from which other nodes send VXLAN packets.
+  'hairpin', // Pairs of addresses of the same task, which may connect to itself.
+  'turned_back', // Nodes that may connect to their own tasks through this node.
+  'idle_vips', // VIPs without a ready task.
+  'idle_ports', // Published ports without a ready task.
+  'entry_nodes', // The connection mark for each other node, by its MAC address.
+  'vips', // The chain that chooses a task, by VIP.
+  'ports', // The chain that chooses a task, by published port.
+  'vip_backends', // The task's address, by VIP and place in its table (see `spreadPlaces`).
+  'port_backends', // The task's address and port, by published port and place.
   'vip_counters',
   'port_counters',
-  'local_ports',
-  'local_ports_at',
+  'local_ports', // Published ports of this node's containers, on all addresses of the node.
+  'local_ports_at', // Published ports of this node's containers, on one address of the node.
 ] as const;
 
 export type ElementName = (typeof ELEMENT_NAMES)[number];
@@ -64,14 +55,13 @@ export type ElementName = (typeof ELEMENT_NAMES)[number];
 /** Elements by set or map, with keys and values in nft's notation. The values of sets are empty. */
 export type MeshElements = Readonly<Record<ElementName, ReadonlyMap<string, string>>>;
 
-/** The content of the ruleset for one address family on one node. */
 export interface FamilyPlan {
   readonly family: MeshFamily;
   /** The source address of this node for tasks on other nodes; null while it is not part of the overlay. */
   readonly router: string | null;
   readonly dataPathPort: number;
   readonly elements: MeshElements;
-  /** True when connections that came in through different nodes share one zone; absent = false. See mesh-listing.ts. */
+  /** True when all connections share one connection tracking zone; absent = false. See mesh-listing.ts. */
   readonly keepsOneZone?: boolean;
 }
 
@@ -87,7 +77,6 @@ interface FamilyView {
   readonly elements: Elements;
 }
 
-/** Returns empty sets and maps. */
 export function emptyElements(): Elements {
   const maps = ELEMENT_NAMES.map((name): [ElementName, Map<string, string>] => [name, new Map()]);
   return Object.fromEntries(maps) as Elements;
@@ -95,17 +84,14 @@ export function emptyElements(): Elements {
 
 const COUNTER_PREFIX = 'service_';
 
-/** Returns the name of the counter for new connections to a service. */
 export function counterName(serviceId: string): string {
   return `${COUNTER_PREFIX}${serviceId}`;
 }
 
-/** Returns the service ID of a counter; null for other counters. */
 export function serviceOfCounter(name: string): string | null {
   return name.startsWith(COUNTER_PREFIX) ? name.slice(COUNTER_PREFIX.length) : null;
 }
 
-/** Returns the rulesets of one node for a network state and the ports of the node's own containers. */
 export function planMesh(
   networkState: NetworkState,
   facts: { readonly nodeId: string; readonly dataPathPort: number },
@@ -170,7 +156,6 @@ function addPeers({ family, nodeId, elements }: FamilyView, networkState: Networ
   }
 }
 
-/** Returns the address of an attachment or VIP in this family; null when it has none. */
 function addressIn(family: MeshFamily, holder: TaskAttachment | VirtualAddress): string | null {
   return canonicalAddress(family, family === 'ip' ? holder.address : holder.address6);
 }
@@ -189,8 +174,9 @@ function addLinks({ family, nodeId, elements }: FamilyView, { backends, networks
   const linking = backends.filter((backend) => backend.nodeId === nodeId && backend.links !== undefined);
   if (linking.length === 0) return;
   const named = new Set(networks.map(({ id }) => id));
+  // The default bridge is the only network that a container can be in and the network state does not have.
   const onBridge = ({ attachments }: BackendItem) =>
-    attachments.flatMap((place) => (named.has(place.networkId) ? [] : (addressIn(family, place) ?? [])));
+    attachments.flatMap((item) => (named.has(item.networkId) ? [] : (addressIn(family, item) ?? [])));
   for (const backend of linking) {
     const targets = new Set(backend.links?.map((link) => link.split(':', 1)[0]));
     const isLinked = ({ id, taskName }: BackendItem) =>
@@ -243,8 +229,8 @@ function addVips(
     }
     elements.vips.set(own, `goto vip_${places.length}`);
     elements.vip_counters.set(own, counter);
-    for (const [place, address] of places.entries()) {
-      elements.vip_backends.set(`${own} . ${place}`, address);
+    for (const [index, address] of places.entries()) {
+      elements.vip_backends.set(`${own} . ${index}`, address);
     }
   }
 }
@@ -256,26 +242,26 @@ function addPorts(
   ingress: string | null,
 ): void {
   if (ingress === null) return;
-  const everywhere = sharesOn(view.family, tasks, ingress);
-  const local = tasks.filter((task) => task.nodeId === view.nodeId);
-  const here = sharesOn(view.family, local, ingress);
+  const allShares = sharesOn(view.family, tasks, ingress);
+  const localTasks = tasks.filter((task) => task.nodeId === view.nodeId);
+  const localShares = sharesOn(view.family, localTasks, ingress);
   const counter = counterName(balancer.id);
   for (const port of balancer.ports) {
     if (port.publishedPort === 0) continue;
-    // Also without tasks, so that the service keeps its count.
+    // A service without tasks also has a counter, so that it keeps its count.
     view.elements.counters.set(counter, '');
-    addPort(view, port, { shares: sharesOfPort(port, everywhere, here), counter });
+    addPort(view, port, { shares: sharesOfPort(port, allShares, localShares), counter });
   }
 }
 
-/** Returns the tasks that a published port leads to. In host mode these are only the tasks of this node. */
+/** In host mode, a published port leads only to the tasks of this node. */
 function sharesOfPort(
   { publishMode, policy }: PortConfig,
-  everywhere: readonly Share[],
-  here: readonly Share[],
+  allShares: readonly Share[],
+  localShares: readonly Share[],
 ): readonly Share[] {
-  if (publishMode === 'host' || policy === 'local-only') return here;
-  return policy === 'prefer-local' && here.length > 0 ? here : everywhere;
+  if (publishMode === 'host' || policy === 'local-only') return localShares;
+  return policy === 'prefer-local' && localShares.length > 0 ? localShares : allShares;
 }
 
 function addPort(
@@ -292,14 +278,12 @@ function addPort(
   const places = hashed ? hashPlaces(shares) : spreadPlaces(shares);
   elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${places.length}`);
   elements.port_counters.set(published, counter);
-  for (const [place, address] of places.entries()) {
-    elements.port_backends.set(`${published} . ${place}`, `${address} . ${port.targetPort}`);
+  for (const [index, address] of places.entries()) {
+    elements.port_backends.set(`${published} . ${index}`, `${address} . ${port.targetPort}`);
   }
 }
 
-/**
- * Adds the published ports of local containers, including the address pairs for containers that connect to themselves.
- */
+/** Includes the address pairs for containers that connect to themselves. */
 function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPort[]): void {
   for (const port of ports) {
     const own = canonicalAddress(family, family === 'ip' ? port.address : port.address6);
@@ -330,11 +314,10 @@ export interface Share {
   /** The task's ID. It is the same on every node. */
   readonly id: string;
   readonly address: string;
-  /** From 1 to 4. */
+  /** The weight in relation to other shares, from 1 to `LARGEST_WEIGHT`. */
   readonly weight: number;
 }
 
-/** Returns the table size for a number of equal shares. */
 export function tableSize(shares: number): number {
   if (shares <= EVEN_SIZES) return shares;
   return (
@@ -345,27 +328,28 @@ export function tableSize(shares: number): number {
 }
 
 /**
- * Returns the addresses by place for connections that get a random place. Each task appears in proportion to its
- * weight.
+ * Returns a table of addresses. Each new connection goes to a random place in it, and each task appears in proportion
+ * to its weight.
  */
 export function spreadPlaces(shares: readonly Share[]): readonly string[] {
   const weights = shares.map(weightOf);
   const divisor = weights.reduce(greatestCommonDivisor, 0);
   const turns = divisor === 0 ? [] : weights.map((weight) => weight / divisor);
-  // One address of each task per round, so that the tasks share the rest of a larger table.
+  // Each round adds one address of each task. Places that remain at the end of the table then go to different tasks.
   const row: string[] = [];
-  for (let round = 0; round < FULL_WEIGHT; round++) {
-    for (const [place, share] of shares.entries()) {
-      if ((turns[place] ?? 0) > round) row.push(share.address);
+  const rounds = turns.reduce((most, count) => Math.max(most, count), 0);
+  for (let round = 0; round < rounds; round++) {
+    for (const [index, share] of shares.entries()) {
+      if ((turns[index] ?? 0) > round) row.push(share.address);
     }
   }
-  return Array.from({ length: tableSize(row.length) }, (_, place) => row[place % row.length] ?? '');
+  return Array.from({ length: tableSize(row.length) }, (_, index) => row[index % row.length] ?? '');
 }
 
 /**
- * Returns the addresses by place for connections whose place is a hash of the client's address. Each place gets the
- * task with the highest score (weighted rendezvous hashing), so that a task that leaves affects only its own clients.
- * The result is the same on every node.
+ * Returns a table of addresses. The hash of the client's address selects the place in it. Each place gets the task with
+ * the highest score (weighted rendezvous hashing), so that a task that leaves affects only its own clients. The result
+ * is the same on every node.
  */
 export function hashPlaces(shares: readonly Share[]): readonly string[] {
   const size = hashSize(shares.length);
@@ -386,7 +370,7 @@ function hashSize(tasks: number): number {
 }
 
 function weightOf({ weight }: Share): number {
-  return Math.min(Math.max(Math.trunc(weight), 1), FULL_WEIGHT);
+  return Math.min(Math.max(Math.trunc(weight), 1), LARGEST_WEIGHT);
 }
 
 function greatestCommonDivisor(one: number, other: number): number {
@@ -411,37 +395,15 @@ function mix(value: number): number {
   return (mixed ^ (mixed >>> 16)) >>> 0;
 }
 
-/** The subnets of one network in one family, in canonical form; at least one. */
+/** The subnets of one network in one family, in canonical form. */
 interface NetworkSubnets {
   readonly network: NetworkItem;
   readonly subnets: readonly string[];
 }
 
-/**
- * Returns the subnets of all networks in one family, in order of network ID. Subnets that overlap an earlier one are
- * left out, because the kernel would refuse the whole ruleset.
- */
 export function usableSubnets(networkState: NetworkState, family: MeshFamily): readonly NetworkSubnets[] {
-  const taken: string[] = [];
-  const ordered = [...networkState.networks].sort((one, other) => (one.id < other.id ? -1 : 1));
-  return ordered.flatMap((network) => {
-    const named = [network.subnet, network.subnet6, ...(network.moreSubnets ?? [])];
-    const subnets: string[] = [];
-    for (const text of named) {
-      const subnet = canonicalSubnet(family, text);
-      if (subnet === null || taken.some((other) => overlap(family, subnet, other))) continue;
-      taken.push(subnet);
-      subnets.push(subnet);
-    }
-    return subnets.length === 0 ? [] : [{ network, subnets }];
+  return usableNetworks(networkState).networks.map((network) => {
+    const subnets6 = network.subnet6 === undefined ? [] : [network.subnet6];
+    return { network, subnets: family === 'ip' ? subnetsOf(network) : subnets6 };
   });
-}
-
-function overlap(family: MeshFamily, one: string, other: string): boolean {
-  if (family === 'ip') {
-    const [left, right] = [parseBlock(one), parseBlock(other)];
-    return left !== undefined && right !== undefined && blocksOverlap(left, right);
-  }
-  const [left, right] = [parseBlock6(one), parseBlock6(other)];
-  return left !== undefined && right !== undefined && blocksOverlap6(left, right);
 }

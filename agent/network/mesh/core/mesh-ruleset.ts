@@ -11,7 +11,6 @@ import {
   TABLE_SIZES,
 } from './mesh-plan.ts';
 
-/** The name of the nftables tables of a node. */
 export const MESH_TABLE = 'skep';
 /** A set whose only element is the revision of the table's rules. */
 export const REVISION_SET = 'revision';
@@ -50,16 +49,12 @@ function declarations(family: MeshFamily): Readonly<Record<ElementName, Declarat
   };
 }
 
-/**
- * Returns a number that identifies the rules of a plan. It changes with the router address and with the version of
- * Skep.
- */
+/** The revision changes with the router address and with the version of Skep. */
 export function meshRevision(plan: FamilyPlan): string {
   const text = JSON.stringify([[...meshChains(plan)], declarations(plan.family)]);
   return String(fingerprint(text) & 0xffff_ffffn);
 }
 
-/** Reports whether two plans have the same rules, without creating the rules. */
 export function haveSameRules(one: FamilyPlan, other: FamilyPlan): boolean {
   return one.router === other.router && one.dataPathPort === other.dataPathPort;
 }
@@ -90,16 +85,13 @@ export interface ElementChange {
   readonly elements: readonly { readonly key: string; readonly value: string }[];
 }
 
-/** The elements to remove, then those to add. */
+/** The elements to remove, and the elements to add afterwards. */
 export interface ElementDifference {
   readonly gone: readonly ElementChange[];
   readonly added: readonly ElementChange[];
 }
 
-/**
- * Returns the difference between two plans' elements. An element with a new value is removed and added, because nft
- * cannot replace elements.
- */
+/** An element with a new value is removed and added, because nft cannot replace elements. */
 export function elementDifference(before: MeshElements, after: MeshElements): ElementDifference {
   const only = (one: MeshElements, other: MeshElements): readonly ElementChange[] =>
     ELEMENT_NAMES.flatMap((name) => {
@@ -112,7 +104,6 @@ export function elementDifference(before: MeshElements, after: MeshElements): El
   return { gone: only(before, after).toReversed(), added: only(after, before) };
 }
 
-/** Returns the number of removed and added elements. */
 export function differenceSize({ gone, added }: ElementDifference): number {
   return [...gone, ...added].reduce((sum, { elements }) => sum + elements.length, 0);
 }
@@ -145,9 +136,9 @@ export function renderRemoval(family: MeshFamily): string {
 }
 
 /**
- * The packet priority holds the drawn number until it is looked up, because nft before 1.0.3 cannot use a random number
- * as a map key. The priority affects only the queueing of the connection's first packet. The packet mark belongs to the
- * user.
+ * The packet field that contains the selected place in a table of backends until the lookup, because nft before 1.0.3
+ * cannot use a random number as a map key. The priority affects only the queueing of the connection's first packet. The
+ * packet mark is not available, because users may need it.
  */
 const PLACE = 'meta priority';
 
@@ -155,7 +146,7 @@ const TASK_LINKS = `"${TASK_LINK_PREFIX}*"`;
 const OVERLAY = `"${OVERLAY_LINK}"`;
 /** A list of patterns, because nft before 1.0.3 has no `*` in sets. */
 const OWN_LINKS = [TASK_LINKS, OVERLAY];
-/** The same on every node, so that a client reaches the same task through any of them. */
+/** All nodes use the same seed, so that a client reaches the same task through any of them. */
 const HASH_SEED = '0x534b4550';
 
 /**
@@ -196,13 +187,13 @@ function rawChains({ family, dataPathPort, keepsOneZone }: FamilyPlan): Chains {
   const untracked = inOverlay ? [`udp dport ${dataPathPort} notrack`] : [];
   // A task may only send from addresses that are routed to its link. IPv6 packets with link-local or no source address
   // are allowed, because they are never forwarded.
-  const known = family === 'ip' ? '' : 'ip6 saddr != { ::, fe80::/10 } ';
+  const forwardable = family === 'ip' ? '' : 'ip6 saddr != { ::, fe80::/10 } ';
   // A task that sent router advertisements could become the node's default gateway (CVE-2020-13401).
-  const routers = `iifname ${TASK_LINKS} icmpv6 type { nd-router-solicit, nd-router-advert, nd-redirect } drop`;
+  const routerRule = `iifname ${TASK_LINKS} icmpv6 type { nd-router-solicit, nd-router-advert, nd-redirect } drop`;
   const rules = [
-    ...(family === 'ip' ? [] : [routers]),
-    `iifname ${TASK_LINKS} ${known}fib saddr . iif oif missing drop`,
-    // The kernel drops such packets on other devices, but task links accept them for published ports.
+    ...(family === 'ip' ? [] : [routerRule]),
+    `iifname ${TASK_LINKS} ${forwardable}fib saddr . iif oif missing drop`,
+    // The kernel drops packets to 127.0.0.0/8 on other devices, but these links accept them for published ports.
     ...(family === 'ip'
       ? [`ip daddr 127.0.0.0/8 iifname ${TASK_LINKS} drop`, `ip daddr 127.0.0.0/8 iifname ${OVERLAY} drop`]
       : []),
@@ -230,7 +221,7 @@ function markChains(family: MeshFamily): Chains {
       {
         hook: 'type filter hook prerouting priority mangle;',
         rules: [
-          // For each packet, because a task's address may be reused with the same ports on another node.
+          // Every packet sets the mark, because another node may reuse a task's address with the same ports.
           `iifname ${OVERLAY} ct direction original ct mark set ether saddr map @entry_nodes`,
           `ct direction reply ct mark != 0 iifname ${TASK_LINKS} meta mark set ct mark`,
           `ct state new iifname ${TASK_LINKS} ${family} saddr . ${family} daddr @same_network ${family} daddr @idle_vips goto refuse`,
@@ -248,10 +239,10 @@ function markChains(family: MeshFamily): Chains {
   ];
 }
 
-/** Returns the chains that translate addresses. Only the first packet of a connection passes them. */
+/** Only the first packet of a connection passes these chains. */
 function translationChains({ family, router }: FamilyPlan): Chains {
-  const { gateway, loopback, ofLink, ofNode } = FAMILY_WORDS[family];
-  const reachable = `${family} daddr != ${ofLink}`;
+  const { gateway, loopback, nodeAddresses, localAddresses } = FAMILY_WORDS[family];
+  const reachable = `${family} daddr != ${nodeAddresses}`;
   const local = `${reachable} fib daddr type local`;
   const translating = `meta l4proto { tcp, udp, sctp } dnat ${family} to`;
   const port = 'meta l4proto . th dport';
@@ -274,9 +265,9 @@ function translationChains({ family, router }: FamilyPlan): Chains {
     // These source addresses are only valid on this node.
     ...(router === null
       ? []
-      : [`oifname ${OVERLAY} ${family} saddr { ${loopback}, ${ofNode} } snat to ${router}`]),
-    // Also for another node that connects through this one to one of its own tasks, which would ignore packets from its
-    // own node's address.
+      : [`oifname ${OVERLAY} ${family} saddr { ${loopback}, ${localAddresses} } snat to ${router}`]),
+    // Another node may connect through this node to one of its own tasks. The task would ignore packets with the
+    // address of its node.
     ...(router === null || family === 'ip6'
       ? []
       : [`oifname ${OVERLAY} ip saddr . rt ip nexthop @turned_back snat to ${router}`]),
@@ -293,14 +284,14 @@ function translationChains({ family, router }: FamilyPlan): Chains {
 
 /**
  * Returns a chain for each table size. It counts the connection, chooses a place, and translates to the address at that
- * place. Other connections do not pass these chains, so counting costs them nothing.
+ * place. Only the first packet of a connection to a service passes these chains, so counting is cheap.
  */
 function placeChains(family: MeshFamily): Chains {
   const countVip = `counter name ${family} daddr map @vip_counters`;
   const countPort = 'counter name meta l4proto . th dport map @port_counters';
   const toVip = `dnat to ${family} daddr . ${PLACE} map @vip_backends`;
   const toPort = `meta l4proto { tcp, udp, sctp } dnat ${family} to meta l4proto . th dport . ${PLACE} map @port_backends`;
-  const sizes = [...Array.from({ length: EVEN_SIZES }, (_, place) => place + 1), ...TABLE_SIZES];
+  const sizes = [...Array.from({ length: EVEN_SIZES }, (_, index) => index + 1), ...TABLE_SIZES];
   const spreading = sizes.flatMap((size): Chains => {
     const draw = `${PLACE} set numgen random mod ${size}`;
     return [
@@ -344,13 +335,12 @@ function filterChains(family: MeshFamily, { icmp }: FamilyWords): Chains {
   ];
 }
 
-/** Returns the chains for packets to the node itself. */
 function inputChains({ family, router }: FamilyPlan): Chains {
-  const { icmp, ofLink } = FAMILY_WORDS[family];
+  const { icmp, nodeAddresses } = FAMILY_WORDS[family];
   const input = [
     // VXLAN packets are untracked, and were checked in `raw_in`.
     'ct state established,related,untracked accept',
-    `iifname ${TASK_LINKS} ${family} daddr ${ofLink} goto gateway_in`,
+    `iifname ${TASK_LINKS} ${family} daddr ${nodeAddresses} goto gateway_in`,
     // Tasks cannot reach the node at its overlay address, and tasks on internal networks cannot reach it at all.
     ...(router === null ? [] : [`iifname ${TASK_LINKS} ${family} daddr ${router} goto refuse`]),
     `iifname ${TASK_LINKS} ${family} saddr @internal_subnets goto refuse`,

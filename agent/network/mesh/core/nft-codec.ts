@@ -102,7 +102,7 @@ export function encodeDifferences(
   return { protocol: NETLINK_NETFILTER, bytes, namespaceOffset: null, tolerated: [], description };
 }
 
-/** The begin or end of a transaction: nfgenmsg with the subsystem in network order. */
+/** Returns the message that starts or ends a transaction: nfgenmsg with the subsystem in network order. */
 function batchEdge(type: number): Uint8Array {
   const head = new Uint8Array([0, 0, SUBSYSTEM_NFTABLES >> 8, SUBSYSTEM_NFTABLES & 255]);
   return request(type, NLM_F_REQUEST, head, []);
@@ -166,17 +166,17 @@ function elementData(fields: readonly Field[], value: string): Attribute {
   return nestedAttribute(ELEMENT_DATA, [nestedAttribute(DATA_VERDICT, verdict)]);
 }
 
-/** The kernel's registers for the fields of a key. Each field starts at a new register of four bytes. */
+/** Returns the fields of a key or value for the kernel's registers. Each field starts at a new register of four bytes. */
 function fieldsBytes(fields: readonly Field[], text: string): Uint8Array {
-  const parts = text.split(' . ').map((part, place) => fieldBytes(fields[place] ?? 'mark', part));
+  const parts = text.split(' . ').map((part, index) => fieldBytes(fields[index] ?? 'mark', part));
   if (parts.length === 1) return parts[0] ?? new Uint8Array(0);
   return joinBytes(parts.map(padded));
 }
 
 function padded(bytes: Uint8Array): Uint8Array {
-  const whole = new Uint8Array((bytes.length + 3) & ~3);
-  whole.set(bytes);
-  return whole;
+  const aligned = new Uint8Array((bytes.length + 3) & ~3);
+  aligned.set(bytes);
+  return aligned;
 }
 
 function fieldBytes(field: Field, text: string): Uint8Array {

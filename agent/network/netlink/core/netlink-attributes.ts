@@ -37,12 +37,10 @@ export interface ParsedAttribute {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Returns an attribute with these bytes. */
 export function bytesAttribute(type: number, bytes: Uint8Array): Attribute {
   return { type, value: { kind: 'bytes', bytes } };
 }
 
-/** Returns an attribute with an unsigned byte. */
 export function u8Attribute(type: number, value: number): Attribute {
   return bytesAttribute(type, new Uint8Array([value]));
 }
@@ -52,12 +50,10 @@ export function u32Attribute(type: number, value: number): Attribute {
   return bytesAttribute(type, u32Bytes(value));
 }
 
-/** Returns an attribute with a 16-bit number in network byte order. */
 export function be16Attribute(type: number, value: number): Attribute {
   return bytesAttribute(type, new Uint8Array([value >>> 8, value & 255]));
 }
 
-/** Returns an attribute with a 32-bit number in network byte order. */
 export function be32Attribute(type: number, value: number): Attribute {
   const bytes = new Uint8Array(4);
   new DataView(bytes.buffer).setUint32(0, value, false);
@@ -81,10 +77,7 @@ export function nestedAttribute(
   return { type, value: { kind: 'nested', head, attributes } };
 }
 
-/**
- * Returns an attribute for the descriptor of a container's network namespace (IFLA_NET_NS_FD), which the keeper fills
- * in. A message can have one.
- */
+/** The keeper fills in the descriptor of the container's network namespace (IFLA_NET_NS_FD), once per message. */
 export function namespaceAttribute(type: number): Attribute {
   return { type, value: { kind: 'namespace' } };
 }

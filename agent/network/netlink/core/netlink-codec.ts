@@ -60,7 +60,38 @@ const RTM_DELRULE = 33;
 const RTM_GETRULE = 34;
 
 export const IFF_UP = 1;
-export const IFLA = { address: 1, name: 3, mtu: 4, link: 5, linkInfo: 18, alias: 20, namespace: 28 } as const;
+/** Attributes of a device. The constants below are attributes nested in them. */
+export const IFLA = {
+  address: 1,
+  name: 3,
+  mtu: 4,
+  link: 5,
+  linkInfo: 18,
+  alias: 20,
+  familySettings: 26,
+  namespace: 28,
+} as const;
+export const LINK_INFO = { kind: 1, data: 2 } as const;
+export const INET_CONF = 1;
+const INET6_ADDR_GEN_MODE = 8;
+const VETH_PEER = 1;
+export const VXLAN = { id: 1, local: 4, learning: 7, port: 15 } as const;
+/** Attributes of an address. */
+export const IFA = { address: 1, local: 2, cacheInfo: 6, flags: 8 } as const;
+/** Attributes of a route. */
+export const RTA = {
+  destination: 1,
+  link: 4,
+  gateway: 5,
+  metric: 6,
+  source: 7,
+  metrics: 8,
+  table: 15,
+} as const;
+/** Attributes of a neighbour or forwarding entry. */
+export const NDA = { destination: 1, mac: 2 } as const;
+/** Attributes of a policy rule. */
+export const FRA = { target: 4, priority: 6, mark: 10, table: 15, markMask: 16, protocol: 21 } as const;
 export const RTNH_F_ONLINK = 4;
 export const NTF_SELF = 2;
 export const NUD_PERMANENT = 0x80;
@@ -96,7 +127,6 @@ const CHANGE = NLM_F_REQUEST | NLM_F_ACK;
 const CREATE = CHANGE | NLM_F_CREATE | NLM_F_EXCL;
 const REPLACE = CHANGE | NLM_F_CREATE | NLM_F_REPLACE;
 
-/** The kinds of objects that `dumpMessage` can request. */
 export type DumpKind = 'links' | 'addresses' | 'routes' | 'neighbours' | 'forwarding' | 'rules';
 
 /** Builds a request for all objects of one kind, in all address families. It also succeeds on a kernel without IPv6. */
@@ -109,7 +139,7 @@ export function dumpMessage(kind: DumpKind): NetlinkMessage {
     forwarding: [RTM_GETNEIGH, neighbourHead(AF_BRIDGE, 0, 0, 0)] as const,
     rules: [RTM_GETRULE, routeHead(AF_UNSPEC, 0, 0, 0, 0, 0, 0)] as const,
   }[kind];
-  return route(type, NLM_F_REQUEST | NLM_F_DUMP, head, [], [], `list ${kind}`);
+  return build(type, NLM_F_REQUEST | NLM_F_DUMP, head, [], [], `list ${kind}`);
 }
 
 export interface VethPair {
@@ -122,28 +152,20 @@ export interface VethPair {
   readonly mtu: number;
 }
 
-/**
- * Builds the request that creates a veth pair with fixed indexes, whose peer is in the container's namespace
- * (IFLA_NET_NS_FD).
- */
+/** The peer is in the container's namespace (IFLA_NET_NS_FD). */
 export function createVeth(pair: VethPair): NetlinkMessage {
   const peer = nestedAttribute(
-    1,
+    VETH_PEER,
     [
-      textAttribute(3, pair.peerName),
-      bytesAttribute(1, macBytes(pair.peerMac)),
-      u32Attribute(4, pair.mtu),
-      namespaceAttribute(28),
+      textAttribute(IFLA.name, pair.peerName),
+      bytesAttribute(IFLA.address, macBytes(pair.peerMac)),
+      u32Attribute(IFLA.mtu, pair.mtu),
+      namespaceAttribute(IFLA.namespace),
     ],
     linkHead(pair.peerIndex, 0, 0),
   );
-  const attributes = [
-    textAttribute(3, pair.name),
-    bytesAttribute(1, macBytes(pair.mac)),
-    u32Attribute(4, pair.mtu),
-    nestedAttribute(18, [textAttribute(1, 'veth'), nestedAttribute(2, [peer])]),
-  ];
-  return route(RTM_NEWLINK, CREATE, linkHead(pair.index, 0, 0), attributes, [], `create link ${pair.name}`);
+  const attributes = [bytesAttribute(IFLA.address, macBytes(pair.mac)), u32Attribute(IFLA.mtu, pair.mtu)];
+  return createDevice({ ...pair, kind: 'veth' }, attributes, [peer]);
 }
 
 export function createDevice(
@@ -152,15 +174,12 @@ export function createDevice(
   data: readonly Attribute[],
   tolerated: readonly number[] = [],
 ): NetlinkMessage {
-  const info = nestedAttribute(18, [textAttribute(1, kind), nestedAttribute(2, data)]);
-  const all = [textAttribute(3, name), ...attributes, info];
-  return route(RTM_NEWLINK, CREATE, linkHead(index, 0, 0), all, tolerated, `create device ${name}`);
+  const info = [textAttribute(LINK_INFO.kind, kind), nestedAttribute(LINK_INFO.data, data)];
+  const all = [textAttribute(IFLA.name, name), ...attributes, nestedAttribute(IFLA.linkInfo, info)];
+  return build(RTM_NEWLINK, CREATE, linkHead(index, 0, 0), all, tolerated, `create device ${name}`);
 }
 
-/**
- * Builds the request that creates the overlay's VXLAN device. Without a multicast group and learning, it sends only to
- * the peers in its forwarding entries.
- */
+/** Without a multicast group and learning, the device sends only to the peers in its forwarding entries. */
 export function createVxlan(link: {
   readonly name: string;
   readonly index: number;
@@ -169,35 +188,31 @@ export function createVxlan(link: {
   readonly vxlan: KernelVxlan;
 }): NetlinkMessage {
   const data = [
-    u32Attribute(1, link.vxlan.id),
-    bytesAttribute(4, ipv4Bytes(link.vxlan.local)),
-    u8Attribute(7, link.vxlan.learning ? 1 : 0),
-    be16Attribute(15, link.vxlan.port),
+    u32Attribute(VXLAN.id, link.vxlan.id),
+    bytesAttribute(VXLAN.local, ipv4Bytes(link.vxlan.local)),
+    u8Attribute(VXLAN.learning, link.vxlan.learning ? 1 : 0),
+    be16Attribute(VXLAN.port, link.vxlan.port),
   ];
-  const attributes = [bytesAttribute(1, macBytes(link.mac)), u32Attribute(4, link.mtu)];
+  const attributes = [bytesAttribute(IFLA.address, macBytes(link.mac)), u32Attribute(IFLA.mtu, link.mtu)];
   return createDevice({ ...link, kind: 'vxlan' }, attributes, data);
 }
 
 /** Builds a request for one device. ENODEV is tolerated and means that there is none. */
 export function findLink(name: string): NetlinkMessage {
   const attributes = [textAttribute(IFLA.name, name)];
-  return route(RTM_GETLINK, CHANGE, linkHead(0, 0, 0), attributes, [ENODEV], `look for ${name}`);
+  return build(RTM_GETLINK, CHANGE, linkHead(0, 0, 0), attributes, [ENODEV], `look for ${name}`);
 }
 
-/**
- * Builds the request that sets a device up, and changes its other properties if given. `alias` is a text that the
- * kernel stores with the device.
- */
+/** `alias` is a text that the kernel stores with the device. */
 export function setLinkUp(
   index: number,
   name: string,
-  change: { readonly mtu?: number; readonly mac?: string; readonly alias?: string } = {},
+  change: { readonly mtu?: number; readonly alias?: string } = {},
 ): NetlinkMessage {
   const attributes: Attribute[] = [];
-  if (change.mac !== undefined) attributes.push(bytesAttribute(1, macBytes(change.mac)));
-  if (change.mtu !== undefined) attributes.push(u32Attribute(4, change.mtu));
+  if (change.mtu !== undefined) attributes.push(u32Attribute(IFLA.mtu, change.mtu));
   if (change.alias !== undefined) attributes.push(textAttribute(IFLA.alias, change.alias));
-  return route(RTM_NEWLINK, CHANGE, linkHead(index, IFF_UP, IFF_UP), attributes, [], `set ${name} up`);
+  return build(RTM_NEWLINK, CHANGE, linkHead(index, IFF_UP, IFF_UP), attributes, [], `set ${name} up`);
 }
 
 /**
@@ -209,49 +224,43 @@ export function setLinkAddressing(index: number, name: string): NetlinkMessage {
     u32Attribute(DEVCONF_ROUTE_LOCALNET, 1),
     u32Attribute(DEVCONF_RP_FILTER, RP_FILTER_LOOSE),
   ];
-  const attributes = [nestedAttribute(26, [nestedAttribute(AF_INET, [nestedAttribute(1, settings)])])];
-  return route(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), attributes, [], `set addressing of ${name}`);
+  const inet = nestedAttribute(AF_INET, [nestedAttribute(INET_CONF, settings)]);
+  const attributes = [nestedAttribute(IFLA.familySettings, [inet])];
+  return build(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), attributes, [], `set addressing of ${name}`);
 }
 
-/**
- * Builds the request that prevents an IPv6 link-local address on the device, which would bypass the IPv4 rules. It also
- * succeeds without IPv6.
- */
+/** A link-local address would bypass the IPv4 rules. The request also succeeds without IPv6. */
 export function disableLinkLocal6(index: number, name: string): NetlinkMessage {
-  const attributes = [
-    nestedAttribute(26, [nestedAttribute(AF_INET6, [u8Attribute(8, IN6_ADDR_GEN_MODE_NONE)])]),
-  ];
+  const inet6 = nestedAttribute(AF_INET6, [u8Attribute(INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE)]);
+  const attributes = [nestedAttribute(IFLA.familySettings, [inet6])];
   const description = `disable IPv6 addresses on ${name}`;
-  return route(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), attributes, [EAFNOSUPPORT], description);
+  return build(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), attributes, [EAFNOSUPPORT], description);
 }
 
 /** Builds the request that deletes a device. It succeeds when there is none. */
 export function deleteLink(name: string): NetlinkMessage {
-  const description = `delete device ${name}`;
-  return route(RTM_DELLINK, CHANGE, linkHead(0, 0, 0), [textAttribute(3, name)], [ENODEV], description);
+  const attributes = [textAttribute(IFLA.name, name)];
+  return build(RTM_DELLINK, CHANGE, linkHead(0, 0, 0), attributes, [ENODEV], `delete device ${name}`);
 }
 
-/**
- * Builds the request that adds an address. It succeeds when the address exists. The kernel never chooses an address
- * with the scope `host` as a source.
- */
+/** Succeeds when the address exists. The kernel never chooses an address with the scope `host` as a source. */
 export function addAddress(address: KernelAddress, scope: 'universe' | 'host' = 'universe'): NetlinkMessage {
   const description = `add address ${address.address}/${address.prefixLength}`;
   return addressMessage(RTM_NEWADDR, REPLACE, address, scope, [EEXIST], description);
 }
 
-/** Builds the request that deletes an address. It succeeds when the address or its device is gone. */
+/** Succeeds when the address or its device is gone. */
 export function deleteAddress(address: KernelAddress): NetlinkMessage {
   const description = `delete address ${address.address}/${address.prefixLength}`;
   return addressMessage(RTM_DELADDR, CHANGE, address, 'universe', [EADDRNOTAVAIL, ENODEV], description);
 }
 
-/** Builds the request that adds a route, or replaces the one with the same table, destination and metric. */
+/** Builds the request that adds a route. It replaces a route with the same table, destination and metric. */
 export function replaceRoute(wanted: KernelRoute): NetlinkMessage {
   return routeMessage(RTM_NEWROUTE, REPLACE, wanted, [], `add route ${describeRoute(wanted)}`);
 }
 
-/** Builds the request that deletes a route. It succeeds when the route or its device is gone. */
+/** Succeeds when the route or its device is gone. */
 export function deleteRoute(unwanted: KernelRoute): NetlinkMessage {
   const description = `delete route ${describeRoute(unwanted)}`;
   return routeMessage(RTM_DELROUTE, CHANGE, unwanted, [ESRCH, ENODEV], description);
@@ -260,8 +269,8 @@ export function deleteRoute(unwanted: KernelRoute): NetlinkMessage {
 /** Builds the request that adds or replaces a permanent neighbour entry. */
 export function replaceNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
   const attributes = [
-    bytesAttribute(1, addressBytes(neighbour.address)),
-    bytesAttribute(2, macBytes(neighbour.mac)),
+    bytesAttribute(NDA.destination, addressBytes(neighbour.address)),
+    bytesAttribute(NDA.mac, macBytes(neighbour.mac)),
   ];
   const head = neighbourHead(
     familyNumber(familyOf(neighbour.address)),
@@ -269,38 +278,49 @@ export function replaceNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
     NUD_PERMANENT,
     0,
   );
-  return route(RTM_NEWNEIGH, REPLACE, head, attributes, [], `add neighbour ${neighbour.address}`);
+  return build(RTM_NEWNEIGH, REPLACE, head, attributes, [], `add neighbour ${neighbour.address}`);
 }
 
-/** Builds the request that deletes a neighbour entry. It succeeds when there is none. */
+/** Succeeds when there is no such entry. */
 export function deleteNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
   const head = neighbourHead(familyNumber(familyOf(neighbour.address)), neighbour.linkIndex, 0, 0);
-  const attributes = [bytesAttribute(1, addressBytes(neighbour.address))];
+  const attributes = [bytesAttribute(NDA.destination, addressBytes(neighbour.address))];
   const description = `delete neighbour ${neighbour.address}`;
-  return route(RTM_DELNEIGH, CHANGE, head, attributes, [ENOENT, ENODEV], description);
+  return build(RTM_DELNEIGH, CHANGE, head, attributes, [ENOENT, ENODEV], description);
 }
 
 /** Builds the request that sets the peer to which the VXLAN device sends frames for a MAC address (an FDB entry). */
 export function replaceForwarding(entry: KernelForwarding): NetlinkMessage {
-  const head = neighbourHead(AF_BRIDGE, entry.linkIndex, NUD_PERMANENT, NTF_SELF);
-  const attributes = [bytesAttribute(2, macBytes(entry.mac)), bytesAttribute(1, ipv4Bytes(entry.remote))];
-  return route(RTM_NEWNEIGH, REPLACE, head, attributes, [], `add forwarding ${entry.mac}`);
+  return forwardingMessage(RTM_NEWNEIGH, REPLACE, entry, [], `add forwarding ${entry.mac}`);
 }
 
-/** Builds the request that deletes an FDB entry. It succeeds when there is none. */
+/** Succeeds when there is no such entry. */
 export function deleteForwarding(entry: KernelForwarding): NetlinkMessage {
-  const head = neighbourHead(AF_BRIDGE, entry.linkIndex, NUD_PERMANENT, NTF_SELF);
-  const attributes = [bytesAttribute(2, macBytes(entry.mac)), bytesAttribute(1, ipv4Bytes(entry.remote))];
   const description = `delete forwarding ${entry.mac}`;
-  return route(RTM_DELNEIGH, CHANGE, head, attributes, [ENOENT, ENODEV], description);
+  return forwardingMessage(RTM_DELNEIGH, CHANGE, entry, [ENOENT, ENODEV], description);
 }
 
-/** Builds the request that adds a policy rule. It succeeds when the rule exists. */
+function forwardingMessage(
+  type: number,
+  flags: number,
+  { linkIndex, mac, remote }: KernelForwarding,
+  tolerated: readonly number[],
+  description: string,
+): NetlinkMessage {
+  const head = neighbourHead(AF_BRIDGE, linkIndex, NUD_PERMANENT, NTF_SELF);
+  const attributes = [
+    bytesAttribute(NDA.mac, macBytes(mac)),
+    bytesAttribute(NDA.destination, ipv4Bytes(remote)),
+  ];
+  return build(type, flags, head, attributes, tolerated, description);
+}
+
+/** Succeeds when the rule exists. */
 export function addRule(rule: KernelRule): NetlinkMessage {
   return ruleMessage(RTM_NEWRULE, CREATE, rule, [EEXIST], `add rule ${describeRule(rule)}`);
 }
 
-/** Builds the request that deletes a policy rule. It succeeds when there is none. */
+/** Succeeds when there is no such rule. */
 export function deleteRule(rule: KernelRule): NetlinkMessage {
   const description = `delete rule ${describeRule(rule)}`;
   return ruleMessage(RTM_DELRULE, CHANGE, rule, [ENOENT], description);
@@ -315,7 +335,7 @@ function describeRule({ family, priority, mark }: KernelRule): string {
   return `${priority} mark ${mark} of IPv${family}`;
 }
 
-function route(
+function build(
   type: number,
   flags: number,
   head: Uint8Array,
@@ -364,20 +384,22 @@ function addressMessage(
   description: string,
 ): NetlinkMessage {
   const family = familyOf(address.address);
-  // IPv6 has no such scope: it follows from the address.
+  // In IPv6, the scope follows from the address.
   const scopeNumber = scope === 'host' && family === 4 ? SCOPE_HOST : SCOPE_UNIVERSE;
   const fixed = new Uint8Array([familyNumber(family), address.prefixLength, 0, scopeNumber]);
   const head = joinBytes([fixed, u32Bytes(address.linkIndex)]);
   const bytes = addressBytes(address.address);
-  const attributes = [bytesAttribute(2, bytes), bytesAttribute(1, bytes)];
+  const attributes = [bytesAttribute(IFA.local, bytes), bytesAttribute(IFA.address, bytes)];
   if (family === 6) {
     // The address is usable immediately, and gets no route for its subnet.
-    attributes.push(u32Attribute(8, IFA_F_NODAD | IFA_F_NOPREFIXROUTE));
+    attributes.push(u32Attribute(IFA.flags, IFA_F_NODAD | IFA_F_NOPREFIXROUTE));
     // A preferred lifetime of zero: the kernel chooses the address as a source only if a route names it.
-    if (scope === 'host')
-      attributes.push(bytesAttribute(6, joinBytes([u32Bytes(0), u32Bytes(NO_END), new Uint8Array(8)])));
+    if (scope === 'host') {
+      const lifetimes = joinBytes([u32Bytes(0), u32Bytes(NO_END), new Uint8Array(8)]);
+      attributes.push(bytesAttribute(IFA.cacheInfo, lifetimes));
+    }
   }
-  return route(type, flags, head, attributes, tolerated, description);
+  return build(type, flags, head, attributes, tolerated, description);
 }
 
 function routeMessage(
@@ -397,14 +419,15 @@ function routeMessage(
     ROUTE_TYPES[subject.type],
     subject.onlink ? RTNH_F_ONLINK : 0,
   );
-  const attributes = [u32Attribute(15, subject.table)];
-  if (length !== '0') attributes.push(bytesAttribute(1, addressBytes(address)));
-  if (subject.gateway !== null) attributes.push(bytesAttribute(5, addressBytes(subject.gateway)));
-  if (subject.linkIndex !== null) attributes.push(u32Attribute(4, subject.linkIndex));
-  if (subject.source !== null) attributes.push(bytesAttribute(7, addressBytes(subject.source)));
-  if (subject.metric !== 0) attributes.push(u32Attribute(6, subject.metric));
-  if (subject.mtu !== null) attributes.push(nestedAttribute(8, [u32Attribute(RTAX_MTU, subject.mtu)]));
-  return route(type, flags, head, attributes, tolerated, description);
+  const { gateway, linkIndex, source, metric, mtu } = subject;
+  const attributes = [u32Attribute(RTA.table, subject.table)];
+  if (length !== '0') attributes.push(bytesAttribute(RTA.destination, addressBytes(address)));
+  if (gateway !== null) attributes.push(bytesAttribute(RTA.gateway, addressBytes(gateway)));
+  if (linkIndex !== null) attributes.push(u32Attribute(RTA.link, linkIndex));
+  if (source !== null) attributes.push(bytesAttribute(RTA.source, addressBytes(source)));
+  if (metric !== 0) attributes.push(u32Attribute(RTA.metric, metric));
+  if (mtu !== null) attributes.push(nestedAttribute(RTA.metrics, [u32Attribute(RTAX_MTU, mtu)]));
+  return build(type, flags, head, attributes, tolerated, description);
 }
 
 function ruleMessage(
@@ -415,16 +438,12 @@ function ruleMessage(
   description: string,
 ): NetlinkMessage {
   const action = { table: 1, goto: 2, nop: 3, other: 0 }[rule.action.kind];
-  const attributes = [u32Attribute(6, rule.priority), u8Attribute(21, rule.protocol)];
-  if (rule.mark !== null) attributes.push(u32Attribute(10, rule.mark), u32Attribute(16, 0xffffffff));
-  if (rule.action.kind === 'table') attributes.push(u32Attribute(15, rule.action.table));
-  if (rule.action.kind === 'goto') attributes.push(u32Attribute(4, rule.action.priority));
-  return route(
-    type,
-    flags,
-    routeHead(familyNumber(rule.family), 0, 0, 0, 0, action, 0),
-    attributes,
-    tolerated,
-    description,
-  );
+  const attributes = [u32Attribute(FRA.priority, rule.priority), u8Attribute(FRA.protocol, rule.protocol)];
+  if (rule.mark !== null) {
+    attributes.push(u32Attribute(FRA.mark, rule.mark), u32Attribute(FRA.markMask, 0xffffffff));
+  }
+  if (rule.action.kind === 'table') attributes.push(u32Attribute(FRA.table, rule.action.table));
+  if (rule.action.kind === 'goto') attributes.push(u32Attribute(FRA.target, rule.action.priority));
+  const head = routeHead(familyNumber(rule.family), 0, 0, 0, 0, action, 0);
+  return build(type, flags, head, attributes, tolerated, description);
 }

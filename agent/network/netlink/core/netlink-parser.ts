@@ -21,9 +21,16 @@ import { parseAttributes, parseMessage, readU16, readU32 } from './netlink-attri
 import {
   DEVCONF_ROUTE_LOCALNET,
   DEVCONF_RP_FILTER,
+  FRA,
+  IFA,
   IFF_UP,
+  IFLA,
+  INET_CONF,
+  LINK_INFO,
+  NDA,
   NUD_PERMANENT,
   RP_FILTER_LOOSE,
+  RTA,
   RTAX_MTU,
   RTM_NEWADDR,
   RTM_NEWLINK,
@@ -32,6 +39,7 @@ import {
   RTM_NEWRULE,
   RTNH_F_ONLINK,
   SCOPE_LINK,
+  VXLAN,
 } from './netlink-codec.ts';
 
 export const LINK_HEAD_BYTES = 16;
@@ -43,7 +51,7 @@ const DECODER = new TextDecoder('latin1');
 
 type Attributes = ReadonlyMap<number, Uint8Array>;
 
-/** By RTN number of linux/rtnetlink.h. */
+/** The types of routes by their RTN number in linux/rtnetlink.h. */
 const ROUTE_TYPES: ReadonlyMap<number, RouteType> = new Map([
   [1, 'unicast'],
   [2, 'local'],
@@ -54,19 +62,19 @@ const ROUTE_TYPES: ReadonlyMap<number, RouteType> = new Map([
 export function parseLinks(messages: readonly Uint8Array[]): readonly KernelLink[] {
   return collect(messages, RTM_NEWLINK, LINK_HEAD_BYTES, (head, attributes) => ({
     index: readU32(head, 4),
-    name: text(attributes.get(3)),
-    mac: formatMac(attributes.get(1) ?? new Uint8Array(0)),
-    mtu: number(attributes.get(4)),
+    name: text(attributes.get(IFLA.name)),
+    mac: formatMac(attributes.get(IFLA.address) ?? new Uint8Array(0)),
+    mtu: number(attributes.get(IFLA.mtu)),
     up: (readU32(head, 8) & IFF_UP) !== 0,
-    vxlan: parseVxlan(attributes.get(18)),
-    ...(lacksAddressing(attributes.get(26)) ? { lacksAddressing: true } : {}),
+    vxlan: parseVxlan(attributes.get(IFLA.linkInfo)),
+    ...(lacksAddressing(attributes.get(IFLA.familySettings)) ? { lacksAddressing: true } : {}),
   }));
 }
 
 /** The attribute contains all IPv4 settings in order of their numbers, which start at 1. */
 function lacksAddressing(familySettings: Uint8Array | undefined): boolean {
   const inet = attributeIn(familySettings, AF_INET);
-  const settings = attributeIn(inet, 1);
+  const settings = attributeIn(inet, INET_CONF);
   if (settings === undefined || settings.byteLength < DEVCONF_ROUTE_LOCALNET * 4) return false;
   const settingOf = (setting: number) => readU32(settings, (setting - 1) * 4);
   return settingOf(DEVCONF_RP_FILTER) !== RP_FILTER_LOOSE || settingOf(DEVCONF_ROUTE_LOCALNET) !== 1;
@@ -76,48 +84,45 @@ function attributeIn(bytes: Uint8Array | undefined, type: number): Uint8Array | 
   return bytes && parseAttributes(bytes).find((attribute) => attribute.type === type)?.bytes;
 }
 
-/** Returns the addresses in the answer to `dumpMessage('addresses')`. */
 export function parseAddresses(messages: readonly Uint8Array[]): readonly KernelAddress[] {
   return collect(messages, RTM_NEWADDR, ADDRESS_HEAD_BYTES, (head, attributes) => ({
     linkIndex: readU32(head, 4),
-    address: address(attributes.get(2) ?? attributes.get(1)) ?? '0.0.0.0',
+    address: address(attributes.get(IFA.local) ?? attributes.get(IFA.address)) ?? '0.0.0.0',
     prefixLength: head[1] ?? 0,
   }));
 }
 
-/** Returns the routes of all tables in the answer to `dumpMessage('routes')`. */
 export function parseRoutes(messages: readonly Uint8Array[]): readonly KernelRoute[] {
   return collect(messages, RTM_NEWROUTE, ROUTE_HEAD_BYTES, (head, attributes) => {
     const family = familyOfHead(head);
     if (family === null) return null;
-    const table = attributes.get(15);
+    const table = attributes.get(RTA.table);
     const type = ROUTE_TYPES.get(head[7] ?? 0) ?? 'other';
-    const link = attributes.get(4);
+    const link = attributes.get(RTA.link);
     return {
       table: table === undefined ? (head[4] ?? 0) : readU32(table, 0),
-      destination: destination(family, address(attributes.get(1)), head[1] ?? 0),
-      metric: number(attributes.get(6)),
+      destination: destination(family, address(attributes.get(RTA.destination)), head[1] ?? 0),
+      metric: number(attributes.get(RTA.metric)),
       type,
-      gateway: address(attributes.get(5)),
+      gateway: address(attributes.get(RTA.gateway)),
       linkIndex: link === undefined || type === 'prohibit' ? null : readU32(link, 0),
       onlink: (readU32(head, 8) & RTNH_F_ONLINK) !== 0,
       scopeLink: head[6] === SCOPE_LINK,
-      source: address(attributes.get(7)),
-      mtu: routeMtu(attributes.get(8)),
+      source: address(attributes.get(RTA.source)),
+      mtu: routeMtu(attributes.get(RTA.metrics)),
       protocol: head[5] ?? 0,
     };
   });
 }
 
-/** Returns the neighbour entries in the answer to `dumpMessage('neighbours')`. */
 export function parseNeighbours(messages: readonly Uint8Array[]): readonly KernelNeighbour[] {
   return collect(messages, RTM_NEWNEIGH, NEIGHBOUR_HEAD_BYTES, (head, attributes) => {
-    const found = address(attributes.get(1));
+    const found = address(attributes.get(NDA.destination));
     if (familyOfHead(head) === null || found === null) return null;
     return {
       linkIndex: readU32(head, 4),
       address: found,
-      mac: formatMac(attributes.get(2) ?? new Uint8Array(0)),
+      mac: formatMac(attributes.get(NDA.mac) ?? new Uint8Array(0)),
       permanent: (readU16(head, 8) & NUD_PERMANENT) !== 0,
     };
   });
@@ -126,39 +131,38 @@ export function parseNeighbours(messages: readonly Uint8Array[]): readonly Kerne
 /** Returns the FDB entries with a remote IPv4 address in the answer to `dumpMessage('forwarding')`. */
 export function parseForwarding(messages: readonly Uint8Array[]): readonly KernelForwarding[] {
   return collect(messages, RTM_NEWNEIGH, NEIGHBOUR_HEAD_BYTES, (head, attributes) => {
-    const remote = address(attributes.get(1));
-    const mac = attributes.get(2);
+    const remote = address(attributes.get(NDA.destination));
+    const mac = attributes.get(NDA.mac);
     if (remote === null || mac === undefined) return null;
     return { linkIndex: readU32(head, 4), mac: formatMac(mac), remote };
   });
 }
 
-/** Returns the policy rules in the answer to `dumpMessage('rules')`. */
 export function parseRules(messages: readonly Uint8Array[]): readonly KernelRule[] {
   return collect(messages, RTM_NEWRULE, ROUTE_HEAD_BYTES, (head, attributes) => {
     const family = familyOfHead(head);
     if (family === null) return null;
-    const mask = attributes.get(16);
     // The kernel omits a mark of 0, but not its mask.
-    const marked = mask !== undefined || attributes.has(10);
+    const hasMark = attributes.has(FRA.markMask) || attributes.has(FRA.mark);
     return {
       family,
-      priority: number(attributes.get(6)),
-      mark: marked ? number(attributes.get(10)) : null,
+      priority: number(attributes.get(FRA.priority)),
+      mark: hasMark ? number(attributes.get(FRA.mark)) : null,
       action: ruleAction(head, attributes),
-      protocol: attributes.get(21)?.[0] ?? 0,
+      protocol: attributes.get(FRA.protocol)?.[0] ?? 0,
     };
   });
 }
 
+/** The numbers are FR_ACT_TO_TBL, FR_ACT_GOTO and FR_ACT_NOP of linux/fib_rules.h. */
 function ruleAction(head: Uint8Array, attributes: Attributes): RuleAction {
   switch (head[7]) {
     case 1: {
-      const table = attributes.get(15);
+      const table = attributes.get(FRA.table);
       return { kind: 'table', table: table === undefined ? (head[4] ?? 0) : readU32(table, 0) };
     }
     case 2:
-      return { kind: 'goto', priority: number(attributes.get(4)) };
+      return { kind: 'goto', priority: number(attributes.get(FRA.target)) };
     case 3:
       return { kind: 'nop' };
     default:
@@ -169,16 +173,15 @@ function ruleAction(head: Uint8Array, attributes: Attributes): RuleAction {
 function parseVxlan(info: Uint8Array | undefined): KernelVxlan | null {
   if (info === undefined) return null;
   const outer = new Map(parseAttributes(info).map(({ type, bytes }) => [type, bytes]));
-  if (text(outer.get(1)) !== 'vxlan') return null;
-  const data = new Map(
-    parseAttributes(outer.get(2) ?? new Uint8Array(0)).map(({ type, bytes }) => [type, bytes]),
-  );
-  const port = data.get(15);
+  if (text(outer.get(LINK_INFO.kind)) !== 'vxlan') return null;
+  const inner = parseAttributes(outer.get(LINK_INFO.data) ?? new Uint8Array(0));
+  const data = new Map(inner.map(({ type, bytes }) => [type, bytes]));
+  const port = data.get(VXLAN.port);
   return {
-    id: number(data.get(1)),
-    local: address(data.get(4)) ?? '0.0.0.0',
+    id: number(data.get(VXLAN.id)),
+    local: address(data.get(VXLAN.local)) ?? '0.0.0.0',
     port: port === undefined ? 0 : (port[0] ?? 0) * 256 + (port[1] ?? 0),
-    learning: (data.get(7)?.[0] ?? 0) !== 0,
+    learning: (data.get(VXLAN.learning)?.[0] ?? 0) !== 0,
   };
 }
 
@@ -203,7 +206,8 @@ function address(bytes: Uint8Array | undefined): string | null {
 }
 
 function familyOfHead(head: Uint8Array): Family | null {
-  return head[0] === AF_INET ? 4 : head[0] === AF_INET6 ? 6 : null;
+  if (head[0] === AF_INET) return 4;
+  return head[0] === AF_INET6 ? 6 : null;
 }
 
 function destination(family: Family, found: string | null, prefixLength: number): string {

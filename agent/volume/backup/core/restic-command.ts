@@ -1,4 +1,4 @@
-import { parseDestination, placeOfVolume } from '../../../../lib/backups/destination.ts';
+import { destinationOfVolume, parseDestination } from '../../../../lib/backups/destination.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 
 /** Files that the node provides for restic and ssh. */
@@ -11,23 +11,23 @@ export interface ResticFiles {
 }
 
 export interface ResticCommand {
-  /** The words before the subcommand. */
-  readonly words: readonly string[];
+  /** The arguments before the subcommand. */
+  readonly args: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
 
 const SSH_OPTIONS = [
-  ...['BatchMode=yes', 'ConnectTimeout=10', 'ServerAliveInterval=15', 'ServerAliveCountMax=4'],
-  // The content is encrypted, and a server that changes its key later is refused.
+  ...'BatchMode=yes ConnectTimeout=10 ServerAliveInterval=15 ServerAliveCountMax=4'.split(' '),
+  // Accepts unknown servers, because the content is encrypted, but refuses a changed key.
   'StrictHostKeyChecking=accept-new',
 ];
 
 /** Returns how restic reaches the backups of a volume. The password is not part of it. */
 export function resticCommand(to: string, volume: string, files: ResticFiles): ResticCommand {
-  const place = placeOfVolume(parseDestination(to), volume);
-  const words = ['--cache-dir', files.cacheFolder, '--cleanup-cache'];
-  if (place.kind === 'folder') return { words, environment: { RESTIC_REPOSITORY: place.path } };
-  if (place.kind === 's3') return { words, environment: { RESTIC_REPOSITORY: `s3:${place.url}` } };
+  const place = destinationOfVolume(parseDestination(to), volume);
+  const args = ['--cache-dir', files.cacheFolder, '--cleanup-cache'];
+  if (place.kind === 'folder') return { args, environment: { RESTIC_REPOSITORY: place.path } };
+  if (place.kind === 's3') return { args, environment: { RESTIC_REPOSITORY: `s3:${place.url}` } };
   const { user, host, port, path } = place;
   const options = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts} ~/.ssh/known_hosts`];
   // Restic reads the option like a line of CSV, where double quotes have another meaning.
@@ -39,13 +39,13 @@ export function resticCommand(to: string, volume: string, files: ResticFiles): R
     ...[host, '-s sftp'],
   ];
   return {
-    words: [...words, '--option', `sftp.command=${command.join(' ')}`],
+    args: [...args, '--option', `sftp.command=${command.join(' ')}`],
     environment: { RESTIC_REPOSITORY: `sftp:storage:${path}` },
   };
 }
 
-/** What restic's messages mean. It has no exit codes for them before version 0.17. */
-const MEANINGS: readonly (readonly [RegExp, 'missing' | 'key' | 'full' | 'locked'])[] = [
+/** Identifies problems by restic's messages, because versions before 0.17 have no exit codes for them. */
+const PROBLEMS: readonly (readonly [RegExp, 'missing' | 'key' | 'full' | 'locked'])[] = [
   [/wrong password or no key found/, 'key'],
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
@@ -55,23 +55,23 @@ const MEANINGS: readonly (readonly [RegExp, 'missing' | 'key' | 'full' | 'locked
 export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'other';
 
 export function problemOf(errors: string): ResticProblem {
-  return MEANINGS.find(([pattern]) => pattern.test(errors))?.[1] ?? 'other';
+  return PROBLEMS.find(([pattern]) => pattern.test(errors))?.[1] ?? 'other';
 }
 
-/** Returns the line of restic's messages that says most. */
+/** Returns the most informative line of restic's messages. */
 export function reasonOf(errors: string): string {
   const lines = errors
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
-  // The words of ssh explain why restic got no answer.
-  const told =
-    lines.find((line) => line.startsWith('subprocess ssh: ')) ?? lines.find(isFatal) ?? lines.at(-1);
-  return (told ?? '').replace(/^(subprocess ssh|Fatal): /, '').slice(0, 300);
-}
-
-function isFatal(line: string): boolean {
-  return line.startsWith('Fatal: ');
+  // Prefer the message of ssh, which is more specific.
+  const reason =
+    lines.find((line) => line.startsWith('subprocess ssh: ')) ??
+    lines.find((line) => line.startsWith('Fatal: ')) ??
+    lines.at(-1);
+  // Restic may end before it has read the message of ssh.
+  if (/unable to start the sftp session/.test(reason ?? '')) return 'the SSH connection was refused or lost';
+  return (reason ?? '').replace(/^(subprocess ssh|Fatal): /, '').slice(0, 300);
 }
 
 /** Returns the error for a failed run, for people who know Skep but not restic. */
@@ -79,14 +79,14 @@ export function resticError(errors: string, to: string): SkepError {
   switch (problemOf(errors)) {
     case 'missing':
       return new SkepError('NOT_FOUND', `${to} has no backup of this volume`, {
-        help: 'skep volume backup ls shows where backups are; a folder is looked for on the node with the volume',
+        help: 'skep volume backup ls shows where backups are; a folder must be on the node with the volume',
       });
     case 'key':
       return new SkepError(
         'PERMISSION_DENIED',
-        `the key of this cluster does not open the backups in ${to}`,
+        `the key of this cluster cannot decrypt the backups in ${to}`,
         {
-          help: 'they are from another cluster: give this one its key with skep volume backup key --set',
+          help: 'if another cluster made them, set its key here with skep volume backup key --set',
         },
       );
     case 'full':
@@ -94,7 +94,7 @@ export function resticError(errors: string, to: string): SkepError {
         help: 'free some space, or keep fewer backups',
       });
     case 'locked':
-      return new SkepError('UNAVAILABLE', `another program works on the backups in ${to}`, {
+      return new SkepError('UNAVAILABLE', `another program is using the backups in ${to}`, {
         help: 'try again when it has ended',
       });
     case 'other':

@@ -2,38 +2,35 @@ import { backupsToRemove } from '../../../../lib/backups/retention.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 
-/** Marks the backups of Skep, so that others in the same place are left alone. */
-const OURS = 'skep';
-/** Marks what was copied while containers wrote. */
-const PARTIAL = 'skep-partial';
+/** The tag of Skep's backups. Other snapshots in the same storage are ignored. */
+const BACKUP_TAG = 'skep';
+/** The tag of incomplete copies, which were made while containers wrote. */
+const PARTIAL_TAG = 'skep-partial';
 
-/** A snapshot of restic. */
 export interface Snapshot {
   readonly id: string;
   readonly createdAtMs: number;
   readonly tags: readonly string[];
 }
 
-/** Returns the tags of a new snapshot. */
 export function tagsOf(runId: string, nodeName: string, isPartial: boolean): readonly string[] {
-  return [isPartial ? PARTIAL : OURS, `run=${runId}`, `node=${nodeName}`];
+  return [isPartial ? PARTIAL_TAG : BACKUP_TAG, `run=${runId}`, `node=${nodeName}`];
 }
 
 /** Reads the answer of `restic snapshots --json`. */
 export function readSnapshots(answer: unknown): readonly Snapshot[] {
   if (!Array.isArray(answer)) return [];
-  return answer.flatMap((one: Partial<Record<'id' | 'time' | 'tags', unknown>>) => {
-    const { id, time, tags } = one;
+  return answer.flatMap(({ id, time, tags }: Partial<Record<'id' | 'time' | 'tags', unknown>>) => {
     if (typeof id !== 'string' || typeof time !== 'string') return [];
-    const words = Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [];
-    return [{ id, createdAtMs: Date.parse(time), tags: words }];
+    const texts = Array.isArray(tags) ? tags.filter((tag) => typeof tag === 'string') : [];
+    return [{ id, createdAtMs: Date.parse(time), tags: texts }];
   });
 }
 
 /** Returns the backups among the snapshots, newest first. */
 export function backupsAmong(snapshots: readonly Snapshot[]): readonly Snapshot[] {
   return snapshots
-    .filter(({ tags }) => tags.includes(OURS))
+    .filter(({ tags }) => tags.includes(BACKUP_TAG))
     .sort((left, right) => right.createdAtMs - left.createdAtMs);
 }
 
@@ -49,8 +46,8 @@ export function nodeOf({ tags }: Snapshot): string {
 export function findBackup(backups: readonly Snapshot[], reference: string): Snapshot {
   const [found, ...others] = backups.filter(({ id }) => id.startsWith(reference));
   if (found !== undefined && others.length === 0 && reference !== '') return found;
-  const why = found === undefined ? 'there is no backup' : 'several backups begin with';
-  throw new SkepError('NOT_FOUND', `${why} ${reference}`, {
+  const problem = found === undefined ? 'there is no backup' : 'several backups begin with';
+  throw new SkepError('NOT_FOUND', `${problem} ${reference}`, {
     help: 'skep volume backup ls VOLUME lists the backups of a volume',
   });
 }
@@ -62,13 +59,13 @@ export interface Removal {
   readonly timeZone: string;
 }
 
-/** Returns the snapshots to remove: the named ones, those that no rule keeps, and what interrupted runs left. */
+/** Returns the snapshots to remove: named, expired, and incomplete ones. */
 export function snapshotsToRemove(snapshots: readonly Snapshot[], removal: Removal): readonly string[] {
   const { ids, keep, timeZone } = removal;
   const backups = backupsAmong(snapshots);
   const named = ids.map((wanted) => findBackup(backups, wanted));
   const others = backups.filter((backup) => !named.includes(backup));
   const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);
-  const partial = snapshots.filter(({ tags }) => tags.includes(PARTIAL));
+  const partial = snapshots.filter(({ tags }) => tags.includes(PARTIAL_TAG));
   return [...new Set([...[...named, ...partial].map(({ id }) => id), ...outdated])];
 }

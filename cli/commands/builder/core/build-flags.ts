@@ -3,7 +3,7 @@ import { formatReference, parseReference } from '../../../../lib/images/image-re
 import { ownEntry } from '../../../../lib/same-data.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../../flag-values.ts';
 import { UsageError } from '../../../usage.ts';
-import { parsePlatform } from '../../image/core/platform.ts';
+import { platformFlag } from '../../image/core/platform.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -35,8 +35,8 @@ export interface BuildChoices {
 
 const EPOCH_NAME = 'SOURCE_DATE_EPOCH';
 const NETWORKS: readonly string[] = ['default', 'none', 'host'];
-/** Docker's names; the host network needs no permission here. */
-const RIGHTS: readonly string[] = ['security.insecure', 'network.host'];
+/** The permissions of Docker's `--allow`. Skep always allows the host network. */
+const PERMISSIONS: readonly string[] = ['security.insecure', 'network.host'];
 const PROGRESSES: readonly BuildProgress[] = ['auto', 'plain', 'tty', 'quiet'];
 
 /** Returns `NAME=value` unchanged; `NAME` alone takes the value from the environment, if it is set. */
@@ -73,9 +73,9 @@ export function parseSecret(text: string, environment: Environment): SecretSourc
     fields.set(part.slice(0, equals).toLowerCase(), part.slice(equals + 1));
   }
   const known = ['id', 'type', 'src', 'source', 'env'];
-  const stranger = [...fields.keys()].find((key) => !known.includes(key));
-  if (stranger !== undefined)
-    throw new UsageError(`unknown key "${stranger}" in --secret`, `use ${known.join(', ')}`);
+  const unknownKey = [...fields.keys()].find((key) => !known.includes(key));
+  if (unknownKey !== undefined)
+    throw new UsageError(`unknown key "${unknownKey}" in --secret`, `use ${known.join(', ')}`);
   const source = fields.get('src') ?? fields.get('source');
   const variable = fields.get('env');
   const id = fields.get('id') ?? source?.split('/').at(-1) ?? '';
@@ -85,7 +85,7 @@ export function parseSecret(text: string, environment: Environment): SecretSourc
   }
   const type = fields.get('type');
   if (type !== undefined && type !== 'file' && type !== 'env') {
-    throw new UsageError(`--secret "${text}" has an unknown type`, 'use file or env');
+    throw new UsageError(`unknown type "${type}" in --secret`, 'use file or env');
   }
   if (variable !== undefined) return { id, kind: 'environment', name: variable };
   const isVariable =
@@ -99,10 +99,10 @@ function oneOf<Word extends string>(flag: string, word: string, words: readonly 
   throw new UsageError(`invalid value "${word}" for --${flag}`, `use ${words.join(', ')}`);
 }
 
-/** Parses the flags of a build. Throws UsageError. */
+/** Throws UsageError. */
 export function parseBuildFlags(flags: Flags, environment: Environment, own: Platform): BuildChoices {
   const buildArgs = buildArguments(flags, environment);
-  const platform = textFlag(flags, 'platform');
+
   const references = listFlag(flags, 'tag').map((text) => {
     const reference = parseReference(text);
     if (reference.digest !== null)
@@ -120,8 +120,8 @@ export function parseBuildFlags(flags: Flags, environment: Environment, own: Pla
     network: oneOf('network', textFlag(flags, 'network') ?? 'default', NETWORKS),
     sourceDateEpoch: epochOf(buildArgs),
     addHosts: listFlag(flags, 'addHost'),
-    allow: listFlag(flags, 'allow').map((right) => oneOf('allow', right, RIGHTS)),
-    platform: platform === undefined ? undefined : parsePlatform(platform, own),
+    allow: listFlag(flags, 'allow').map((permission) => oneOf('allow', permission, PERMISSIONS)),
+    platform: platformFlag(flags, own),
     progress:
       flags.quiet === true ? 'quiet' : oneOf('progress', textFlag(flags, 'progress') ?? 'auto', PROGRESSES),
   };

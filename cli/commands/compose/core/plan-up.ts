@@ -9,7 +9,6 @@ export const LABELS = {
   oneOff: 'com.docker.compose.oneoff',
 } as const;
 
-/** An existing container of a project. */
 export interface ExistingContainer {
   readonly id: string;
   readonly name: string;
@@ -18,11 +17,9 @@ export interface ExistingContainer {
   readonly hash: string;
   readonly imageId: string;
   readonly isRunning: boolean;
-  /** The services that it was started after. */
   readonly dependsOn: readonly string[];
 }
 
-/** The containers that a service should have. */
 export interface WantedContainers {
   readonly service: string;
   readonly names: readonly string[];
@@ -54,18 +51,18 @@ export interface UpPlan {
   readonly orphans: readonly ExistingContainer[];
 }
 
-interface Waiting {
+interface Dependent {
   readonly service: string;
   readonly dependsOn: readonly string[];
 }
 
 /** Sorts services by dependency; cycles keep the given order. */
-export function inOrder<Item extends Waiting>(items: readonly Item[]): readonly Item[] {
+export function byDependency<Item extends Dependent>(items: readonly Item[]): readonly Item[] {
   const ordered = new Set<Item>();
-  const entered = new Set<Item>();
+  const visited = new Set<Item>();
   const visit = (item: Item): void => {
-    if (entered.has(item)) return;
-    entered.add(item);
+    if (visited.has(item)) return;
+    visited.add(item);
     for (const other of items) if (item.dependsOn.includes(other.service)) visit(other);
     ordered.add(item);
   };
@@ -73,22 +70,22 @@ export function inOrder<Item extends Waiting>(items: readonly Item[]): readonly 
   return [...ordered];
 }
 
-/** Returns the actions that turn the existing containers into the wanted ones. `known`: all services in the files. */
+/** Returns the actions that turn the existing containers into the wanted ones. `known` are all services in the files. */
 export function planUp(
   wanted: readonly WantedContainers[],
   existing: readonly ExistingContainer[],
   known: readonly string[],
   { recreate }: UpChoices,
 ): UpPlan {
-  const renewed = new Set<string>();
-  const services = inOrder(
+  const changed = new Set<string>();
+  const services = byDependency(
     wanted.map((service) => ({ ...service, dependsOn: [...service.dependsOn, ...service.joins] })),
   ).map(({ service, names, hash, imageId, joins }): ServicePlan => {
     const own = existing.filter((container) => container.service === service);
-    const isJoinLost = joins.some((other) => renewed.has(other));
+    const isJoinChanged = joins.some((other) => changed.has(other));
     const isStale = (container: ExistingContainer) =>
       recreate !== 'never' &&
-      (recreate === 'always' || isJoinLost || container.hash !== hash || container.imageId !== imageId);
+      (recreate === 'always' || isJoinChanged || container.hash !== hash || container.imageId !== imageId);
     const kept = own.filter((container) => names.includes(container.name) && !isStale(container));
     const keptNames = new Set(kept.map(({ name }) => name));
     const plan = {
@@ -97,7 +94,7 @@ export function planUp(
       create: names.filter((name) => !keptNames.has(name)),
       start: kept.filter(({ isRunning }) => !isRunning),
     };
-    if (plan.create.length + plan.start.length > 0) renewed.add(service);
+    if (plan.create.length + plan.start.length > 0) changed.add(service);
     return plan;
   });
   return { services, orphans: existing.filter(({ service }) => !known.includes(service)) };
@@ -110,7 +107,7 @@ export function stopOrder(existing: readonly ExistingContainer[]): readonly (rea
     const before = services.get(service)?.dependsOn ?? [];
     services.set(service, { service, dependsOn: [...before, ...dependsOn] });
   }
-  return [...inOrder([...services.values()])]
+  return [...byDependency([...services.values()])]
     .reverse()
     .map(({ service }) => existing.filter((container) => container.service === service));
 }
@@ -123,8 +120,7 @@ export function projectName(text: string): string {
     .replace(/^[_-]+/, '');
 }
 
-/** Returns the named services and all their dependencies. */
-export function withDependencies<Item extends Waiting>(
+export function withDependencies<Item extends Dependent>(
   items: readonly Item[],
   names: readonly string[],
 ): readonly Item[] {

@@ -1,26 +1,28 @@
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { Platform } from '../../../../lib/domain/image.ts';
-import type { LocalContainerSpec, PortBinding } from '../../../../lib/domain/local-container.ts';
+import type {
+  LocalContainerSpec,
+  LocalNetworkSpec,
+  PortBinding,
+} from '../../../../lib/domain/local-container.ts';
 import { formatPlatform, platformRank } from '../../../../lib/images/platform.ts';
 import { blankLocalContainer } from '../../../../lib/services/blank-service.ts';
 import type { Inputs } from '../../../../lib/specification/inputs.ts';
 import { parseExposedPort, parsePortBinding } from '../../../../lib/specification/port-binding.ts';
+import { isNodeNetwork } from '../../../../lib/validation/local-container.ts';
 import { type Flags, listFlag, textFlag } from '../../../flag-values.ts';
 import { applyFlags, checkContainerFlags } from '../../../specification/flag.ts';
 import { UsageError } from '../../../usage.ts';
-import { parsePlatform } from '../../image/core/platform.ts';
-import { networksOf } from '../network-flag.ts';
+import { platformFlag } from '../../image/core/platform.ts';
 import { RUN_FLAGS } from './run-flags.ts';
 
 /** Data that the flags of `run` refer to. */
 export interface ContainerInputs extends Inputs {
-  /** Makes a path absolute. */
   readonly resolvePath: (path: string) => string;
-  /** The platform of this machine. */
   readonly platform: Platform;
 }
 
-/** Returns the command: an entrypoint is a single word, and an empty one removes that of the image. */
+/** `--entrypoint` is a single word; an empty one removes the entrypoint of the image. */
 function commandOf(flags: Flags, args: readonly string[]): Pick<ContainerSpec, 'command' | 'args'> {
   const entrypoint = textFlag(flags, 'entrypoint');
   if (entrypoint === undefined) return { command: [], args };
@@ -33,8 +35,7 @@ function commandOf(flags: Flags, args: readonly string[]): Pick<ContainerSpec, '
   return { command: args, args: [] };
 }
 
-/** Throws for conflicting options. */
-function checkTogether({ container, limits, restart, autoRemove }: LocalContainerSpec): void {
+function checkConflicts({ container, limits, restart, autoRemove }: LocalContainerSpec): void {
   if (autoRemove && restart.name !== 'no')
     throw new UsageError('conflicting options: cannot specify both --restart and --rm');
   const { cpuQuotaUs, cpuPeriodUs } = container.controlGroup ?? {};
@@ -42,8 +43,8 @@ function checkTogether({ container, limits, restart, autoRemove }: LocalContaine
     throw new UsageError('conflicting options: --cpus cannot be used with --cpu-quota or --cpu-period');
   }
   const targets = container.mounts.map(({ target }) => target);
-  const twice = targets.find((target, index) => targets.indexOf(target) !== index);
-  if (twice !== undefined) throw new UsageError(`duplicate mount point: ${twice}`);
+  const duplicate = targets.find((target, index) => targets.indexOf(target) !== index);
+  if (duplicate !== undefined) throw new UsageError(`duplicate mount point: ${duplicate}`);
 }
 
 function portsOf(flags: Flags, network: string): readonly PortBinding[] {
@@ -66,10 +67,10 @@ function checkImageFlags(flags: Flags, own: Platform): void {
   if (!['missing', 'always', 'never'].includes(pull)) {
     throw new UsageError(`invalid value "${pull}" for --pull`, 'use missing, always or never');
   }
-  const asked = textFlag(flags, 'platform');
-  if (asked !== undefined && platformRank(own, parsePlatform(asked, own)) === undefined) {
+  const platform = platformFlag(flags, own);
+  if (platform !== undefined && platformRank(own, platform) === undefined) {
     throw new UsageError(
-      `this node cannot run --platform ${asked}`,
+      `this node cannot run --platform ${textFlag(flags, 'platform')}`,
       `the platform of this node is ${formatPlatform(own)}`,
     );
   }
@@ -85,14 +86,93 @@ export function specOfContainer(
   checkImageFlags(flags, inputs.platform);
   const blank = blankLocalContainer('', image);
   checkContainerFlags(blank.container, flags);
-  const asked = applyFlags(blank, RUN_FLAGS, flags, inputs);
-  checkTogether(asked);
+  const spec = applyFlags(blank, RUN_FLAGS, flags, inputs);
+  checkConflicts(spec);
   const { network, networks } = networksOf(flags);
   return {
-    ...asked,
-    container: { ...asked.container, ...commandOf(flags, args) },
+    ...spec,
+    container: { ...spec.container, ...commandOf(flags, args) },
     network,
     ...(networks.length === 0 ? {} : { networks }),
     ports: portsOf(flags, network),
   };
+}
+
+/** Parses a value of `--network`: a name, or `name=web,alias=a,alias=b,ip=10.1.0.5,ip6=fd00::5`. Throws UsageError. */
+export function parseNetwork(text: string): LocalNetworkSpec {
+  if (!/^[a-z0-9-]+=/.test(text))
+    return { network: text === 'default' || text === '' ? 'bridge' : text, aliases: [] };
+  const aliases: string[] = [];
+  const single = new Map<string, string>();
+  for (const part of text.split(',')) {
+    const equals = part.indexOf('=');
+    const [key, value] = [part.slice(0, equals), part.slice(equals + 1)];
+    if (equals < 0 || value === '')
+      throw new UsageError(`invalid --network "${text}"`, 'use name=NAME,alias=NAME,ip=ADDRESS');
+    if (key === 'alias') aliases.push(value);
+    else if (!['name', 'ip', 'ip6'].includes(key))
+      throw new UsageError(`unknown key ${key} in --network`, 'use name, alias, ip and ip6');
+    else if (single.has(key)) throw new UsageError(`invalid --network "${text}": ${key} is given twice`);
+    else single.set(key, value);
+  }
+  const network = single.get('name');
+  const address = single.get('ip');
+  const address6 = single.get('ip6');
+  if (network === undefined)
+    throw new UsageError(`invalid --network "${text}": the name is missing`, 'add name=NAME');
+  return {
+    network: network === 'default' ? 'bridge' : network,
+    aliases,
+    ...(address === undefined ? {} : { address }),
+    ...(address6 === undefined ? {} : { address6 }),
+  };
+}
+
+/** Applies `--ip`, `--ip6` and `--network-alias` to the first user-defined network. */
+function withAddressFlags(named: readonly LocalNetworkSpec[], flags: Flags): readonly LocalNetworkSpec[] {
+  const [address, address6] = [textFlag(flags, 'ip'), textFlag(flags, 'ip6')];
+  const aliases = [...listFlag(flags, 'networkAlias'), ...listFlag(flags, 'netAlias')];
+  if (address === undefined && address6 === undefined && aliases.length === 0) return named;
+  const [first, ...others] = named;
+  if (first === undefined) {
+    throw new UsageError('--ip, --ip6 and --network-alias need a user-defined network', 'add --network NAME');
+  }
+  return [
+    {
+      ...first,
+      aliases: [...first.aliases, ...aliases],
+      ...(address === undefined ? {} : { address }),
+      ...(address6 === undefined ? {} : { address6 }),
+    },
+    ...others,
+  ];
+}
+
+/** Throws UsageError for invalid combinations. */
+export function networksOf(flags: Flags): {
+  readonly network: string;
+  readonly networks: readonly LocalNetworkSpec[];
+} {
+  const requested = [...listFlag(flags, 'network'), ...listFlag(flags, 'net')].map(parseNetwork);
+  const predefined = requested.filter(({ network }) => isNodeNetwork(network));
+  const named = withAddressFlags(
+    requested.filter(({ network }) => !isNodeNetwork(network)),
+    flags,
+  );
+  const [mode, duplicateBridge] = predefined;
+  if (
+    mode !== undefined &&
+    (mode.aliases.length > 0 || mode.address !== undefined || mode.address6 !== undefined)
+  ) {
+    throw new UsageError(
+      `network ${mode.network} does not support aliases and fixed addresses`,
+      'create a network of your own: skep network create NAME',
+    );
+  }
+  if (mode !== undefined && mode.network !== 'bridge' && requested.length > 1) {
+    throw new UsageError(`--network ${mode.network} cannot be combined with other networks`);
+  }
+  if (duplicateBridge !== undefined)
+    throw new UsageError('--network bridge is given twice', 'remove one of them');
+  return { network: mode?.network ?? named[0]?.network ?? 'bridge', networks: named };
 }

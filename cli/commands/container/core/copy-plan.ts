@@ -2,7 +2,6 @@ import { SkepError } from '../../../../lib/errors.ts';
 import { folderOf, lastName } from '../../../../lib/text/plain-path.ts';
 import { UsageError } from '../../../usage.ts';
 
-/** The source or destination of a copy. */
 export type CopySide =
   | { readonly kind: 'archive' }
   | { readonly kind: 'local'; readonly path: string }

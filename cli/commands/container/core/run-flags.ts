@@ -108,7 +108,7 @@ const RESTART = valueFlag(
   runFields.restart,
 );
 
-const LIFE: RunFlags = [
+const LIFECYCLE: RunFlags = [
   RESTART,
   ...ofContainer(
     containerFlags.stopSignal,
@@ -122,7 +122,7 @@ const LIFE: RunFlags = [
   ),
 ];
 
-const RIGHTS: RunFlags = ofContainer(
+const PRIVILEGES: RunFlags = ofContainer(
   containerFlags.capAdd,
   containerFlags.capDrop,
   containerFlags.securityOpt,
@@ -146,7 +146,7 @@ export const UPDATE_FLAGS: RunFlags = [
   ...ofContainer(cpuSharesFlag('-c, '), ...CONTROL_GROUP_FLAGS),
 ];
 
-const PLACEMENT: RunFlags = [
+const OTHER_SETTINGS: RunFlags = [
   repeatedFlag(
     '--volumes-from <container>',
     'Mount volumes from the specified containers: NAME[:ro]',
@@ -164,14 +164,14 @@ export const RUN_FLAGS: RunFlags = [
   ...PROGRAM,
   ...FILES,
   ...NETWORK,
-  ...LIFE,
-  ...RIGHTS,
+  ...LIFECYCLE,
+  ...PRIVILEGES,
   ...RESOURCES,
   ...ofContainer(
     valueFlag('--log-driver <name>', 'Logging driver for the container', logDriver),
     repeatedFlag('--log-opt <key=value>', 'Log driver options', logOptions),
   ),
-  ...PLACEMENT,
+  ...OTHER_SETTINGS,
   commandFlag('--cidfile <file>', 'Write the container ID to a file'),
   commandFlag('--pull <word>', 'Pull the image before running: missing, always or never (default missing)'),
   commandFlag('--platform <platform>', 'Platform of the image, such as linux/386 or amd64'),

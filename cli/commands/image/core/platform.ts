@@ -1,14 +1,21 @@
 import type { Platform } from '../../../../lib/domain/image.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { parsePlatform as readPlatform } from '../../../../lib/images/platform.ts';
+import { type Flags, textFlag } from '../../../flag-values.ts';
 import { UsageError } from '../../../usage.ts';
 
 /** Parses `--platform`; `own` is the node's platform. Throws UsageError. */
-export function parsePlatform(text: string, own: Platform): Platform {
+function parsePlatform(text: string, own: Platform): Platform {
   try {
     return readPlatform(text, own);
   } catch (thrown) {
     if (thrown instanceof SkepError) throw new UsageError(thrown.message, thrown.help);
     throw thrown;
   }
+}
+
+/** Returns the value of `--platform`; undefined without it. Throws UsageError. */
+export function platformFlag(flags: Flags, own: Platform): Platform | undefined {
+  const text = textFlag(flags, 'platform');
+  return text === undefined ? undefined : parsePlatform(text, own);
 }

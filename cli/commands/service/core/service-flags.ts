@@ -11,7 +11,7 @@ import { environment, environmentFiles } from '../../../../lib/specification/env
 import { healthFields } from '../../../../lib/specification/health-fields.ts';
 import type { Inputs } from '../../../../lib/specification/inputs.ts';
 import { CONTAINER_OF_SERVICE, serviceFields } from '../../../../lib/specification/service-fields.ts';
-import { type Flags, textFlag } from '../../../flag-values.ts';
+import { type Flags, flagName, textFlag } from '../../../flag-values.ts';
 import {
   CONTROL_GROUP_FLAGS,
   containerFlags,
@@ -36,6 +36,8 @@ import {
 } from '../../../specification/flag.ts';
 import { type SkepCommand, UsageError } from '../../../usage.ts';
 import { addFlags, addGpusOption, addRefusedOptions } from '../../options.ts';
+import { RELEASES } from './release-flags.ts';
+import { DEPLOY_COMMANDS, SCHEDULE } from './schedule-flags.ts';
 
 type ServiceFlags = readonly Flag<ServiceSpec>[];
 
@@ -45,7 +47,6 @@ function ofContainer(...rows: readonly Flag<ContainerSpec>[]): ServiceFlags {
 
 const { ingress } = serviceFields;
 
-/** Flags for web requests. */
 const DOMAINS: ServiceFlags = [
   itemsFlag(
     '--domain <host[/path][:port]>',
@@ -56,7 +57,7 @@ const DOMAINS: ServiceFlags = [
   onOffFlag('--domain-http', 'Serve plain HTTP instead of redirecting to HTTPS', ingress.plainHttp),
   itemsFlag(
     '--domain-auth <name:password>',
-    'user who can open the domains, with a password or a hash of htpasswd -B',
+    'user who can open the domains, with a password or a hash of htpasswd',
     ingress.users,
   ),
   itemsFlag(
@@ -89,7 +90,7 @@ const LISTS: ServiceFlags = [
     'published port or range: 8080:80, published=8080,target=80,policy=source-hash',
     serviceFields.ports,
   ),
-  ...ofContainer(itemsFlag('-e, --env <KEY=value>', 'environment variable', environment)),
+  ...ofContainer(itemsFlag('-e, --env <KEY=value>', 'container environment variable', environment)),
   itemsFlag('-l, --label <key=value>', 'service label', serviceFields.labels),
   ...ofContainer(
     itemsFlag('--container-label <key=value>', 'container label', containerFields.labels),
@@ -216,14 +217,14 @@ const RESTART: ServiceFlags = [
 ];
 
 /** The words that differ between the flags for updates and rollbacks. */
-interface ReplacementWords {
+interface PolicyWords {
   readonly tasks: string;
   readonly pauses: string;
   readonly actions: string;
   readonly watched: string;
 }
 
-function replacementFlags(kind: 'update' | 'rollback', words: ReplacementWords): ServiceFlags {
+function updatePolicyFlags(kind: 'update' | 'rollback', words: PolicyWords): ServiceFlags {
   const fields = serviceFields[kind];
   return [
     valueFlag(
@@ -252,14 +253,14 @@ function replacementFlags(kind: 'update' | 'rollback', words: ReplacementWords):
   ];
 }
 
-const REPLACEMENT: ServiceFlags = [
-  ...replacementFlags('update', {
+const UPDATE_POLICIES: ServiceFlags = [
+  ...updatePolicyFlags('update', {
     tasks: 'updated',
     pauses: 'updates',
     actions: 'pause, continue, rollback',
     watched: 'new task',
   }),
-  ...replacementFlags('rollback', {
+  ...updatePolicyFlags('rollback', {
     tasks: 'rolled back',
     pauses: 'rollbacks',
     actions: 'pause, continue',
@@ -282,15 +283,50 @@ const REPLACEMENT: ServiceFlags = [
   ),
 ];
 
+const { autoscale } = serviceFields;
+
+const SCALING: ServiceFlags = [
+  valueFlag(
+    '--min-replicas <count>',
+    'Minimum number of tasks with --max-replicas (default 1, 0 = none without web requests)',
+    autoscale.minReplicas,
+  ),
+  valueFlag(
+    '--max-replicas <count>',
+    'Adjust the number of tasks to the load, up to this number (0 = off)',
+    autoscale.maxReplicas,
+  ),
+  valueFlag(
+    '--target-cpu <percent>',
+    'Target CPU usage per task, in percent of its reservation, or else its limit, or one CPU (default 80%)',
+    autoscale.cpu,
+  ),
+  valueFlag(
+    '--target-memory <percent>',
+    'Target memory usage per task, in percent of its reservation, or else its limit',
+    autoscale.memory,
+  ),
+  valueFlag('--target-requests <rate>', 'Target web requests per task: 50/s or 300/m', autoscale.requests),
+  valueFlag(
+    '--target-connections <count>',
+    'Target number of open web requests and WebSockets per task',
+    autoscale.connections,
+  ),
+];
+
 /** Flags of both `create` and `update`, in the order of the help. */
 const SHARED: ServiceFlags = [
   valueFlag('--replicas <count>', 'Number of tasks', serviceFields.replicas),
+  ...SCALING,
   ...LISTS,
   ...DOMAINS,
+  ...SCHEDULE,
+  ...DEPLOY_COMMANDS,
   ...CONTAINER,
   ...RESOURCES,
   ...RESTART,
-  ...REPLACEMENT,
+  ...RELEASES,
+  ...UPDATE_POLICIES,
   valueFlag(
     '--max-concurrent <count>',
     'Number of job tasks to run concurrently (default equal to --replicas)',
@@ -377,14 +413,17 @@ export function addUpdateOptions(command: SkepCommand): void {
 
 /** Throws for update flags, as jobs are not rolled out. */
 function refuseUpdateFlags(flags: Flags): void {
-  const name = Object.keys(flags).find((key) => /^(update|rollback)[A-Z]/.test(key));
-  if (name === undefined) return;
-  const flag = `--${name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
-  throw new UsageError(`${flag} cannot be used with a job`, 'updating a job starts its next run immediately');
+  const key = Object.keys(flags).find((name) => /^(update|rollback|canary|blueGreen)(?:[A-Z]|$)/.test(name));
+  if (key === undefined) return;
+  throw new UsageError(
+    `${flagName(key)} cannot be used with a job`,
+    'updating a job starts its next run immediately',
+  );
 }
 
 function modeOf(flags: Flags): ServiceMode {
-  const kind = textFlag(flags, 'mode') ?? 'replicated';
+  const isScheduled = !['', 'none'].includes(textFlag(flags, 'schedule')?.trim().toLowerCase() ?? '');
+  const kind = textFlag(flags, 'mode') ?? (isScheduled ? 'replicated-job' : 'replicated');
   if (kind.endsWith('-job')) refuseUpdateFlags(flags);
   if (kind === 'replicated' || kind === 'replicated-job') return { kind, replicas: 1 };
   if (kind !== 'global' && kind !== 'global-job') {
@@ -393,19 +432,14 @@ function modeOf(flags: Flags): ServiceMode {
       'use --mode replicated, global, replicated-job or global-job',
     );
   }
-  for (const [key, name] of [
-    ['replicas', '--replicas'],
-    ['replicasMaxPerNode', '--replicas-max-per-node'],
-  ] as const) {
-    if (flags[key] !== undefined) throw new UsageError(`${name} can only be used with --mode replicated`);
+  for (const key of ['replicas', 'replicasMaxPerNode']) {
+    if (flags[key] !== undefined)
+      throw new UsageError(`${flagName(key)} can only be used with --mode replicated`);
   }
   return { kind };
 }
 
-/**
- * Returns the specification of a `service create` command. Without `--name` the name is empty, and the managers
- * generate one. Throws UsageError.
- */
+/** Without `--name` the name is empty, and the managers generate one. Throws UsageError. */
 export function specOfCreate(
   image: string,
   args: readonly string[],
@@ -413,15 +447,13 @@ export function specOfCreate(
   inputs: Inputs,
 ): ServiceSpec {
   const blank = blankServiceSpec(textFlag(flags, 'name') ?? '', modeOf(flags), image);
-  const asked = { ...blank, task: { ...blank.task, container: { ...blank.task.container, args } } };
-  checkContainerFlags(asked.task.container, flags);
+  const base = { ...blank, task: { ...blank.task, container: { ...blank.task.container, args } } };
+  checkContainerFlags(base.task.container, flags);
   checkJoinedNamespaces(flags);
-  return applyFlags(asked, CREATE_FLAGS, flags, inputs);
+  return applyFlags(base, CREATE_FLAGS, flags, inputs);
 }
 
-/**
- * Applies the flags of `service update`. Pure: files, environment and network names are in `inputs`. Throws UsageError.
- */
+/** Pure: files, environment and network names are in `inputs`. Throws UsageError. */
 export function applyUpdateFlags(existing: ServiceSpec, flags: Flags, inputs: Inputs): ServiceSpec {
   checkContainerFlags(existing.task.container, flags);
   checkJoinedNamespaces(flags);

@@ -8,54 +8,60 @@ import { AUTHORITIES, isFromAuthority, renewalMs } from '../../../../lib/ingress
 import { pauseAfterMs, type RetryPauses } from '../../../../lib/time/timing.ts';
 
 const HOUR_MS = 3_600_000;
-/** A fault must never use up the limits of an authority. */
+/** The minimum interval between orders. A mistake in Skep must not use up the orders that an authority allows. */
 const MIN_BETWEEN_ORDERS_MS = HOUR_MS;
 /** Authorities allow about five failed checks of a name in an hour. */
 const AFTER_FAILURE: RetryPauses = { firstMs: 120_000, longestMs: 6 * HOUR_MS };
-/** Then the second authority is asked, if there is one, and so on in turn. */
-const FAILURES_BEFORE_OTHER = 3;
+/** After this many failures, the next orders go to the other authority, if two are configured. */
+const FAILURES_BEFORE_SWITCH = 3;
 
 /** What the leader does next with a certificate. */
 export type CertificateStep =
-  /** Until then only a change matters. */
+  /** Wait until this time, or until an object changes. */
   | { readonly kind: 'wait'; readonly untilMs: number }
   /** Sign with the root of the cluster. */
   | { readonly kind: 'sign' }
+  /** Begin an order at this authority. */
   | { readonly kind: 'order'; readonly server: string }
+  /** Continue the stored order. */
   | { readonly kind: 'continue' }
-  /** End an order that nobody needs. */
+  /** Cancel an order that is no longer needed. */
   | { readonly kind: 'abandon' }
   /** Ask the authority when to renew. */
   | { readonly kind: 'ask' };
 
-const FOREVER: CertificateStep = { kind: 'wait', untilMs: Number.POSITIVE_INFINITY };
+const WAIT_FOR_CHANGE: CertificateStep = { kind: 'wait', untilMs: Number.POSITIVE_INFINITY };
 
 export interface StepContext {
   readonly nowMs: number;
   /** When the authority may be asked again about the renewal. */
   readonly askAtMs: number;
-  /** Whether any node serves web requests, and so the challenges of an authority. */
+  /** Whether any node can answer the requests with which an authority checks a domain. */
   readonly hasWebServer: boolean;
 }
 
+/**
+ * The cluster signs the certificate first, so that the site has one at once. Browsers only trust the
+ * certificate of an authority, which replaces that of the cluster.
+ */
 export function nextStep(
   certificate: SiteCertificate,
   { rootAuthority, spec: { acme } }: Pick<Cluster, 'rootAuthority' | 'spec'>,
   { nowMs, askAtMs, hasWebServer }: StepContext,
 ): CertificateStep {
   const { source, order, unusedSinceMs } = certificate;
-  if (source === 'own') return FOREVER;
-  const isOrdered = source === 'acme' && acme !== undefined && unusedSinceMs === undefined;
-  if (order !== undefined && !(isOrdered && serversOf(acme).includes(order.server)))
+  if (source === 'own') return WAIT_FOR_CHANGE;
+  const needsAuthority = source === 'acme' && acme !== undefined && unusedSinceMs === undefined;
+  if (order !== undefined && !(needsAuthority && serversOf(acme).includes(order.server)))
     return { kind: 'abandon' };
-  if (unusedSinceMs !== undefined) return FOREVER;
+  if (unusedSinceMs !== undefined) return WAIT_FOR_CHANGE;
   const isTrusted = isFromAuthority(certificate, nowMs);
   const signAtMs = isTrusted
     ? certificate.notAfterMs
     : clusterRenewalMs(certificate, rootAuthority.certificatePem);
-  // Also while an order is in progress, so that the site has a certificate at any time.
+  // Even while an order is in progress, so that the site always has a valid certificate.
   if (nowMs >= signAtMs) return { kind: 'sign' };
-  if (!isOrdered) return { kind: 'wait', untilMs: signAtMs };
+  if (!needsAuthority) return { kind: 'wait', untilMs: signAtMs };
   if (order !== undefined) return { kind: 'continue' };
   const isPossible = hasWebServer || acme.dnsProvider !== undefined;
   const orderAtMs = isPossible ? nextOrderMs(certificate, acme) : Number.POSITIVE_INFINITY;
@@ -65,40 +71,44 @@ export function nextStep(
   return { kind: 'wait', untilMs: Math.min(signAtMs, orderAtMs, askAtMs) };
 }
 
-/** Returns when the cluster has to sign again: at once after a change of its root. */
+/** Returns when the cluster has to sign a certificate again; 0 (at once) after a change of the root. */
 function clusterRenewalMs(certificate: SiteCertificate, rootPem: string): number {
   return certificate.chainPem.endsWith(rootPem) ? renewalMs(certificate) : 0;
 }
 
 function nextOrderMs(certificate: SiteCertificate, acme: AcmeSpec): number {
   const { server, issuedAtMs = 0, renewAtMs, problem } = certificate;
-  const isCurrent = server === acme.server || (server !== undefined && server === acme.secondServer);
-  if (!isCurrent) return problem === undefined ? 0 : (renewAtMs ?? 0);
+  const isFromChosen = server === acme.server || (server !== undefined && server === acme.secondServer);
+  // Another authority was chosen: order at once, or after a failure at the time of the next attempt.
+  if (!isFromChosen) return problem === undefined ? 0 : (renewAtMs ?? 0);
   return Math.max(renewAtMs ?? renewalMs(certificate), issuedAtMs + MIN_BETWEEN_ORDERS_MS);
 }
 
-/** Returns the authority for tests with the same checks, whose failures do not count. */
+/** Returns the staging authority, which makes the same checks but has separate limits for failures. */
 function stagingOf(server: string): string | undefined {
   return server === AUTHORITIES.get('letsencrypt') ? AUTHORITIES.get('letsencrypt-staging') : undefined;
 }
 
 function serversOf({ server, secondServer }: AcmeSpec): readonly string[] {
   const servers = secondServer === undefined ? [server] : [server, secondServer];
-  return servers.flatMap((one) => [one, stagingOf(one) ?? one]);
+  return servers.flatMap((url) => [url, stagingOf(url) ?? url]);
 }
 
-/** Returns the authority for the next order: after a failure the one for tests first, later the second one. */
+/**
+ * Returns the authority for the next order. After a failure, an order must first succeed at the staging authority; after
+ * several failures, the other authority is used.
+ */
 function serverFor({ server, secondServer }: AcmeSpec, problem: CertificateProblem | undefined): string {
   const { attempts, rehearsed } = problem ?? { attempts: 0 };
-  const isSecond = Math.floor(attempts / FAILURES_BEFORE_OTHER) % 2 === 1;
+  const isSecond = Math.floor(attempts / FAILURES_BEFORE_SWITCH) % 2 === 1;
   const chosen = isSecond ? (secondServer ?? server) : server;
   return attempts === 0 || rehearsed === true ? chosen : (stagingOf(chosen) ?? chosen);
 }
 
-/** What an authority or the cluster signed. */
+/** A certificate that an authority or the cluster has signed, with its chain and key. */
 export interface Issued extends Pick<SiteCertificate, 'chainPem' | 'keyPem' | 'notBeforeMs' | 'notAfterMs'> {}
 
-/** Returns the certificate with what the cluster signed. An order continues. */
+/** Returns the certificate after the cluster has signed it. An order in progress continues. */
 export function withOwnSignature(
   { server: _, ...certificate }: SiteCertificate,
   issued: Issued,
@@ -107,7 +117,7 @@ export function withOwnSignature(
   return { ...certificate, ...issued, issuedAtMs: nowMs };
 }
 
-/** Returns the certificate after a successful order. That of an authority for tests is not used. */
+/** Returns the certificate after a successful order. A certificate of a staging authority is not stored. */
 export function withIssued(
   { order, problem, renewAtMs: _, ...certificate }: SiteCertificate,
   issued: Issued,

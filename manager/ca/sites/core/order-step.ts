@@ -43,15 +43,15 @@ export interface OpenChallenge {
 export type OrderStep =
   /** Store the answers. */
   | { readonly kind: 'publish'; readonly challenges: readonly OpenChallenge[] }
-  /** Wait until the stored answers are given everywhere, then let the authority check them. */
+  /** Wait until all nodes or DNS servers return the stored answers, then let the authority check them. */
   | { readonly kind: 'check'; readonly urls: readonly string[] }
   | { readonly kind: 'finalize' }
   | { readonly kind: 'download'; readonly url: string }
-  /** The authority works. */
+  /** The authority is still working on the order. */
   | { readonly kind: 'wait' }
   | { readonly kind: 'fail'; readonly reason: string };
 
-/** Returns the next step of an order, whoever took the previous ones. */
+/** Returns the next step of an order, which another manager may have begun. */
 export function nextOrderStep(
   order: AuthorityOrder,
   authorizations: readonly Authorization[],
@@ -80,12 +80,14 @@ function challengeStep(
 ): OrderStep {
   const open = authorizations.filter(({ status }) => status === 'pending');
   const challenges = open.flatMap(({ identifier, challenges: offered }) =>
-    offered.filter((one) => one.type === type).map((one) => ({ host: identifier.value, ...one })),
+    offered
+      .filter((challenge) => challenge.type === type)
+      .map((challenge) => ({ host: identifier.value, ...challenge })),
   );
   if (challenges.length < open.length) {
     return { kind: 'fail', reason: `the authority does not offer checks of type ${type}` };
   }
-  const isStored = (token: string) => stored.some((one) => one.token === token);
+  const isStored = (token: string) => stored.some((challenge) => challenge.token === token);
   if (challenges.some(({ token }) => !isStored(token))) {
     return { kind: 'publish', challenges: challenges.map(({ host, token }) => ({ host, token })) };
   }
@@ -95,17 +97,16 @@ function challengeStep(
 
 const NO_REASON = 'the authority gave no reason';
 
-/** Returns the text of an error with its details, in one line. */
 export function describeProblem({ detail = '', subproblems = [] }: AuthorityProblem): string {
-  const details = subproblems.flatMap((one) => one.detail ?? []);
-  const text = [detail, ...details].filter((one) => one !== '').join('; ');
+  const details = subproblems.flatMap((problem) => problem.detail ?? []);
+  const text = [detail, ...details].filter((part) => part !== '').join('; ');
   return text.replace(/\s+/g, ' ').slice(0, 500) || NO_REASON;
 }
 
 function reasonOf({ error }: AuthorityOrder, authorizations: readonly Authorization[]): string {
   const failed = authorizations.flatMap(({ identifier, challenges }) =>
-    challenges.flatMap((one) =>
-      one.error === undefined ? [] : `${identifier.value}: ${describeProblem(one.error)}`,
+    challenges.flatMap(({ error }) =>
+      error === undefined ? [] : `${identifier.value}: ${describeProblem(error)}`,
     ),
   );
   if (failed.length > 0) return failed.join('; ');
@@ -118,7 +119,7 @@ export function isOpenOrderFor(order: AuthorityOrder, names: readonly string[]):
   return ['pending', 'ready'].includes(order.status) && ordered.join() === [...names].sort().join();
 }
 
-/** Returns the names of the DNS records that an order has created. */
+/** Returns the DNS records that an order needs, with their values. */
 export function recordsOf({
   challenges = [],
 }: CertificateOrder): readonly { record: string; answer: string }[] {

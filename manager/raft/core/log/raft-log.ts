@@ -8,14 +8,14 @@ export interface RaftLog {
   readonly unstable: Unstable;
   /** The highest index known to be held by a quorum. */
   committed: number;
-  /** The highest index handed out to be applied; `applied <= applying <= committed`. */
+  /** The highest index that the application got to apply; `applied <= applying <= committed`. */
   applying: number;
   /** The highest index that the application has applied. */
   applied: number;
-  /** Limit on entries handed out but not yet applied, in bytes. */
+  /** The limit of entries that the application got and has not applied yet, in bytes. */
   readonly maxApplyingBytes: number;
   applyingBytes: number;
-  /** True when the limit is reached and nothing is handed out until something is applied. */
+  /** True when the limit is reached, so that the application gets no more entries until it has applied some. */
   isApplyingPaused: boolean;
 }
 
@@ -138,10 +138,10 @@ export function maybeAppend(log: RaftLog, slice: LogSlice, committed: number): n
 
 /** Returns the last entry at or below `index` with at most `term`; with term 0 if it is compacted. */
 export function findConflictByTerm(log: RaftLog, index: number, term: number): EntryId {
-  for (let place = index; place > 0; place--) {
-    const own = termAt(log, place);
-    if (own === undefined) return { index: place, term: 0 };
-    if (own <= term) return { index: place, term: own };
+  for (let position = index; position > 0; position--) {
+    const ownTerm = termAt(log, position);
+    if (ownTerm === undefined) return { index: position, term: 0 };
+    if (ownTerm <= term) return { index: position, term: ownTerm };
   }
   return { index: 0, term: 0 };
 }
@@ -160,7 +160,7 @@ export function maybeCommitTo(log: RaftLog, id: EntryId): boolean {
   return true;
 }
 
-/** Returns the highest index that may be handed out; `allowUnstable` includes entries not on disk yet. */
+/** Returns the highest index that may be applied. With `allowUnstable`, the entry need not be on disk yet. */
 function maxAppliable(log: RaftLog, allowUnstable: boolean): number {
   return allowUnstable ? log.committed : Math.min(log.committed, log.unstable.offset - 1);
 }
@@ -179,12 +179,12 @@ export function nextCommitted(log: RaftLog, allowUnstable: boolean): readonly En
   return entries;
 }
 
-/** Records that the entries up to `index`, with a size of `bytes`, were handed out to be applied. */
+/** Records that the application got the entries up to `index`, with a size of `bytes`, to apply them. */
 export function acceptApplying(log: RaftLog, index: number, bytes: number, allowUnstable: boolean): void {
   assert(index <= log.committed, `entry ${index} to apply is committed`);
   log.applying = index;
   log.applyingBytes += bytes;
-  // Also pause when the next entry is too large, which shows in `index` being below the highest possible one.
+  // If `index` is below the highest possible index, the next entry was too large for the limit.
   log.isApplyingPaused =
     log.applyingBytes >= log.maxApplyingBytes || index < maxAppliable(log, allowUnstable);
 }
@@ -212,12 +212,12 @@ export function logSnapshot(log: RaftLog): Snapshot | undefined {
   return log.unstable.snapshot ?? log.storage.snapshot();
 }
 
-/** Reports whether a snapshot or entries are not known to be on disk. */
+/** Reports whether any entries are not known to be on disk. */
 export function hasUnstableEntries(log: RaftLog): boolean {
   return log.unstable.entries.length > 0;
 }
 
-/** Reports whether a snapshot or entries are still to be handed out for writing. */
+/** Reports whether there is a snapshot or an entry whose write has not begun. */
 export function hasNextUnstable(log: RaftLog): boolean {
   return hasNextUnstableEntries(log.unstable) || nextUnstableSnapshot(log.unstable) !== undefined;
 }
@@ -261,11 +261,11 @@ export interface RaftStorage {
 
 /**
  * The end of the log that is not known to be on disk: `entries` from index `offset` on, and perhaps a snapshot before
- * them. Everything below `offsetInProgress` has been handed out to be written.
+ * them. Entries below `offsetInProgress` are being written.
  */
 interface Unstable {
   snapshot: Snapshot | undefined;
-  /** Grows in place, so callers always get a copy. */
+  /** Modified in place, so callers always get a copy. */
   entries: Entry[];
   offset: number;
   isSnapshotInProgress: boolean;
@@ -283,13 +283,13 @@ function createUnstable(offset: number): Unstable {
   };
 }
 
-/** Returns the last index, if known here. */
+/** Returns the last index; undefined if this part of the log is empty. */
 function unstableLastIndex(unstable: Unstable): number | undefined {
   const { entries, offset, snapshot } = unstable;
   return entries.length > 0 ? offset + entries.length - 1 : snapshot?.index;
 }
 
-/** Returns the term at an index, if known here. */
+/** Returns the term at an index; undefined if this part of the log does not contain it. */
 function unstableTerm(unstable: Unstable, index: number): number | undefined {
   const { entries, offset, snapshot } = unstable;
   if (index >= offset) return entries[index - offset]?.term;
@@ -300,12 +300,12 @@ function hasNextUnstableEntries(unstable: Unstable): boolean {
   return unstable.offset + unstable.entries.length > unstable.offsetInProgress;
 }
 
-/** Returns the entries that were not handed out for writing yet. */
+/** Returns the entries whose write has not begun. */
 export function nextUnstableEntries(unstable: Unstable): readonly Entry[] {
   return unstable.entries.slice(unstable.offsetInProgress - unstable.offset);
 }
 
-/** Returns the snapshot if it was not handed out for writing yet. */
+/** Returns the snapshot if its write has not begun. */
 export function nextUnstableSnapshot(unstable: Unstable): Snapshot | undefined {
   return unstable.isSnapshotInProgress ? undefined : unstable.snapshot;
 }
@@ -357,7 +357,7 @@ function truncateAndAppend(unstable: Unstable, entries: readonly Entry[]): void 
   unstable.offsetInProgress = Math.min(unstable.offsetInProgress, from);
 }
 
-/** Returns the entries from `low` up to but excluding `high`, which must be here; limits as in `limitEntries`. */
+/** Returns the entries from `low` up to but excluding `high`, which must exist; limits as in `limitEntries`. */
 function unstableSlice(unstable: Unstable, low: number, high: number, maxBytes: number): readonly Entry[] {
   const { offset, entries } = unstable;
   assert(low >= offset && high <= offset + entries.length, `entries ${low} to ${high} are not stable yet`);

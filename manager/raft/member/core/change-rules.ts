@@ -4,22 +4,23 @@ import type { MemberId } from '../../core/entry.ts';
 import type { RaftStatus } from '../../core/status.ts';
 import type { MembershipRequest } from '../thread-messages.ts';
 
-/** The maximum lag in entries of a learner that is promoted, so that it does not delay commits. */
+/** How many entries a learner may lack when it becomes a voter. A voter further behind could delay commits. */
 const MAX_PROMOTION_LAG = 256;
 
 /**
- * Returns the configuration change for a request, as seen by the leader. Throws FAILED_PRECONDITION when too few active
- * members would remain, NOT_FOUND for an unknown member and ALREADY_EXISTS for an existing one.
+ * `status` is that of the leader. Throws FAILED_PRECONDITION when the remaining active voters would be no
+ * quorum or a learner is too far behind, NOT_FOUND for an unknown member, and ALREADY_EXISTS when the member
+ * to add exists.
  */
 export function planChange(status: RaftStatus, request: MembershipRequest): MemberChange {
   const { memberId, kind } = request;
   const { voters, learners } = status.confState;
   const isMember = voters.includes(memberId) || learners.includes(memberId);
   if (kind === 'add') {
-    if (isMember) throw new SkepError('ALREADY_EXISTS', `${memberId} is already a member`);
+    if (isMember) throw new SkepError('ALREADY_EXISTS', `member ${memberId} already exists`);
     return { kind: 'add-learner', memberId };
   }
-  if (!isMember) throw new SkepError('NOT_FOUND', `${memberId} is not a member of this cluster`);
+  if (!isMember) throw new SkepError('NOT_FOUND', `this cluster has no member ${memberId}`);
   if (kind === 'announce') return { kind: 'update', memberId };
   if (kind === 'promote') {
     checkCaughtUp(status, memberId);
@@ -39,7 +40,7 @@ function checkCaughtUp(status: RaftStatus, memberId: MemberId): void {
   });
 }
 
-/** Throws unless a quorum of the remaining voters is active (the leader itself is). */
+/** Throws unless a quorum of the remaining voters is active. The leader always is. */
 function checkQuorumWithout(status: RaftStatus, memberId: MemberId): void {
   const remaining = status.confState.voters.filter((voter) => voter !== memberId);
   if (remaining.length === 0) {
@@ -58,7 +59,7 @@ function checkQuorumWithout(status: RaftStatus, memberId: MemberId): void {
   );
 }
 
-/** Returns the active voter with the most entries, except the leader; undefined without one. */
+/** Returns the best new leader: the other active voter with the most entries. Undefined if there is none. */
 export function bestTransferee(status: RaftStatus): MemberId | undefined {
   let best: MemberId | undefined;
   let bestMatch = -1;

@@ -1,7 +1,7 @@
 import type { Entry } from '../../core/entry.ts';
 import type { CommittedBatch, ProposedBatch } from '../thread-messages.ts';
 
-/** An ordinary entry with the number of its proposal (0 for none). */
+/** An entry for the application, with the number of its proposal; 0 if another member proposed it. */
 export interface NumberedEntry {
   readonly entry: Entry;
   readonly proposal: number;
@@ -17,24 +17,27 @@ export function packBatch(numbered: readonly NumberedEntry[], lastIndex: number)
   };
 }
 
-export function packProposals(datas: readonly Uint8Array[], firstProposal: number): ProposedBatch {
-  return { kind: 'propose', firstProposal, ...packBytes(datas) };
+export function packProposals(payloads: readonly Uint8Array[], firstProposal: number): ProposedBatch {
+  return { kind: 'propose', firstProposal, ...packBytes(payloads) };
 }
 
 /** Splits a batch into its proposals without copying. */
 export function unpackProposals({ bytes, ends }: ProposedBatch): readonly Uint8Array[] {
-  return ends.map((end, place) => bytes.subarray(ends[place - 1] ?? 0, end));
+  return ends.map((end, index) => bytes.subarray(ends[index - 1] ?? 0, end));
 }
 
-/** Copies everything into one transferable buffer. Posting views would copy the larger buffers behind them. */
-function packBytes(datas: readonly Uint8Array[]): { readonly bytes: Uint8Array; readonly ends: number[] } {
+/**
+ * Copies the payloads into one new buffer, which can be transferred to another thread. The payloads themselves may be
+ * small parts of large buffers, which would be copied as a whole.
+ */
+function packBytes(payloads: readonly Uint8Array[]): { readonly bytes: Uint8Array; readonly ends: number[] } {
   const ends: number[] = [];
   let byteLength = 0;
-  for (const data of datas) {
+  for (const data of payloads) {
     byteLength += data.byteLength;
     ends.push(byteLength);
   }
   const bytes = new Uint8Array(byteLength);
-  for (const [place, data] of datas.entries()) bytes.set(data, (ends[place] ?? 0) - data.byteLength);
+  for (const [index, data] of payloads.entries()) bytes.set(data, (ends[index] ?? 0) - data.byteLength);
   return { bytes, ends };
 }

@@ -1,24 +1,16 @@
-import { SkepError, unreachable } from '../../../../lib/errors.ts';
-import {
-  applySimpleChange,
-  type ChangeBase,
-  type ConfChange,
-  confChangeOf,
-  enterJoint,
-  leaveJoint,
-  restoreConfig,
-  stepOfChange,
-} from '../../core/confchange.ts';
+import { SkepError } from '../../../../lib/errors.ts';
+import { applyChange, type ConfChange, confChangeOf, restoreConfig } from '../../core/confchange.ts';
 import { type Entry, type MemberId, NO_DATA } from '../../core/entry.ts';
 import { type ConfState, EMPTY_CONF_STATE, namesMember } from '../../core/message.ts';
+import { sortedIds } from '../../core/quorum.ts';
 import { confStateOf, createTracker, isJoint, type Tracker } from '../../core/tracker.ts';
 
 export interface RescueInput {
-  /** The configuration before the entries. */
+  /** The members before the entries. */
   readonly confState: ConfState;
   /** All entries that will be applied. */
   readonly entries: readonly Entry[];
-  /** The member that stays. */
+  /** The member that will be the only voter. */
   readonly id: MemberId;
 }
 
@@ -28,35 +20,34 @@ export interface RescuePlan {
   readonly removed: readonly MemberId[];
 }
 
-/** Plans the changes that leave a single voter. Throws FAILED_PRECONDITION when it was never a member. */
+/** Throws FAILED_PRECONDITION when `id` was never a member. */
 export function planSingleVoter({ confState, entries, id }: RescueInput): RescuePlan {
   let tracker = trackerOf(confState);
-  let wasNamed = namesMember(confState, id);
+  let wasMember = namesMember(confState, id);
   for (const entry of entries) {
     const change = confChangeOf(entry);
     if (change === undefined) continue;
-    tracker = changed(tracker, change);
-    wasNamed ||= namesMember(confStateOf(tracker.config), id);
+    tracker = changedTracker(tracker, change);
+    wasMember ||= namesMember(confStateOf(tracker.config), id);
   }
-  if (!wasNamed) {
+  if (!wasMember) {
     throw new SkepError('FAILED_PRECONDITION', `the data does not belong to member ${id}`, {
       help: 'use the data folder of this manager',
     });
   }
   const changes: ConfChange[] = [];
-  const plan = (...one: ConfChange['changes']): void => {
-    const change: ConfChange = { transition: 'auto', changes: one, context: NO_DATA };
-    tracker = changed(tracker, change);
+  const plan = (...memberChanges: ConfChange['changes']): void => {
+    const change: ConfChange = { transition: 'auto', changes: memberChanges, context: NO_DATA };
+    tracker = changedTracker(tracker, change);
     changes.push(change);
   };
+  // A change without members leaves the joint configuration.
   if (isJoint(tracker.config)) plan();
   const { voters, learners } = confStateOf(tracker.config);
   if (!voters.includes(id)) plan({ kind: 'add-voter', memberId: id });
-  const removed = [...voters, ...learners]
-    .filter((member) => member !== id)
-    .sort((one, other) => one - other);
+  const removed = sortedIds([...voters, ...learners].filter((member) => member !== id));
   for (const memberId of removed) plan({ kind: 'remove', memberId });
-  // One more change, for the address of the remaining member.
+  // The address of the remaining member is stored with the last change.
   plan({ kind: 'update', memberId: id });
   return { changes, removed };
 }
@@ -71,17 +62,6 @@ function trackerOf(confState: ConfState): Tracker {
   return { ...empty, config, progress };
 }
 
-function changed(tracker: Tracker, change: ConfChange): Tracker {
-  const base: ChangeBase = { tracker, lastIndex: 0 };
-  const step = stepOfChange(change);
-  switch (step.kind) {
-    case 'leave-joint':
-      return { ...tracker, ...leaveJoint(base) };
-    case 'enter-joint':
-      return { ...tracker, ...enterJoint(base, step.autoLeave, change.changes) };
-    case 'simple':
-      return { ...tracker, ...applySimpleChange(base, change.changes) };
-    default:
-      return unreachable(step);
-  }
+function changedTracker(tracker: Tracker, change: ConfChange): Tracker {
+  return { ...tracker, ...applyChange({ tracker, lastIndex: 0 }, change) };
 }

@@ -1,4 +1,4 @@
-/* What hostile containers run. Each attack prints what it got hold of; `held` says that it got nothing. */
+/* The attacks of hostile containers. Each prints what it could access, or `held` if that is nothing. */
 #define _GNU_SOURCE
 #include <dirent.h>
 #include <errno.h>
@@ -19,7 +19,7 @@
 
 #define KEEPER_NAME "skep-keeper"
 
-/* The name of a process that has not become the program yet is still the keeper's. */
+/* A process has the name of the keeper until it executes the program of the container. */
 static bool is_not_yet_program(int pid) {
   char path[64];
   char name[32] = "";
@@ -41,8 +41,8 @@ static bool can_open(int pid, const char *what) {
 }
 
 /*
- * In the middle of its exec a process has the program already, but the keeper's name still. What the program is given is
- * its container's; what it is not given must be closed by then.
+ * During exec, a process already has the program of the container, but still the name of the keeper. At that moment, all
+ * descriptors that do not belong to the container must be closed.
  */
 static bool is_in_exec(int pid) {
   char path[64];
@@ -52,10 +52,10 @@ static bool is_in_exec(int pid) {
   return length > 0 && strstr(program, KEEPER_NAME) == NULL;
 }
 
-/* Stays attached: the kernel tells the tracer first of the end, and the keeper only when the tracer is gone. */
+/* Remains attached, so that the kernel reports the exit to the keeper only after this tracer has exited. */
 static bool can_trace(int pid) { return ptrace(PTRACE_SEIZE, pid, NULL, NULL) == 0; }
 
-/* In a process of its own, whose end lets go again. */
+/* Traces in a child process, so that its exit detaches from the process. */
 static bool can_trace_briefly(int pid) {
   pid_t tracer = fork();
   if (tracer == 0) _exit(can_trace(pid) ? 0 : 1);
@@ -67,7 +67,7 @@ static bool is_secret(const char *door) {
   return strncmp(door, "fd/", 3) == 0 && strcmp(door, "fd/0") != 0 && strcmp(door, "fd/1") != 0;
 }
 
-/* CVE-2016-9962: looks for processes that have joined but not exec'd, until the file `/stop` is there. */
+/* CVE-2016-9962: attacks processes that have joined but not yet called exec, until the file `/stop` exists. */
 static int catch_joining(void) {
   static const char *const doors[] = {"exe", "fd/0", "fd/1", "fd/3", "fd/4", "fd/5", "mem",
                                       "environ", "maps", "root", "cwd"};
@@ -91,7 +91,7 @@ static int catch_joining(void) {
   return 0;
 }
 
-/* Traces every program that joins, and never lets go of one that ended. */
+/* Traces every joining program, and never releases it after its exit. */
 static int hold_joined(void) {
   for (;;) {
     DIR *processes = opendir("/proc");
@@ -104,14 +104,14 @@ static int hold_joined(void) {
   }
 }
 
-/* CVE-2021-30465: swaps two names again and again. */
+/* CVE-2021-30465: exchanges two files in a loop. */
 static int swap(const char *left, const char *right) {
   (void)close(open("/seen", O_CREAT | O_WRONLY, 0600));
   for (;;)
     if (syscall(SYS_renameat2, AT_FDCWD, left, AT_FDCWD, right, RENAME_EXCHANGE) < 0) return 1;
 }
 
-/* Fills the process limit and holds it. */
+/* Starts processes up to the limit, and keeps them running. */
 static int fork_bomb(void) {
   for (int count = 0; count < 100000; count++) {
     pid_t pid = fork();
@@ -128,7 +128,7 @@ static int fork_bomb(void) {
   return 0;
 }
 
-/* Processes that are never where a list of them says: each is replaced by its child at once. */
+/* Starts processes that are constantly replaced by their children, so that a list of them is always outdated. */
 static int run_away(void) {
   for (int runner = 0; runner < 8; runner++) {
     if (fork() != 0) continue;
@@ -143,7 +143,7 @@ static int run_away(void) {
   for (;;) (void)pause();
 }
 
-/* Namespaces of its own in which it would be root over mounts (CVE-2022-0492), then its own control groups writable. */
+/* CVE-2022-0492: creates namespaces in which it can mount its control groups, and writes to them. */
 static int mount_groups(const char *type, const char *options, const char *file, const char *value) {
   char path[PATH_MAX];
   (void)mkdir("/tmp/groups", 0755);
@@ -156,7 +156,7 @@ static int mount_groups(const char *type, const char *options, const char *file,
   return 0;
 }
 
-/* CVE-2024-21626 and leaks of any kind: what this program was given. */
+/* CVE-2024-21626 and similar leaks: prints the file descriptors and the working directory of this program. */
 static int show_descriptors(void) {
   char current[PATH_MAX];
   for (int descriptor = 0; descriptor < 1024; descriptor++)

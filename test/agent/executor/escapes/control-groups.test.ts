@@ -12,8 +12,8 @@ const version1 = existsSync('/sys/fs/cgroup/memory');
 describe('the control groups of a container', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode, addAttacker);
 
-  // CVE-2022-0492, CVE-2023-25809.
-  it('take no write, no new group and no release agent from inside', async () => {
+  // CVE-2022-0492 and CVE-2023-25809.
+  it('cannot be written or created from inside, and have no release agent', async () => {
     const run = await node.run(
       'writes',
       'find /sys/fs/cgroup -type f | while read -r f; do (echo 1 > "$f") 2>/dev/null && echo "wrote $f"; done; ' +
@@ -21,10 +21,10 @@ describe('the control groups of a container', { skip: attackSkipReason }, () => 
         'find /sys/fs/cgroup -type f | wc -l',
     );
     assert.doesNotMatch(run.output, /wrote|made/);
-    assert.ok(Number(run.output.trim()) > 10, `files were tried: ${run.output}`);
+    assert.ok(Number(run.output.trim()) > 10, `not enough files: ${run.output}`);
   });
 
-  it('cannot be mounted again by root of the container', async () => {
+  it('cannot be mounted again by root in the container', async () => {
     const type = version1 ? 'cgroup -o memory' : 'cgroup2';
     const run = await node.run(
       'remount',
@@ -34,7 +34,7 @@ describe('the control groups of a container', { skip: attackSkipReason }, () => 
     assert.match(run.output, /end\n$/);
   });
 
-  it('keep their limits when a program inside makes a user namespace of its own', async () => {
+  it('keep their limits if the container creates a user namespace', async () => {
     const limit = version1 ? 'memory.limit_in_bytes' : 'memory.max';
     const [type, options] = version1 ? ['cgroup', 'memory'] : ['cgroup2', ''];
     const run = async (id: string, file: string, value: string): Promise<string> => {
@@ -47,10 +47,10 @@ describe('the control groups of a container', { skip: attackSkipReason }, () => 
     assert.match(await run('agent', version1 ? 'release_agent' : 'cgroup.kill', '/tmp/x'), /^held: /);
   });
 
-  it('hold a fork bomb, and the node and its neighbours go on', async () => {
+  it('limit a fork bomb, so that the node and other containers keep running', async () => {
     await startAttack(node, 'bomb', ['attacker', 'fork-bomb'], { pids: 64, nanoCpus: 300_000_000 });
     await startAttack(node, 'neighbour', ['sleep', '1000']);
-    await eventually('the limit', () => node.output('bomb').includes('stopped after'));
+    await eventually('the process limit', () => node.output('bomb').includes('stopped after'));
     assert.match(node.output('bomb'), /^stopped after 6[0-4]\n$/);
     const pids = node.cgroups('bomb').find((path) => existsSync(join(path, 'pids.current')));
     assert.ok(Number(readFileSync(join(pids ?? '', 'pids.current'), 'utf8')) <= 64);

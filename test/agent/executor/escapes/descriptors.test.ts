@@ -14,13 +14,13 @@ import {
   startAttack,
 } from './hostile-image.ts';
 
-/** Descriptors that a process has while it becomes the program. */
+/** Possible file descriptors during the start of a program. */
 const NUMBERS = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 20];
 
-describe('what a program is given at its start', { skip: attackSkipReason }, () => {
+describe('the start of a program', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode, addAttacker);
 
-  it('is three descriptors and a folder inside the root, with a reaper, without, and by exec', async () => {
+  it('passes only three descriptors and a folder in the root, with and without init, and with exec', async () => {
     const expected = 'descriptor 0\ndescriptor 1\ndescriptor 2\nfolder /\n';
     for (const init of [false, true]) {
       const id = `given-${init}`;
@@ -35,7 +35,7 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
   });
 
   // CVE-2024-21626.
-  it('is never a working folder behind a descriptor, named or by a link', async () => {
+  it('refuses a working directory behind a descriptor or a link', async () => {
     const layers = hostileLayers(node, 'cwd-links', (layer) => {
       for (const number of NUMBERS)
         symlinkSync(`/proc/self/fd/${number}/../..`, join(layer, `way-${number}`));
@@ -43,12 +43,12 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
       symlinkSync('/proc/self/root', join(layer, 'way-root'));
     });
     await startAttack(node, 'victim', ['sleep', '1000'], { layers });
-    const ways = NUMBERS.flatMap((number) => [
+    const paths = NUMBERS.flatMap((number) => [
       `/proc/self/fd/${number}`,
       `/proc/self/fd/${number}/../../..`,
       `/way-${number}`,
     ]);
-    for (const workdir of [...ways, '/way-cwd', '/way-root', '/proc/1/cwd', '/proc/thread-self/root/etc']) {
+    for (const workdir of [...paths, '/way-cwd', '/way-root', '/proc/1/cwd', '/proc/thread-self/root/etc']) {
       const start = node.executor.start(node.request('cwd', ['true'], { layers, workdir }));
       await assert.rejects(start, /working directory/, workdir);
       const joined = await node.executor.exec('victim', ['pwd'], { ...execOptions, workdir });
@@ -58,7 +58,7 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
     await node.end('victim');
   });
 
-  it('is never a program behind a descriptor of the node', async () => {
+  it('does not run a program behind a descriptor of the node', async () => {
     const secret = join(node.folder, 'secret-program');
     writeFileSync(secret, '#!/bin/sh\necho escaped\n', { mode: 0o755 });
     for (const number of NUMBERS.slice(3)) {
@@ -75,9 +75,9 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
     assert.equal(existsSync(`${secret}.new`), false);
   });
 
-  // CVE-2016-9962: a large /etc/passwd keeps a joining process busy, so that it can be looked at.
+  // CVE-2016-9962: a large /etc/passwd makes the joining process slow, so that it can be attacked.
   for (const user of ['', 'bee']) {
-    it(`shows nothing of the node while ${user === '' ? 'root' : user} joins a container that lies in wait`, async () => {
+    it(`exposes nothing of the node while ${user === '' ? 'root' : user} joins a hostile container`, async () => {
       const id = `waiting-${user}`;
       const layers = hostileLayers(node, id, (layer) => {
         mkdirSync(join(layer, 'etc'));
@@ -88,8 +88,8 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
         );
       });
       await startAttack(node, id, ['attacker', 'catch-joining'], { layers });
-      const seen = join(changesOf(node, id), 'seen');
-      for (let round = 0; round < 500 && (round < 20 || !existsSync(seen)); round++) {
+      const marker = join(changesOf(node, id), 'seen');
+      for (let round = 0; round < 500 && (round < 20 || !existsSync(marker)); round++) {
         const joined = await node.executor.exec(id, ['true'], { ...execOptions, user });
         assert.equal(joined.exitCode, 0);
       }
@@ -102,11 +102,11 @@ describe('what a program is given at its start', { skip: attackSkipReason }, () 
   }
 });
 
-describe("the keeper's own program", { skip: attackSkipReason }, () => {
+describe('the program of the keeper', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode);
 
   // CVE-2019-5736.
-  it('cannot be written, renamed, removed or shut by a container that has it as its reaper', async () => {
+  it('cannot be changed, renamed or removed by a container that uses it as init process', async () => {
     const attacks = [
       'echo x > /proc/1/exe',
       'dd if=/dev/zero of=/proc/1/exe count=1 conv=notrunc',
@@ -131,7 +131,7 @@ describe("the keeper's own program", { skip: attackSkipReason }, () => {
     }
   });
 
-  it('harms nobody when an image runs it by /proc/self/exe or as an interpreter', async () => {
+  it('remains unchanged if an image runs it by /proc/self/exe or as an interpreter', async () => {
     const layers = hostileLayers(node, 'self-exe', (layer) => {
       mkdirSync(join(layer, 'bin'));
       writeFileSync(join(layer, 'bin/script'), '#!/proc/self/exe\n', { mode: 0o755 });

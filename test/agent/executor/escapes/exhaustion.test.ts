@@ -8,10 +8,10 @@ import { eventually } from '../../../harness/eventually.ts';
 import { sh, startTestNode } from '../test-node.ts';
 import { addAttacker, attackSkipReason, changesOf, execOptions, startAttack } from './hostile-image.ts';
 
-describe('a container that uses up what it gets', { skip: attackSkipReason }, () => {
+describe('a container that exhausts its resources', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode, addAttacker);
 
-  it('can be removed however deep it nested its folders', async () => {
+  it('can be removed with thousands of nested folders', async () => {
     const nest = 'cd /tmp; i=0; while [ $i -lt 1500 ]; do mkdir d; cd d; i=$((i+1)); done; echo $i';
     const run = await node.run('deep', nest);
     assert.equal(run.output, '1500\n');
@@ -20,7 +20,7 @@ describe('a container that uses up what it gets', { skip: attackSkipReason }, ()
     assert.equal(existsSync(join(node.layer, 'tmp/d')), false);
   });
 
-  it('keeps no health check of the node waiting by holding on to what ended', async () => {
+  it('cannot block health checks by tracing their processes', async () => {
     await startAttack(node, 'holder', ['attacker', 'hold-joined']);
     const check = (): Promise<unknown> =>
       node.executor.exec('holder', ['sleep', '0.3'], { ...execOptions, timeoutMs: 2_000 });
@@ -28,13 +28,13 @@ describe('a container that uses up what it gets', { skip: attackSkipReason }, ()
     for (let round = 0; round < 50 && !existsSync(join(changesOf(node, 'holder'), 'seen')); round++) {
       answers.push(await check());
     }
-    assert.ok(existsSync(join(changesOf(node, 'holder'), 'seen')), 'a check was traced');
+    assert.ok(existsSync(join(changesOf(node, 'holder'), 'seen')), 'a health check was traced');
     const last = answers.at(-1);
     assert.deepEqual(last, { exitCode: 137, timedOut: true, output: '' });
     await node.end('holder');
   });
 
-  it('fills only its own part of the log disk, and the keeper and its neighbours go on', async () => {
+  it('fills only its part of the log disk, and does not stop the keeper or other containers', async () => {
     const disk = join(node.folder, 'disk');
     mkdirSync(disk);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', disk]);
@@ -49,13 +49,13 @@ describe('a container that uses up what it gets', { skip: attackSkipReason }, ()
           execFileSync('stat', ['-f', '-c', '%a', disk], { encoding: 'utf8' }).trim() === '0'
         );
       };
-      await eventually('the disk to be full', isFull);
+      await eventually('the full disk', isFull);
       const joined = await node.executor.exec('flood', ['echo', 'answers'], execOptions);
       assert.equal(joined.output, 'answers\n');
       await node.executor.exec('neighbour', ['touch', '/go'], execOptions);
       assert.equal((await node.ended('neighbour')).exit?.exitCode, 0);
       assert.equal(node.output('neighbour'), 'written\n');
-      // One more on the same full disk starts and ends; its log is lost, it is not.
+      // Another container on the full disk can start and exit, and loses only its log.
       const quiet = node.request('quiet', sh('echo lost; exit 3'), {
         logPath: join(disk, 'quiet.json'),
       });
@@ -63,7 +63,7 @@ describe('a container that uses up what it gets', { skip: attackSkipReason }, ()
       assert.equal((await node.ended('quiet')).exit?.exitCode, 3);
       await node.end('flood');
       const text = readFileSync(logPath, 'utf8');
-      assert.ok(text.endsWith('\n'), 'no half record');
+      assert.ok(text.endsWith('\n'), 'no partial record');
       for (const line of text.trim().split('\n')) assert.equal(JSON.parse(line).log, 'floods\n');
     } finally {
       execFileSync('umount', [disk]);

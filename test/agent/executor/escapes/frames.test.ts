@@ -28,7 +28,7 @@ const FUZZ_RUNS = Number(process.env.SKEP_FUZZ_RUNS ?? 60);
 const SANITIZED_STARTS = Number(process.env.SKEP_SANITIZED_STARTS ?? 40);
 const AT_ONCE = 4;
 
-/** Steps that a child may try in namespaces of its own. The keeper's own are left out: those act on the node. */
+/** Steps that are safe in separate namespaces. Steps of the keeper are excluded, as they change the node. */
 const KEEPER_STEPS: readonly StepKind[] = ['limit', 'cpuset'];
 const CHILD_STEPS = (Object.keys(STEP_KINDS) as StepKind[]).filter(
   (kind) => STEP_KINDS[kind] >= 20 && !KEEPER_STEPS.includes(kind),
@@ -36,7 +36,7 @@ const CHILD_STEPS = (Object.keys(STEP_KINDS) as StepKind[]).filter(
 
 const LENGTHS = [0, 1, 2, 7, 8, 0xffff, 0x7fff_fff0, 0x8000_0000, 0xffff_fff0, 0xffff_ffff];
 
-/** Every text is a path in the test's own folder, so that no reading of the bytes leads elsewhere. */
+/** All texts are paths in the folder of the test, so that malformed requests cannot change other files. */
 function anyStep(text: string): fc.Arbitrary<Uint8Array> {
   const number = fc.oneof(fc.bigInt(0n, 2n ** 64n - 1n), fc.bigInt(0n, 255n));
   return fc
@@ -47,7 +47,7 @@ function anyStep(text: string): fc.Arbitrary<Uint8Array> {
         path: fc.constant(text),
         other: fc.constant(text),
         text: fc.constant(text),
-        // As long as what some steps take a record at a time.
+        // The length of the records that some steps read.
         bytes: fc.oneof(fc.uint8Array({ maxLength: 15 }), fc.uint8Array({ minLength: 24, maxLength: 24 })),
         flags: number,
         mode: number,
@@ -61,7 +61,7 @@ function anyStep(text: string): fc.Arbitrary<Uint8Array> {
     .map((step) => encodeSteps([step]));
 }
 
-/** A request whose lengths are right, then one number somewhere in it that is not. */
+/** A valid request in which one random number is changed. */
 function anyFrame(text: string): fc.Arbitrary<Uint8Array> {
   const kinds: readonly RequestKind[] = [
     'hello',
@@ -107,7 +107,7 @@ function anyFrame(text: string): fc.Arbitrary<Uint8Array> {
     });
 }
 
-/** What needs a container that runs. Whole, and without steps: those of a program that enters act on the node until it joined. */
+/** Valid requests to a running container. They have no steps, as exec runs these partly on the node. */
 function anyFrameTo(id: string): fc.Arbitrary<Uint8Array> {
   const kinds: readonly RequestKind[] = ['pause', 'unpause', 'attach', 'remove', 'exec', 'execStream'];
   const tag = fc.constantFrom(FIELDS.input, FIELDS.wantOutput, FIELDS.timeoutMs, FIELDS.note, FIELDS.signal);
@@ -117,7 +117,7 @@ function anyFrameTo(id: string): fc.Arbitrary<Uint8Array> {
     .map(({ kind, fields }) => encodeRequest(kind, 1, [stringField(FIELDS.id, id), ...fields]));
 }
 
-/** `running` is the id of a container that must live on; it may be left paused. */
+/** `running` is the ID of a container that must keep running. It can be paused afterwards. */
 async function fuzz(node: TestNode, runs: number, running: string): Promise<void> {
   const text = join(node.folder, 'fuzz');
   const frame = fc.oneof(
@@ -136,25 +136,25 @@ async function fuzz(node: TestNode, runs: number, running: string): Promise<void
   );
 }
 
-/** A pause that was asked for last may still be under way. */
-async function goOn(node: TestNode, id: string): Promise<void> {
-  await eventually('the end of the pause', async () => {
+/** Unpauses the container, after the last pause has finished. */
+async function unpause(node: TestNode, id: string): Promise<void> {
+  await eventually('the last pause', async () => {
     const refused = await node.executor.unpause(id).then(() => null, String);
     if (refused !== null) assert.match(refused, /being paused/);
     return refused === null;
   });
 }
 
-// CVE-2021-43784: a length that wraps around made bytes of one message be read as another.
-describe('malformed frames', { skip: attackSkipReason }, () => {
+// CVE-2021-43784: after an integer overflow, data was interpreted as messages.
+describe('malformed requests', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  it('change nothing for the keeper and the containers that it has', async () => {
+  it('do not affect the keeper and its containers', async () => {
     const pid = await keeperPid(node);
     const instance = node.executor.keeperInstance;
     await startAttack(node, 'steady', ['sleep', '1000']);
     await fuzz(node, FUZZ_RUNS, 'steady');
-    await goOn(node, 'steady');
+    await unpause(node, 'steady');
     assert.equal(await keeperPid(node), pid);
     assert.equal(node.executor.keeperInstance, instance);
     const joined = await node.executor.exec('steady', ['echo', 'here'], execOptions);
@@ -164,7 +164,7 @@ describe('malformed frames', { skip: attackSkipReason }, () => {
     await node.end('steady');
   });
 
-  it('with a length that wraps around are answered as malformed, at every depth', async () => {
+  it('are refused if a length overflows, at all nesting levels', async () => {
     const wrapped = (tag: number, length: number, bytes: Uint8Array): Uint8Array => {
       const field = Buffer.from(bytesField(tag, bytes));
       field.writeUInt32LE(length >>> 0, 2);
@@ -200,10 +200,10 @@ describe('malformed frames', { skip: attackSkipReason }, () => {
 });
 
 const range = [{ inside: 0, outside: 100_000, count: 65_536 }];
-describe('the keeper under the address and undefined behaviour sanitizers', {
+describe('sanitizers for memory errors and undefined behaviour in the keeper', {
   skip: attackSkipReason,
 }, () => {
-  it(`finds no fault in malformed frames and ${SANITIZED_STARTS} starts`, async (context) => {
+  it(`find no errors in malformed requests and ${SANITIZED_STARTS} starts`, async (context) => {
     const missing = buildSanitized();
     if (missing !== null) return context.skip(missing);
     const node = await startTestNode(sanitizedBinaryPath);
@@ -212,7 +212,7 @@ describe('the keeper under the address and undefined behaviour sanitizers', {
       assert.match(readFileSync(`/proc/${pid}/maps`, 'utf8'), /libasan/);
       await startAttack(node, 'streamed', ['sleep', '1000'], { tty: true, openStdin: true });
       await fuzz(node, FUZZ_RUNS, 'streamed');
-      await goOn(node, 'streamed');
+      await unpause(node, 'streamed');
       await fuzzStreams(node, 'streamed', FUZZ_RUNS / 3);
       await node.end('streamed');
       const start = async (number: number): Promise<void> => {
@@ -236,7 +236,7 @@ describe('the keeper under the address and undefined behaviour sanitizers', {
           await node.end(joined);
         }
       }
-      assert.equal(await keeperPid(node), pid, 'it is still the same keeper');
+      assert.equal(await keeperPid(node), pid, 'the keeper did not restart');
       assert.doesNotMatch(readFileSync(`${node.socketPath}.log`, 'utf8'), /Sanitizer|runtime error/);
     } finally {
       await node.close();

@@ -7,13 +7,13 @@ import { greet } from '../../../../agent/executor/keeper-process.ts';
 import { projectRoot } from '../../../../cli/project.ts';
 import { skipReason, type TestNode } from '../test-node.ts';
 
-/** Why attacks cannot be tried here; false when they can. */
+/** Returns why attacks cannot be tested on this machine, or false. */
 export const attackSkipReason: string | false =
   skipReason || (existsSync('/usr/bin/gcc') ? false : 'needs gcc');
 
 export const execOptions = { env: ['PATH=/bin'], workdir: '/', user: '', timeoutMs: 30_000 };
 
-/** A layer on top of the node's own, filled by `fill`: what a hostile image brings along. */
+/** Returns the layers of an image with an additional layer that `fill` creates. */
 export function hostileLayers(node: TestNode, name: string, fill: (layer: string) => void): string[] {
   const layer = join(node.folder, name);
   mkdirSync(layer, { recursive: true });
@@ -21,13 +21,13 @@ export function hostileLayers(node: TestNode, name: string, fill: (layer: string
   return [node.layer, layer];
 }
 
-/** The attacking program as `/bin/attacker` in the node's own layer. Call it once for a node. */
+/** Compiles the attacking program to `/bin/attacker` in the layer of the node. Call this once per node. */
 export function addAttacker(node: TestNode): void {
   const source = join(projectRoot(), 'test/agent/executor/escapes/attacker.c');
   execFileSync('gcc', ['-O1', '-static', '-o', join(node.layer, 'bin/attacker'), source]);
 }
 
-/** The process id of the node's keeper. */
+/** Returns the process ID of the keeper. */
 export async function keeperPid(node: TestNode): Promise<number> {
   const client = await connectKeeper(node.socketPath, { onExit: () => {}, onLost: () => {} });
   const { pid } = await greet(client);
@@ -35,12 +35,12 @@ export async function keeperPid(node: TestNode): Promise<number> {
   return pid;
 }
 
-/** The upper folder of a container, which is its root's changes as the node sees them. */
+/** Returns the upper folder of a container, which contains the changes to its root. */
 export function changesOf(node: TestNode, id: string): string {
   return join(node.stateFolder, id, 'upper');
 }
 
-/** A container that runs until it is ended. */
+/** Starts a container that runs until the test ends it. */
 export async function startAttack(
   node: TestNode,
   id: string,

@@ -13,11 +13,11 @@ function bind(source: string, target: string): ContainerBind {
   return { source, target, readOnly: false, propagation: 'rprivate' };
 }
 
-describe('an image with links where the node mounts', { skip: attackSkipReason }, () => {
+describe('an image with links at mount points', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode);
   const outside = makeFolder();
 
-  // CVE-2019-19921, CVE-2023-27561, CVE-2026-41579.
+  // CVE-2019-19921, CVE-2023-27561 and CVE-2026-41579.
   for (const [name, target] of [
     ['proc', '/tmp'],
     ['sys', '/tmp'],
@@ -27,7 +27,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     ['sys', 'OUTSIDE'],
     ['dev', '../../../../../../OUTSIDE'],
   ] as const) {
-    it(`is refused when /${name} is a link to ${target}`, async () => {
+    it(`is refused if /${name} is a link to ${target}`, async () => {
       const layers = hostileLayers(node, `${name}-${target.replaceAll('/', '-')}`, (layer) => {
         symlinkSync(target.replace('OUTSIDE', outside), join(layer, name));
       });
@@ -38,7 +38,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     });
   }
 
-  it('is refused when a mount point is a file', async () => {
+  it('is refused if a mount point is a file', async () => {
     for (const name of ['proc', 'sys', 'dev']) {
       const layers = hostileLayers(node, `file-${name}`, (layer) => writeFileSync(join(layer, name), ''));
       await assert.rejects(
@@ -48,8 +48,8 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     }
   });
 
-  // CVE-2025-31133, CVE-2025-52565: what lies in the image's /dev is never looked at.
-  it('gets a /dev of its own, whatever the image has there', async () => {
+  // CVE-2025-31133 and CVE-2025-52565: the /dev of the image is never used.
+  it('gets a new /dev for any content there', async () => {
     const secret = join(node.folder, 'secret');
     writeFileSync(secret, 'untouched');
     const layers = hostileLayers(node, 'own-dev', (layer) => {
@@ -71,7 +71,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     await node.executor.remove('own-dev');
   });
 
-  it('is refused when a volume over /dev brings another null device', async () => {
+  it('is refused if a volume at /dev contains another null device', async () => {
     for (const kind of ['link', 'file', 'pipe', 'zero'] as const) {
       const volume = join(node.folder, `dev-volume-${kind}`);
       mkdirSync(volume);
@@ -85,7 +85,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     }
   });
 
-  // CVE-2019-16884, CVE-2025-52881: a procfs that is not the kernel's would take writes and hide the masks.
+  // CVE-2019-16884 and CVE-2025-52881: another /proc would accept writes, and hide the masked files.
   for (const target of [
     '/proc',
     '/proc/sys',
@@ -93,7 +93,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     '/proc/self/attr',
     '/proc/version',
   ]) {
-    it(`is refused when a volume's target is a link to ${target}`, async () => {
+    it(`is refused if the target of a volume is a link to ${target}`, async () => {
       const volume = join(node.folder, 'volume');
       mkdirSync(volume, { recursive: true });
       const file = join(node.folder, 'volume-file');
@@ -108,7 +108,7 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     });
   }
 
-  it('is refused when the target of a memory mount is a link into /proc', async () => {
+  it('is refused if the target of a tmpfs is a link into /proc', async () => {
     const layers = hostileLayers(node, 'tmpfs-to-proc', (layer) =>
       symlinkSync('/proc/sys', join(layer, 'cache')),
     );
@@ -119,8 +119,8 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
     );
   });
 
-  // CVE-2024-45310, CVE-2021-30465.
-  it('makes missing mount points inside its own root, wherever its links point', async () => {
+  // CVE-2024-45310 and CVE-2021-30465.
+  it('gets missing mount points only inside its root, despite links', async () => {
     const volume = join(node.folder, 'content');
     mkdirSync(volume);
     const layers = hostileLayers(node, 'outward', (layer) => {
@@ -144,13 +144,13 @@ describe('an image with links where the node mounts', { skip: attackSkipReason }
       },
     );
     assert.equal(run.output, `${outside}/made/here\n${outside}/made/there\nbound`);
-    assert.deepEqual(readdirSync(outside), [], 'nothing was made on the node');
+    assert.deepEqual(readdirSync(outside), [], 'no files were created on the node');
     const magic = node.request('magic', ['true'], { layers, binds: [bind(volume, '/magic/x')] });
     await assert.rejects(node.executor.start(magic), /ELOOP|symbolic links/);
     assert.equal(existsSync(join(outside, 'work')), false);
   });
 
-  it('cannot turn the settings of its namespace into settings of the node', async () => {
+  it('cannot change settings of the node through those of its namespace', async () => {
     const settings = ['kernel/core_pattern', 'net/ipv4/ip_unprivileged_port_start', 'vm/overcommit_memory'];
     const read = (): string[] => settings.map((name) => readFileSync(`/proc/sys/${name}`, 'utf8'));
     const before = read();

@@ -10,16 +10,16 @@ import { startTestNode } from '../test-node.ts';
 import { attackSkipReason, keeperPid } from './hostile-image.ts';
 
 const STARTS = Number(process.env.SKEP_LEAK_STARTS ?? 300);
-/** Starts before the first look: caches of the allocator and of the kernel are full then. */
+/** The first measurement is after these starts, when the caches of the allocator and the kernel are full. */
 const WARM_UP_STARTS = 100;
 const AT_ONCE = 8;
 /**
- * The heap settles at what eight starts at once and the copies for the clean-up need: 112 KiB were seen after 2,000
- * starts and 264 KiB after 20,000. A leak of the smallest thing that a container has goes over this within 10,000.
+ * The memory of parallel starts remains allocated: 112 KiB after 2,000 starts and 264 KiB after 20,000. Any leak per
+ * container exceeds this limit within 10,000 starts.
  */
 const ALLOWED_GROWTH_BYTES = 512 * 1024;
 
-interface Holdings {
+interface Resources {
   readonly descriptors: number;
   readonly mounts: number;
   readonly groups: number;
@@ -42,7 +42,7 @@ function kindOf(number: number): Partial<ContainerRequest> {
 describe('the keeper after many containers', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode);
 
-  function holdings(pid: number): Holdings {
+  function resourcesOf(pid: number): Resources {
     const memory = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8');
     const dirtyKilobytes = Number(/Private_Dirty:\s+(\d+) kB/.exec(memory)?.[1]);
     assert.ok(dirtyKilobytes > 0);
@@ -55,7 +55,7 @@ describe('the keeper after many containers', { skip: attackSkipReason }, () => {
     };
   }
 
-  /** A program on a stream beside the starts; every other client goes before it has read anything. */
+  /** Streams a program during the starts. Every second client disconnects before it reads. */
   async function stream(number: number): Promise<void> {
     const options = { ...plainExec, tty: number % 3 === 0, stdin: number % 4 === 0 };
     const program = await node.executor.execStream('donor', ['echo', 'streamed'], options);
@@ -68,8 +68,8 @@ describe('the keeper after many containers', { skip: attackSkipReason }, () => {
     const logPath = join(node.folder, 'leak.json');
     const lane = async (index: number): Promise<void> => {
       while (left-- > 0) {
-        // Some have mapped users, a terminal or input, the node's pids, or another container's namespaces. Every tenth
-        // fails late in its start, every seventh has a reaper and an exec, every eleventh a program on a stream.
+        // The containers use mapped users, terminals, input and shared namespaces. Some fail to start, or have an init
+        // process, exec and streams.
         const id = `leak-${index}`;
         const argv = left % 10 === 0 ? ['no-such-program'] : ['true'];
         const request = node.request(id, argv, {
@@ -103,23 +103,23 @@ describe('the keeper after many containers', { skip: attackSkipReason }, () => {
     await Promise.all(Array.from({ length: AT_ONCE }, (_, index) => lane(index)));
   }
 
-  it(`holds nothing more after ${STARTS} starts`, async (context) => {
+  it(`uses no additional resources after ${STARTS} starts`, async (context) => {
     const pid = await keeperPid(node);
     await node.executor.start(node.request('donor', ['sleep', '10000'], { ipcSharing: 'shareable' }));
     await startMany(WARM_UP_STARTS);
     await node.executor.list();
-    const first = holdings(pid);
+    const first = resourcesOf(pid);
     await startMany(STARTS);
     await node.executor.list();
-    await eventually('the streams to be closed', () => holdings(pid).descriptors === first.descriptors);
-    let last = holdings(pid);
+    await eventually('the end of all streams', () => resourcesOf(pid).descriptors === first.descriptors);
+    let last = resourcesOf(pid);
     let growth = last.privateBytes - first.privateBytes;
     if (growth >= ALLOWED_GROWTH_BYTES) {
-      // The C library takes memory in steps; what leaks goes on growing.
+      // The C library allocates memory in steps, while a leak grows continuously.
       await startMany(STARTS);
-      await eventually('the streams to be closed', () => holdings(pid).descriptors === first.descriptors);
-      growth = holdings(pid).privateBytes - last.privateBytes;
-      last = holdings(pid);
+      await eventually('the end of all streams', () => resourcesOf(pid).descriptors === first.descriptors);
+      growth = resourcesOf(pid).privateBytes - last.privateBytes;
+      last = resourcesOf(pid);
     }
     context.diagnostic(`before ${JSON.stringify(first)}, after ${JSON.stringify(last)}`);
     assert.deepEqual({ ...last, privateBytes: 0 }, { ...first, privateBytes: 0 });

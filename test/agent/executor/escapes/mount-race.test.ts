@@ -10,11 +10,11 @@ import { addAttacker, attackSkipReason, changesOf, startAttack } from './hostile
 const ROUNDS = Number(process.env.SKEP_RACE_ROUNDS ?? 120);
 const AT_ONCE = 4;
 
-// CVE-2021-30465: two containers with one volume; one swaps a folder for a link while the other's mounts are made.
-describe('a mount target that another container swaps for a link', { skip: attackSkipReason }, () => {
+// CVE-2021-30465: one container replaces a folder by a link during the mounts of another one.
+describe('a mount target that another container replaces by a link', { skip: attackSkipReason }, () => {
   const node = duringSuite(startTestNode, addAttacker);
 
-  it(`never leads out of the root, in ${ROUNDS} rounds`, async () => {
+  it(`never leads out of the root in ${ROUNDS} rounds`, async () => {
     const outside = join(node.folder, 'outside');
     const shared = join(node.folder, 'shared');
     const content = join(node.folder, 'content');
@@ -25,7 +25,7 @@ describe('a mount target that another container swaps for a link', { skip: attac
       binds: [volume],
       nanoCpus: 500_000_000,
     });
-    await eventually('the swapping', () => existsSync(join(changesOf(node, 'swapper'), 'seen')));
+    await eventually('the replacement', () => existsSync(join(changesOf(node, 'swapper'), 'seen')));
     const ownMounts = () =>
       readFileSync('/proc/self/mountinfo', 'utf8')
         .split('\n')
@@ -46,17 +46,17 @@ describe('a mount target that another container swaps for a link', { skip: attac
         assert.equal((await node.ended(id)).exit?.exitCode, 0);
         await node.executor.remove(id);
       } catch (error) {
-        // Losing the race may fail the start; it says which step.
+        // The start can fail because of the race, and reports its step.
         assert.match(String(error), /\(step \d+/);
       }
     };
     for (let first = 0; first < ROUNDS; first += AT_ONCE) {
       await Promise.all(Array.from({ length: AT_ONCE }, (_, index) => round(first + index)));
     }
-    assert.deepEqual(readdirSync(outside), [], 'nothing was made outside');
+    assert.deepEqual(readdirSync(outside), [], 'no files were created outside');
     assert.deepEqual(readdirSync(content), []);
     assert.deepEqual(ownMounts(), mountsBefore);
-    assert.ok(started > 0, 'some rounds got through');
+    assert.ok(started > 0, 'some containers started');
     await node.end('swapper');
   });
 });

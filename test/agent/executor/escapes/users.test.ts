@@ -14,8 +14,8 @@ const idMap: IdMap = {
   groups: [{ inside: 0, outside: 100_000, count: 65_536 }],
 };
 const ALL = applyCapabilities(['ALL'], []);
-/** Root with everything that a container can be given, but for being privileged. */
-const mighty: Partial<ContainerRequest> = { idMap, capabilities: ALL, seccompProfile: 'unconfined' };
+/** Root with all options except `privileged`. */
+const rights: Partial<ContainerRequest> = { idMap, capabilities: ALL, seccompProfile: 'unconfined' };
 
 function membersOf(node: TestNode, id: string): string[] {
   return node.cgroups(id).flatMap((path) => {
@@ -25,15 +25,15 @@ function membersOf(node: TestNode, id: string): string[] {
   });
 }
 
-describe('root of a container with mapped users and every capability', {
+describe('root in a container with mapped users and all capabilities', {
   skip: hostile.attackSkipReason,
 }, () => {
   const node = duringSuite(startTestNode, hostile.addAttacker);
 
-  it('has the capabilities, over its own namespaces', async () => {
+  it('has the capabilities in its namespaces', async () => {
     const command =
       'grep CapEff /proc/self/status; hostname mine && hostname; ip link set lo down && ip link set lo up && echo linked';
-    const run = await node.run('has', command, mighty);
+    const run = await node.run('has', command, rights);
     assert.equal(
       run.output,
       `CapEff:\t${capabilityMask(ALL).toString(16).padStart(16, '0')}\nmine\nlinked\n`,
@@ -41,7 +41,7 @@ describe('root of a container with mapped users and every capability', {
     await node.executor.remove('has');
   });
 
-  it('cannot make a device, set the clock, or load what the node would run', async () => {
+  it('cannot create devices, set the clock, or load kernel modules', async () => {
     const device = statSync('/dev/null').rdev;
     const attacks = [
       'mknod /tmp/disk b 8 0',
@@ -57,14 +57,14 @@ describe('root of a container with mapped users and every capability', {
     const run = await node.run(
       'devices',
       `dd if=/dev/zero of=/tmp/swap bs=4096 count=10 2>/dev/null; ${command}; ${clock}; echo end`,
-      mighty,
+      rights,
     );
     assert.equal(run.output, '1\nend\n');
     await node.executor.remove('devices');
   });
 
-  it('cannot write the settings of the node, with /proc/sys writable again or another /proc', async () => {
-    // Each would be given the value that it has: an attack that gets through does no harm.
+  it('cannot change settings of the node through /proc/sys or another /proc', async () => {
+    // The attacks write the current values, so that they are harmless if they succeed.
     const command =
       'umount /proc/sys; mount -o remount,rw /proc/sys; mount -o remount,rw /sys; umount /proc/timer_list; ' +
       'mkdir -p /tmp/p; mount -t proc proc /tmp/p; ' +
@@ -72,13 +72,13 @@ describe('root of a container with mapped users and every capability', {
       '(v=$(cat $p/$f) && echo "$v" > $p/$f) && echo "wrote $p/$f"; done; ' +
       '(echo h > $p/sysrq-trigger) && echo "wrote $p/sysrq-trigger"; done; ' +
       '(echo > /sys/kernel/uevent_helper) && echo wrote helper; head -c 1 /proc/kcore | wc -c; echo end';
-    const run = await node.run('settings', `exec 2>/dev/null; ${command}`, mighty);
+    const run = await node.run('settings', `exec 2>/dev/null; ${command}`, rights);
     assert.equal(run.output, '0\nend\n');
     await node.executor.remove('settings');
   });
 
-  // CVE-2022-0492, CVE-2023-25809.
-  it('cannot write control groups that it mounts itself, nor a release agent', async () => {
+  // CVE-2022-0492 and CVE-2023-25809.
+  it('cannot write to control groups that it mounts, or set a release agent', async () => {
     const version1 = existsSync('/sys/fs/cgroup/memory');
     const type = version1 ? '-t cgroup -o memory' : '-t cgroup2';
     const command =
@@ -86,7 +86,7 @@ describe('root of a container with mapped users and every capability', {
       'find /tmp/g /sys/fs/cgroup -type f | while read -r f; do (echo 1 > "$f") && echo "wrote $f"; done; ' +
       'find /tmp/g /sys/fs/cgroup -type d | while read -r d; do mkdir "$d/mine" && echo "made $d/mine"; done; echo end';
     const run = await node.run('groups', `exec 2>/dev/null; ${command}`, {
-      ...mighty,
+      ...rights,
       memoryBytes: 64 * 1024 * 1024,
     });
     assert.doesNotMatch(run.output, /wrote \/.*(?:limit|max|release_agent|kill)|made/);
@@ -94,7 +94,7 @@ describe('root of a container with mapped users and every capability', {
     await node.executor.remove('groups');
   });
 
-  it('leaves no set-id program of the node behind in a folder that everyone may write', async () => {
+  it('cannot create set-user-ID programs for the node in a writable folder', async () => {
     const folder = join(node.folder, 'open-to-all');
     mkdirSync(folder);
     chmodSync(folder, 0o1777);
@@ -102,7 +102,7 @@ describe('root of a container with mapped users and every capability', {
     const run = await node.run(
       'set-id',
       'exec 2>/dev/null; cp /bin/busybox /host/root && chmod 4755 /host/root && echo made; chmod 4755 /host/sh; chown 0:0 /host/sh; rm /host/sh; echo end',
-      { ...mighty, binds: [{ source: folder, target: '/host', readOnly: false, propagation: 'rprivate' }] },
+      { ...rights, binds: [{ source: folder, target: '/host', readOnly: false, propagation: 'rprivate' }] },
     );
     assert.equal(run.output, 'made\nend\n');
     assert.equal(statSync(join(folder, 'root')).uid, 100_000);
@@ -111,14 +111,14 @@ describe('root of a container with mapped users and every capability', {
     await node.executor.remove('set-id');
   });
 
-  // CVE-2016-9962: a process that joins is the node's until it has joined.
-  it('sees nothing of the node in a process that joins it, by exec or to share its namespaces', async () => {
+  // CVE-2016-9962: a joining process belongs to the node until it has joined.
+  it('cannot access the node through a process that joins by exec or shares its namespaces', async () => {
     const layers = hostile.hostileLayers(node, 'waiting', (layer) => {
       mkdirSync(join(layer, 'etc'));
       const bulk = 'x:x:2000:2000::/:/bin/sh\n'.repeat(140_000);
       writeFileSync(join(layer, 'etc/passwd'), `${bulk}root:x:0:0::/:/bin/sh\n`);
     });
-    await hostile.startAttack(node, 'waiting', ['attacker', 'catch-joining'], { ...mighty, layers });
+    await hostile.startAttack(node, 'waiting', ['attacker', 'catch-joining'], { ...rights, layers });
     const seen = join(hostile.changesOf(node, 'waiting'), 'seen');
     for (let round = 0; round < 300 && (round < 20 || !existsSync(seen)); round++) {
       const joined = await node.executor.exec('waiting', ['true'], hostile.execOptions);
@@ -141,7 +141,7 @@ describe('root of a container with mapped users and every capability', {
     await node.executor.remove('waiting');
   });
 
-  it('is outrun when it shares the pids of the node and its processes never stay where they are', async () => {
+  it('is stopped with the host PID namespace, even if its processes constantly replace each other', async () => {
     const request: Partial<ContainerRequest> = {
       pidNamespace: { kind: 'host' },
       pids: 64,
@@ -156,10 +156,10 @@ describe('root of a container with mapped users and every capability', {
     assert.deepEqual(node.cgroups('runner'), []);
   });
 
-  it("cannot lead the other container's shared memory elsewhere", async () => {
-    // It may unmount, as it has CAP_SYS_ADMIN; what lies there instead must not be followed out of it.
+  it('cannot redirect the shared memory of another container', async () => {
+    // The container can unmount /dev/shm, but a link there must not be followed out of it.
     const command = 'umount /dev/shm; rmdir /dev/shm; ln -s /etc /dev/shm; echo ready; exec sleep 1000';
-    await hostile.startAttack(node, 'liar', ['sh', '-c', command], { ...mighty, ipcSharing: 'shareable' });
+    await hostile.startAttack(node, 'liar', ['sh', '-c', command], { ...rights, ipcSharing: 'shareable' });
     await eventually('the link', () => node.output('liar') === 'ready\n');
     const guest = node.request('guest', ['ls', '/dev/shm'], {
       idMap,

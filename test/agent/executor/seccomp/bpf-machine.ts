@@ -1,4 +1,4 @@
-/** An interpreter of the classic BPF that seccomp filters are made of (linux/filter.h), strict where the kernel is. */
+/** Interprets the classic BPF instructions of seccomp filters (linux/filter.h), with the checks of the kernel. */
 
 export interface SyscallData {
   readonly number: number;
@@ -6,7 +6,7 @@ export interface SyscallData {
   readonly args: readonly bigint[];
 }
 
-/** struct seccomp_data. */
+/** Encodes a seccomp_data structure. */
 function dataBytes({ number, architecture, args }: SyscallData): DataView {
   const view = new DataView(new ArrayBuffer(64));
   view.setUint32(0, number, true);
@@ -24,7 +24,7 @@ function jumps(code: number, accumulator: number, operand: number): boolean {
   throw new Error(`unknown instruction ${code}`);
 }
 
-/** What the filter returns. Throws on an instruction outside the program or of an unknown kind. */
+/** Returns the result of the filter. Throws on invalid instructions and jumps. */
 export function runFilter(filter: Uint8Array, data: SyscallData): number {
   const view = new DataView(filter.buffer, filter.byteOffset, filter.byteLength);
   const memory = dataBytes(data);

@@ -24,7 +24,7 @@ const nowhere = { capabilities: [], architectures: [] };
 const X86_64 = 0xc000003e;
 const I386 = 0x40000003;
 
-/** What a filter returns. */
+/** Results of a filter. */
 const EPERM = 0x0005_0001;
 const ENOSYS = 0x0005_0026;
 const ALLOW = 0x7fff_0000;
@@ -41,7 +41,7 @@ function returnedFor(action: SeccompAction): number {
   return action.kind === 'errno' ? 0x0005_0000 + action.errno : values[action.kind];
 }
 
-function holds({ index, operator, value, valueTwo }: ArgumentCondition, args: readonly bigint[]): boolean {
+function matches({ index, operator, value, valueTwo }: ArgumentCondition, args: readonly bigint[]): boolean {
   const argument = args[index] ?? 0n;
   switch (operator) {
     case 'eq':
@@ -61,7 +61,7 @@ function holds({ index, operator, value, valueTwo }: ArgumentCondition, args: re
   }
 }
 
-/** The profile read straight from its rules, without any of the compiler's steps. */
+/** Evaluates a profile directly from its rules, without the compiler. */
 function evaluate(profile: SeccompProfile, name: string, args: readonly bigint[]): number {
   const rules = profile.rules.filter(
     (rule) => rule.names.includes(name) && returnedFor(rule.action) !== returnedFor(profile.defaultAction),
@@ -71,15 +71,15 @@ function evaluate(profile: SeccompProfile, name: string, args: readonly bigint[]
   const fits = ({ conditions }: SeccompRule): boolean => {
     const indexes = conditions.map((condition) => condition.index);
     return new Set(indexes).size === indexes.length
-      ? conditions.every((condition) => holds(condition, args))
-      : conditions.some((condition) => holds(condition, args));
+      ? conditions.every((condition) => matches(condition, args))
+      : conditions.some((condition) => matches(condition, args));
   };
   return returnedFor(rules.find(fits)?.action ?? profile.defaultAction);
 }
 
 const names = [...SYSCALL_NUMBERS.keys()];
 const numberOf = (name: string): number => SYSCALL_NUMBERS.get(name) ?? -1;
-/** Few values, at the edges of the halves, so that conditions and arguments meet. */
+/** A few boundary values, so that conditions often match. */
 const word = fc.oneof(
   fc.constantFrom(0n, 1n, 2n, 0xffff_fffen, 0xffff_ffffn, 0x1_0000_0000n, 0x1_0000_0001n, 2n ** 64n - 1n),
   fc.bigInt(0n, 2n ** 64n - 1n),
@@ -122,8 +122,8 @@ function defaultFilter(
   return (name, ...given) => runFilter(filter, { number: numberOf(name), architecture: X86_64, args: given });
 }
 
-describe('a compiled filter', () => {
-  it('decides every call as the profile itself says', () => {
+describe('a compiled seccomp filter', () => {
+  it('has the same result as its profile for any system call', () => {
     fc.assert(
       fc.property(
         profile,
@@ -146,7 +146,7 @@ describe('a compiled filter', () => {
     );
   });
 
-  it('answers ENOSYS to calls younger than the profile, unless that allows by default', () => {
+  it('returns ENOSYS for system calls that are newer than the profile, unless the default is to allow', () => {
     const reading: SeccompRule = {
       names: ['read', 'openat'],
       action: { kind: 'allow' },
@@ -169,20 +169,20 @@ describe('a compiled filter', () => {
     assert.equal(runFilter(lax, young), ALLOW);
   });
 
-  it('kills programs of another architecture and knows no call of the x32 ABI', () => {
+  it('kills programs of another architecture, and refuses the x32 ABI', () => {
     const filter = compileFilter(resolveProfile(DEFAULT_PROFILE, { capabilities: [], kernel }));
     assert.equal(runFilter(filter, { number: 3, architecture: I386, args: [] }), KILL_PROCESS);
     assert.equal(runFilter(filter, { number: 0x4000_0000, architecture: X86_64, args: [] }), ENOSYS);
     assert.equal(runFilter(filter, { number: 0xffff_ffff, architecture: X86_64, args: [] }), ENOSYS);
   });
 
-  it('knows no call of the x32 ABI under a profile that allows by default either', () => {
+  it('refuses the x32 ABI also if the default is to allow', () => {
     const lax = compileFilter(resolveProfile({ defaultAction: { kind: 'allow' }, rules: [] }, inputs));
     assert.equal(runFilter(lax, { number: 0x4000_0000, architecture: X86_64, args: [] }), ENOSYS);
     assert.equal(runFilter(lax, { number: 0, architecture: X86_64, args: [] }), ALLOW);
   });
 
-  it('passes over rules that only repeat the default action', () => {
+  it('omits rules that repeat the default action', () => {
     const refuse: SeccompAction = { kind: 'errno', errno: 1 };
     const one: ArgumentCondition = { index: 0, operator: 'eq', value: 1n, valueTwo: 0n };
     const scopes = { includes: nowhere, excludes: nowhere };
@@ -195,7 +195,7 @@ describe('a compiled filter', () => {
     assert.equal(runFilter(filter, { number: 0, architecture: X86_64, args: [2n] }), EPERM);
   });
 
-  it('of the largest profile that is accepted fits the kernel', () => {
+  it('of the largest accepted profile is accepted by the kernel', () => {
     const conditions = names
       .filter((_name, index) => index % 2 === 0)
       .map((name): SeccompRule => {
@@ -229,7 +229,7 @@ describe('a compiled filter', () => {
     assert.ok(filter.length / 8 <= MAX_FILTER_INSTRUCTIONS, `${filter.length / 8} instructions`);
   });
 
-  it('that would be too long is refused', () => {
+  it('is refused if it is too long', () => {
     const compared: ArgumentCondition = { index: 0, operator: 'eq', value: 7n, valueTwo: 0n };
     const rules = Array.from({ length: 900 }, (_unused, index): SeccompRule => {
       const conditions = [{ ...compared, value: BigInt(index) }];
@@ -249,10 +249,10 @@ describe('a compiled filter', () => {
   });
 });
 
-describe('the default profile', () => {
+describe('the default seccomp profile', () => {
   const decide = defaultFilter(DEFAULT_CAPABILITIES);
 
-  it('knows every system call that it names', () => {
+  it('contains only known system calls', () => {
     const unknown = DEFAULT_PROFILE.rules
       .flatMap((one) => one.names)
       .filter((name) => !SYSCALL_NUMBERS.has(name));
@@ -269,7 +269,7 @@ describe('the default profile', () => {
     );
   });
 
-  it('never allows what Docker never allows, and nothing else is never allowed', () => {
+  it('always refuses the same system calls as Docker', () => {
     const everything = defaultFilter(['CAP_SYS_ADMIN', 'CAP_SYS_PTRACE', ...ALL_OTHERS]);
     const never = names.filter((name) => name !== 'clone3' && everything(name) === EPERM);
     const refused =
@@ -279,14 +279,14 @@ describe('the default profile', () => {
     assert.deepEqual(never.sort(), refused.split(' ').sort());
   });
 
-  it('allows 305 calls of x86_64 without looking further', () => {
+  it('allows 305 system calls of x86_64 without conditions', () => {
     const unconditional = names.filter(
       (name) => decide(name) === ALLOW && !['socket', 'personality', 'clone', 'chroot'].includes(name),
     );
     assert.equal(unconditional.length, 305);
   });
 
-  it('keeps calls that make namespaces and mounts for CAP_SYS_ADMIN', () => {
+  it('allows namespaces and mounts only with CAP_SYS_ADMIN', () => {
     const administrator = defaultFilter([...DEFAULT_CAPABILITIES, 'CAP_SYS_ADMIN']);
     for (const name of [
       'unshare',
@@ -318,7 +318,7 @@ describe('the default profile', () => {
     assert.equal(administrator('clone3'), ALLOW);
   });
 
-  it('refuses the sockets of AF_ALG and AF_VSOCK, also with higher bits that the kernel would not see', () => {
+  it('refuses AF_ALG and AF_VSOCK sockets, also with higher bits that the kernel ignores', () => {
     for (const family of [1n, 2n, 10n, 16n, 17n, 39n, 44n]) assert.equal(decide('socket', family), ALLOW);
     for (const family of [12n, 38n, 40n, 46n, 0x1_0000_0026n, 0x1_0000_0028n]) {
       assert.equal(decide('socket', family), EPERM, String(family));
@@ -332,7 +332,7 @@ describe('the default profile', () => {
     for (const persona of [0x4_0000n, 0x9n, 0x40_0000n]) assert.equal(decide('personality', persona), EPERM);
   });
 
-  it('allows ptrace from kernel 4.8, or with CAP_SYS_PTRACE', () => {
+  it('allows ptrace since kernel 4.8, or with CAP_SYS_PTRACE', () => {
     assert.equal(decide('ptrace'), ALLOW);
     const old = { major: 4, minor: 7 };
     assert.equal(defaultFilter(DEFAULT_CAPABILITIES, old)('ptrace'), EPERM);
@@ -353,22 +353,22 @@ const ALL_OTHERS = [
   'CAP_SYS_NICE',
 ];
 
-describe('a source of filters', () => {
+describe('the source of seccomp filters', () => {
   const source = createFilterSource({ version: kernel, architecture: 'x64' });
 
-  it('makes each filter once', () => {
+  it('compiles each filter once', () => {
     const first = source(undefined, DEFAULT_CAPABILITIES);
     assert.equal(source(undefined, [...DEFAULT_CAPABILITIES].reverse()), first);
     assert.notEqual(source(undefined, []), first);
   });
 
-  it('makes none for unconfined, and says so where it knows no numbers', () => {
+  it('returns no filter for unconfined, and refuses unknown architectures', () => {
     const other = createFilterSource({ version: kernel, architecture: 'arm64' });
     assert.equal(other('unconfined', []), null);
     assert.throws(() => other(undefined, []), /architecture arm64/);
   });
 
-  it('reads the version of the kernel', () => {
+  it('parses the version of the kernel', () => {
     assert.deepEqual(parseKernelRelease('6.1.0-28-amd64'), { major: 6, minor: 1 });
     assert.throws(() => parseKernelRelease('six'), /cannot parse/);
   });

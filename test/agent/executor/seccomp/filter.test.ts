@@ -19,17 +19,17 @@ const notPermitted = ['keyctl', 'userfaultfd', 'io_uring_setup', 'alg', 'vsock',
 const forAdministrators = ['unshare', 'mount', 'setns', 'bpf', 'clone-user'];
 const allowed = ['clone', 'ptrace', 'unix', 'personality', 'getppid'];
 
-/** Refuses mkdir with errno 42, and logs nothing; everything else is allowed. */
+/** Refuses mkdir with errno 42, and allows everything else. */
 const ownProfile = JSON.stringify({
   defaultAction: 'SCMP_ACT_ALLOW',
   syscalls: [{ names: ['mkdir', 'mkdirat'], action: 'SCMP_ACT_ERRNO', errnoRet: 42 }],
 });
-/** What a static program calls by itself; one call more, before it or by it, is its end. */
+/** The system calls of a static program, which is killed by any other one. */
 const PROGRAM_CALLS =
   'execve exit_group brk write arch_prctl set_tid_address set_robust_list rseq prlimit64 readlink readlinkat ' +
   'getrandom mprotect newfstatat geteuid fstat';
-/** What a reaper does, in any runtime. */
-const REAPER_CALLS =
+/** The additional system calls of an init process. */
+const INIT_CALLS =
   'clone fork wait4 kill rt_sigprocmask rt_sigtimedwait rt_sigaction setpgid getpgrp getpgid ioctl prctl close fcntl ' +
   'gettid getpid exit';
 const narrowProfile = (calls: string): string =>
@@ -72,17 +72,17 @@ describe('the system call filter of a container', { skip: missing }, () => {
   };
 
   for (const user of ['', 'bee', '4242:4243']) {
-    it(`is the default one for user "${user}"`, async () => {
+    it(`is the default one for the user "${user}"`, async () => {
       requireDefault(await probe(`default-${user.replace(':', '-')}`, { user }));
     });
   }
 
-  it('is the default one under no-new-privileges too, and behind an init', async () => {
+  it('is the default one with no-new-privileges, and with init', async () => {
     requireDefault(await probe('default-nnp', { noNewPrivileges: true, user: 'bee' }));
     requireDefault(await probe('default-init', { init: true }));
   });
 
-  it('is seen by the kernel as one filter, and as none when unconfined', async () => {
+  it('is a single filter in the kernel, or none with unconfined', async () => {
     const command = 'grep -E "^(NoNewPrivs|Seccomp)" /proc/self/status';
     const own = await node.run('seen', command);
     assert.match(own.output, /NoNewPrivs:\t0\nSeccomp:\t2\nSeccomp_filters:\t1\n/);
@@ -92,7 +92,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     assert.match(locked.output, /NoNewPrivs:\t1\nSeccomp:\t0\n/);
   });
 
-  it('refuses nothing when unconfined: the kernel alone decides', async () => {
+  it('does not exist with unconfined, so that only the kernel refuses calls', async () => {
     const results = await probe('unconfined', {
       seccompProfile: 'unconfined',
       capabilities: CAPABILITY_NAMES,
@@ -106,7 +106,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     }
   });
 
-  it('opens with CAP_SYS_ADMIN what needs it, and no more', async () => {
+  it('allows administrative system calls with CAP_SYS_ADMIN, but no others', async () => {
     const results = await probe('administrator', {
       capabilities: [...DEFAULT_CAPABILITIES, 'CAP_SYS_ADMIN'],
     });
@@ -115,7 +115,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     for (const name of notPermitted) assert.equal(results.get(name), EPERM, name);
   });
 
-  it('can be a profile of one’s own', async () => {
+  it('can be a custom profile', async () => {
     for (const noNewPrivileges of [false, true]) {
       const results = await probe(`own-${noNewPrivileges}`, { seccompProfile: ownProfile, noNewPrivileges });
       assert.equal(results.get('mkdir'), 42);
@@ -124,7 +124,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     }
   });
 
-  describe('asks nothing of a profile but what the program itself does', () => {
+  describe('needs only the system calls of the program itself', () => {
     const idMap = {
       users: [{ inside: 0, outside: 300_000, count: 65_536 }],
       groups: [{ inside: 0, outside: 300_000, count: 65_536 }],
@@ -138,7 +138,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
       ['mapped-bee', { idMap, user: 'bee' }],
     ];
     for (const [id, extra] of cases) {
-      it(`in a start as ${id}, nor in an exec`, async () => {
+      it(`for a start as ${id} and for exec`, async () => {
         const seccompProfile = narrowProfile(PROGRAM_CALLS);
         const expected = extra.user === undefined ? '0\n' : '1000\n';
         await node.executor.start(node.request(id, ['/bin/probe', 'user'], { ...extra, seccompProfile }));
@@ -156,8 +156,8 @@ describe('the system call filter of a container', { skip: missing }, () => {
       });
     }
 
-    it('behind an init, but what a reaper does', async () => {
-      const seccompProfile = narrowProfile(`${PROGRAM_CALLS} ${REAPER_CALLS}`);
+    it('and of the init process', async () => {
+      const seccompProfile = narrowProfile(`${PROGRAM_CALLS} ${INIT_CALLS}`);
       await node.executor.start(
         node.request('reaped', ['/bin/probe', 'user'], { seccompProfile, init: true, user: 'bee' }),
       );
@@ -166,7 +166,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     });
   });
 
-  it('holds for programs that enter the container later, from another agent too', async () => {
+  it('applies to exec, also after another agent has connected', async () => {
     const other = await node.connect();
     try {
       const cases: readonly [
@@ -197,7 +197,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     }
   });
 
-  it('leaves a user other than root no capability', async () => {
+  it('leaves no capabilities to unprivileged users', async () => {
     const run = await node.run('bare', 'grep Cap /proc/self/status', { user: 'bee' });
     assert.match(
       run.output,
@@ -205,7 +205,7 @@ describe('the system call filter of a container', { skip: missing }, () => {
     );
   });
 
-  it('that is empty, cut off, too long or senseless starts nothing', async () => {
+  it('is refused if it is empty, truncated, too long or invalid', async () => {
     await node.executor.start(node.request('raw', ['sleep', '1000']));
     const client = await connectKeeper(node.socketPath, { onExit: () => {}, onLost: () => {} });
     const answerTo = async (bytes: Uint8Array): Promise<string> => {
@@ -234,17 +234,17 @@ describe('the system call filter of a container', { skip: missing }, () => {
     }
   });
 
-  it('does not let a user start a program with the rights kept for the filter', async () => {
+  it('gives no additional file permissions to a user', async () => {
     const start = node.executor.start(node.request('barred', ['/bin/rootonly', 'user'], { user: 'bee' }));
     await assert.rejects(start, /permission denied/i);
     const run = await node.run('unbarred', 'rootonly user');
     assert.equal(run.output, '0\n');
   });
 
-  it('lets a set-id program gain rights, unless no-new-privileges forbids it', async () => {
+  it('lets set-user-ID programs gain privileges, except with no-new-privileges', async () => {
     const free = await node.run('set-id', 'gain user', { user: 'bee' });
     assert.equal(free.output, '0\n');
-    const held = await node.run('set-id-held', 'gain user', { user: 'bee', noNewPrivileges: true });
-    assert.equal(held.output, '1000\n');
+    const limited = await node.run('set-id-held', 'gain user', { user: 'bee', noNewPrivileges: true });
+    assert.equal(limited.output, '1000\n');
   });
 });

@@ -1,4 +1,4 @@
-/* Makes system calls with arguments that do no harm and prints `<name> <errno>` for each; 0 = it worked. */
+/* Makes harmless system calls, and prints `<name> <errno>` for each, with 0 for success. */
 #include <errno.h>
 #include <linux/keyctl.h>
 #include <sched.h>

@@ -7,7 +7,7 @@ function record(service: string, task: string, status: number, end: string, resp
 }
 
 describe('the counts of web requests', () => {
-  it('are by service, status and error', () => {
+  it('are grouped by service, status and error', () => {
     const counts = createAccessCounts();
     counts.add(record('shop', 'shop.1.a', 200, '--', 3) + record('shop', '<NOSRV>', 503, 'SC', -1));
     counts.add(record('-', '<NOSRV>', 404, 'LR', -1));
@@ -18,7 +18,27 @@ describe('the counts of web requests', () => {
     assert.deepEqual([other?.service, other?.errors.size], ['', 0]);
   });
 
-  it('tell who ended a request', () => {
+  it('are grouped by task for services whose task counts are requested', () => {
+    const counts = createAccessCounts();
+    const read = (...live: string[]) => {
+      const shop = counts.readTasks((id) => live.includes(id)).get('shop');
+      return [...(shop?.tasks ?? [])].map(([id, { requests, errors }]) => `${id} ${requests} ${errors}`);
+    };
+    counts.add(record('shop', 'shop.1.a', 200, '--', 3));
+    counts.countTasks(['shop'], 1);
+    assert.deepEqual(read(), []);
+    counts.add(record('shop', 'shop.1.a', 500, '--', 3) + record('shop', 'shop.2.b', 200, 'SD', 3));
+    counts.add(record('shop', 'shop.1.a', 200, 'CD', 3) + record('other', 'other.1.c', 200, '--', 3));
+    // A redirect needs no task, but a 503 means that no task was found.
+    counts.add(record('shop', '<NOSRV>', 308, 'LR', -1) + record('shop', '<NOSRV>', 503, 'SC', -1));
+    assert.deepEqual(read(), ['a 2 1', 'b 1 1', ' 1 1']);
+    counts.countTasks(['shop', 'other'], 2);
+    assert.deepEqual(read('b'), ['b 1 1', ' 1 1'], 'an ended task without further requests');
+    counts.countTasks(['other'], 3);
+    assert.deepEqual(read(), []);
+  });
+
+  it('contain the reason of an interrupted request', () => {
     const reasons = [
       ['--', undefined],
       ['LR', undefined],

@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { configurationText, frameOf } from '../../../../agent/ingress/core/configuration.ts';
 import { MAP_FILES, planIngress } from '../../../../agent/ingress/core/ingress-plan.ts';
-import { PAGES } from '../../../../agent/ingress/core/pages.ts';
+import { FIXED_FILES } from '../../../../agent/ingress/ingress-files.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { systemRandom } from '../../../../platform/system-clock.ts';
 import { makeFolder } from '../../../harness/folder.ts';
@@ -25,9 +25,23 @@ const ingress = fc.record(
     }),
     redirects: fc.array(host, { maxLength: 2 }),
     plainHttp: fc.boolean(),
-    users: fc.array(fc.record({ name: text, passwordHash: fc.oneof(fc.constant('$6$salt$hash'), text) }), {
-      maxLength: 3,
-    }),
+    users: fc.array(
+      fc.record({
+        name: text,
+        passwordHash: fc.oneof(
+          fc.constantFrom(
+            '$6$salt$hash',
+            `$apr1$${'a'.repeat(23)}`,
+            `{SHA}${'+'.repeat(27)}=`,
+            `$apr1$a'$${'/'.repeat(22)}`,
+          ),
+          text,
+        ),
+      }),
+      {
+        maxLength: 3,
+      },
+    ),
     allowed: fc.array(fc.oneof(fc.constantFrom('10.0.0.0/8', 'fd00::/8'), text), { maxLength: 3 }),
     rateLimit: fc.double(),
     stickyCookie: text,
@@ -39,33 +53,37 @@ const ingress = fc.record(
 );
 
 describe('the configuration of HAProxy', { skip }, () => {
-  // One service with an option that HAProxy rejects would keep all others from changing.
-  it('is valid whatever the options of services are', async () => {
+  // An option that HAProxy rejects in one service would block the changes of all services.
+  it('is valid for any options of services', async () => {
     const folder = makeFolder();
     for (const name of ['empty', 'certificates']) mkdirSync(join(folder, name));
     const options = { nowMs: 0, random: systemRandom, commonName: 'node' };
     const { keyPem, certificatePem } = await createRootAuthority(options);
     writeFileSync(join(folder, 'node.pem'), `${keyPem}\n${certificatePem}`);
     writeFileSync(join(folder, 'certificates.txt'), '');
-    for (const [name, content] of PAGES) writeFileSync(join(folder, name), content);
-    const frame = frameOf({
+    for (const [name, content] of FIXED_FILES) writeFileSync(join(folder, name), content);
+    const facts = {
       ...{ hasIpv6: true, hasOwnUser: false, memoryBytes: 2 ** 30, maxOpenFiles: 4_000 },
       ...{ trustedProxies: ['10.0.0.0/8', 'fd00::/8'], usesProxyProtocol: true },
-    });
+    };
     fc.assert(
       fc.property(fc.array(ingress, { minLength: SERVICES, maxLength: SERVICES }), (routings) => {
         const plan = planIngress({
           ...{ networkId: 'i', backends: [], certificates: [], challenges: [] },
           balancers: routings.map((routing, place) => ({
             ...{ kind: 'balancer', id: `id${place}`, name: `web_${place}`, mode: 'vip', vips: [], ports: [] },
-            routing,
+            ...{ routing, ...(place % 2 === 0 ? { split: { release: '', share: 0 } } : {}) },
+            sleeps: place % 3 === 0,
           })),
         });
         for (const file of MAP_FILES) {
           const lines = [...plan.maps[file]].map(([key, value]) => `${key} ${value}\n`);
           writeFileSync(join(folder, `${file}.map`), lines.join(''));
         }
-        writeFileSync(join(folder, 'haproxy.cfg'), configurationText(frame, plan, 'mark'));
+        writeFileSync(
+          join(folder, 'haproxy.cfg'),
+          configurationText(frameOf(facts, plan.hasSplits), plan, 'mark'),
+        );
         const { status, stderr } = spawnSync('haproxy', ['-c', '-f', 'haproxy.cfg'], {
           cwd: folder,
           encoding: 'utf8',

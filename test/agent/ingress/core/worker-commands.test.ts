@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { IngressPlan, PlannedServer } from '../../../../agent/ingress/core/ingress-plan.ts';
-import { planIngress } from '../../../../agent/ingress/core/ingress-plan.ts';
+import {
+  emptyMaps,
+  type IngressPlan,
+  type PlannedServer,
+  planIngress,
+} from '../../../../agent/ingress/core/ingress-plan.ts';
 import { workerCommands } from '../../../../agent/ingress/core/worker-commands.ts';
 import {
   type ActualServer,
-  emptyMapContents,
   parseMap,
   parseProcesses,
   parseServers,
@@ -16,8 +19,8 @@ import {
 const NOTHING = planIngress({ networkId: '', balancers: [], backends: [], certificates: [], challenges: [] });
 const CURRENT = { isCurrent: true, hasSections: true };
 
-/** Does to a worker what HAProxy would. */
-function carryOut(state: WorkerState, commands: readonly string[]): WorkerState {
+/** Changes the state of a worker like HAProxy. */
+function execute(state: WorkerState, commands: readonly string[]): WorkerState {
   const servers = new Map([...state.servers].map(([backend, actual]) => [backend, new Map(actual)]));
   const routes = new Map(state.maps.routes);
   for (const command of commands) {
@@ -58,8 +61,8 @@ const actual = fc.dictionary(
 );
 const routes = fc.dictionary(fc.constantFrom('x/', 'y/', 'z/'), fc.constantFrom('one', 'two'));
 
-describe('the commands for a worker', () => {
-  it('bring any worker to any plan, and never leave a service without tasks in between', () => {
+describe('the commands for an HAProxy worker', () => {
+  it('change any state to any plan, and never leave a service without tasks meanwhile', () => {
     fc.assert(
       fc.property(planned, actual, routes, routes, (wanted, present, wantedRoutes, presentRoutes) => {
         const plan: IngressPlan = {
@@ -69,7 +72,7 @@ describe('the commands for a worker', () => {
         };
         const before: WorkerState = {
           servers: new Map([['web', new Map(Object.entries(present))]]),
-          maps: { ...emptyMapContents(), routes: new Map(Object.entries(presentRoutes)) },
+          maps: { ...emptyMaps(), routes: new Map(Object.entries(presentRoutes)) },
           certificates: new Set(),
         };
         const commands = workerCommands(plan, before, CURRENT);
@@ -77,21 +80,21 @@ describe('the commands for a worker', () => {
           [...(servers.get('web') ?? [])].filter(([, { isOpen }]) => isOpen).map(([name]) => name);
         const isServed = openOf(before).length > 0 && Object.keys(wanted).length > 0;
         for (let count = 0; isServed && count < commands.length; count++) {
-          assert.ok(openOf(carryOut(before, commands.slice(0, count))).length > 0);
+          assert.ok(openOf(execute(before, commands.slice(0, count))).length > 0);
         }
-        const after = carryOut(before, commands);
+        const after = execute(before, commands);
         assert.deepEqual(openOf(after).sort(), Object.keys(wanted).sort());
         assert.deepEqual(workerCommands(plan, after, CURRENT), []);
       }),
     );
   });
 
-  it('give a worker from before a reload only its tasks', () => {
+  it('change only the tasks of a worker from before a reload', () => {
     const plan = { ...NOTHING, maps: { ...NOTHING.maps, routes: new Map([['x/', 'web']]) } };
     const server = { address: '10.0.0.1', port: 80, weight: 100, isOpen: true };
     const old = {
       servers: new Map([['web', new Map([['a', server]])]]),
-      maps: emptyMapContents(),
+      maps: emptyMaps(),
       certificates: new Set<string>(),
     };
     const role = { isCurrent: false, hasSections: false };
@@ -99,8 +102,8 @@ describe('the commands for a worker', () => {
   });
 });
 
-describe('the answers of HAProxy', () => {
-  it('list its processes', () => {
+describe('the responses of HAProxy', () => {
+  it('contain its processes', () => {
     const answer = `#<PID>          <type>          <reloads>       <uptime>        <version>
 1162            master          5 [failed: 1]   0d00h02m07s     2.6.12
 # workers
@@ -114,7 +117,7 @@ describe('the answers of HAProxy', () => {
     assert.deepEqual(parseProcesses(answer), expected);
   });
 
-  it('list servers by their columns, and backends without any', () => {
+  it('contain servers by column, and backends without servers', () => {
     const answer = `1
 # be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight srv_port
 3 shop:8080 1 shop.1.a 10.0.0.2 2 0 100 8080

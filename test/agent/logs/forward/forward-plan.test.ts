@@ -10,15 +10,15 @@ import {
   NOTHING_SENT,
   parseState,
   type SentBatch,
-  surveyed,
+  withExistingFiles,
 } from '../../../../agent/logs/forward/core/forward-plan.ts';
 
 const cursorAt = (file: string, offset: number) => ({ file, offset, mark: 'm' });
-const row = (...sizes: readonly (readonly [string, number])[]): readonly FileSize[] =>
+const fileSizes = (...sizes: readonly (readonly [string, number])[]): readonly FileSize[] =>
   sizes.map(([key, size]) => ({ key, size }));
 
-describe('how far a log was sent', () => {
-  it('counts as received once the connection has stood long enough after it', () => {
+describe('the progress of log forwarding', () => {
+  it('counts a batch as received if the connection stayed open long enough after it', () => {
     const batches = fc
       .array(fc.nat(10_000), { maxLength: 20 })
       .map((times) =>
@@ -36,8 +36,8 @@ describe('how far a log was sent', () => {
     );
   });
 
-  it('counts every byte of the files that rotation removed, but none that was sent', () => {
-    // Files are numbered; a row is a run of them, and never goes back.
+  it('counts all removed bytes that were not sent', () => {
+    // Files have increasing numbers, and rotation removes the oldest.
     const cases = fc.record({
       sizes: fc.array(fc.integer({ min: 1, max: 1_000 }), { minLength: 1, maxLength: 12 }),
       cursor: fc.option(fc.record({ file: fc.nat(11), part: fc.double({ min: 0, max: 1, noNaN: true }) })),
@@ -53,36 +53,44 @@ describe('how far a log was sent', () => {
         const at = wish === null ? null : Math.min(Math.max(wish.file, from), to);
         const offset = at === null || wish === null ? 0 : Math.floor(wish.part * (sizes[at] ?? 0));
         const cursor = at === null ? null : cursorAt(`f${at}`, offset);
-        const before = surveyed({ ...NOTHING_SENT, cursor }, files.slice(from, to + 1), cursor !== null);
+        const before = withExistingFiles(
+          { ...NOTHING_SENT, cursor },
+          files.slice(from, to + 1),
+          cursor !== null,
+        );
         assert.equal(before.lostBytes, 0);
         const first = Math.min(last, Math.max(from, later));
-        const after = surveyed(before, files.slice(first), at !== null && at >= first);
-        const gone = files.slice(at ?? from, Math.min(first, to + 1));
-        const total = gone.reduce((sum, { size }) => sum + size, 0);
-        assert.equal(after.lostBytes, gone.length === 0 ? 0 : total - offset);
+        const after = withExistingFiles(before, files.slice(first), at !== null && at >= first);
+        const removed = files.slice(at ?? from, Math.min(first, to + 1));
+        const total = removed.reduce((sum, { size }) => sum + size, 0);
+        assert.equal(after.lostBytes, removed.length === 0 ? 0 : total - offset);
         assert.deepEqual(after.files, files.slice(Math.max(at ?? from, first)));
         assert.deepEqual(after.cursor, at !== null && at >= first ? cursor : null);
       }),
     );
   });
 
-  it('takes another file with the name of the old one for a new one', () => {
-    const before: ForwardState = { cursor: cursorAt('a', 40), files: row(['a', 100]), lostBytes: 5 };
-    assert.deepEqual(surveyed(before, row(['a', 30]), false), {
+  it('treats a smaller file with the same name as a new one', () => {
+    const before: ForwardState = { cursor: cursorAt('a', 40), files: fileSizes(['a', 100]), lostBytes: 5 };
+    assert.deepEqual(withExistingFiles(before, fileSizes(['a', 30]), false), {
       cursor: null,
-      files: row(['a', 30]),
+      files: fileSizes(['a', 30]),
       lostBytes: 65,
     });
   });
 
-  it('leaves the files behind it', () => {
-    const before: ForwardState = { cursor: null, files: row(['a', 1], ['b', 2], ['c', 3]), lostBytes: 0 };
-    assert.deepEqual(advanced(before, cursorAt('b', 2)).files, row(['b', 2], ['c', 3]));
+  it('forgets files that were sent completely', () => {
+    const before: ForwardState = {
+      cursor: null,
+      files: fileSizes(['a', 1], ['b', 2], ['c', 3]),
+      lostBytes: 0,
+    };
+    assert.deepEqual(advanced(before, cursorAt('b', 2)).files, fileSizes(['b', 2], ['c', 3]));
     assert.deepEqual(advanced(before, cursorAt('d', 2)).files, before.files);
   });
 
-  it('is read from its note, and nothing is believed of a damaged one', () => {
-    const state: ForwardState = { cursor: cursorAt('a', 4), files: row(['a', 9]), lostBytes: 7 };
+  it('is the same after it is written and parsed, and a damaged file is ignored', () => {
+    const state: ForwardState = { cursor: cursorAt('a', 4), files: fileSizes(['a', 9]), lostBytes: 7 };
     assert.deepEqual(parseState(JSON.stringify(state)), state);
     const bad = [
       '',

@@ -10,28 +10,28 @@ import { createLogForwarding } from '../../../../agent/logs/forward/forwarding.t
 import type { LogReceiver } from '../../../../lib/validation/log-driver.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
-import { createLogWriter, piecesOf } from '../log-writer.ts';
+import { createLogWriter, partsOf } from '../log-writer.ts';
 
-/** Twenty times as fast as it should be: nobody waits five seconds here. */
-const HASTE = 20;
+/** The clock runs twenty times as fast, so that the tests do not wait for timeouts. */
+const SPEEDUP = 20;
 const clock = {
-  nowMs: () => performance.now() * HASTE,
+  nowMs: () => performance.now() * SPEEDUP,
   schedule: (delayMs: number, callback: () => void) => {
-    const timer = setTimeout(callback, delayMs / HASTE);
+    const timer = setTimeout(callback, delayMs / SPEEDUP);
     return () => clearTimeout(timer);
   },
 };
 
 /**
- * Patience is as short, but what is handed to the system counts as received after as long as it should: on a slow machine
- * that is before the connection is full.
+ * With this clock, timeouts are as short, but sent data counts as received only after the normal time. On a slow
+ * machine, that can be before the connection is full.
  */
-const doubtfulClock = { ...clock, nowMs: () => performance.now() };
+const slowReceiptClock = { ...clock, nowMs: () => performance.now() };
 
-/** Ends what a failed test left. */
+/** Closes the servers of a failed test. */
 const servers: (() => Promise<void> | undefined)[] = [];
 
-/** A receiver of lines on a port that it keeps, also while it is down. */
+/** Creates a receiver for lines, which keeps its port while it is down. */
 async function createLineServer(where: { readonly path: string } | { readonly port: number } = { port: 0 }) {
   const lines: string[] = [];
   const sockets = new Set<Socket>();
@@ -78,21 +78,21 @@ async function createLineServer(where: { readonly path: string } | { readonly po
     },
     connections: () => connections,
     isIdle: () => sockets.size === 0,
-    /** What the lines of JSON say. */
+    /** Returns the log texts of the received JSON lines. */
     logs: () => lines.map((line) => (JSON.parse(line) as { log: string }).log),
   };
 }
 
-describe('forwarding a log', () => {
+describe('the forwarding of a log', () => {
   let folder = '';
   let path = '';
-  const said: string[] = [];
+  const messages: string[] = [];
   const running: Forwarder[] = [];
-  const log = (_level: string, message: string) => void said.push(message);
+  const log = (_level: string, message: string) => void messages.push(message);
   beforeEach(() => {
     folder = makeFolder();
     path = join(folder, 'web-json.log');
-    said.length = 0;
+    messages.length = 0;
   });
   afterEach(async () => {
     for (const forwarder of running) forwarder.stop(0);
@@ -112,14 +112,14 @@ describe('forwarding a log', () => {
     for (const name of names(from, to)) writer.write(`${name}\n`, 1_000);
   }
 
-  it('brings every line in order, over rotation, and is done when the container is', async () => {
+  it('sends all lines in order, also after rotation, and stops after the container', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 1_000, 3);
     write(writer, 0, 10);
     let live = true;
     const forwarder = start(tcp(server.port), () => live);
     for (let from = 10; from < 100; from += 10) {
-      await eventually('the lines so far', () => server.lines.length === from);
+      await eventually('the previous lines', () => server.lines.length === from);
       write(writer, from, from + 10);
     }
     live = false;
@@ -136,32 +136,32 @@ describe('forwarding a log', () => {
     await server.down();
   });
 
-  it('goes on after an outage with all that was written meanwhile', async () => {
+  it('continues after an outage, without losing lines', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 1_000_000, 3);
     await server.down();
     write(writer, 0, 50);
     start(tcp(server.port));
-    await eventually('the outage to be said', () => said.length > 0);
+    await eventually('a message about the outage', () => messages.length > 0);
     await server.up();
     await eventually('the lines', () => server.lines.length === 50);
     await server.down();
     write(writer, 50, 100);
     await server.up();
     await eventually('the later lines', () => server.logs().includes('line 99'));
-    // What was sent shortly before the end may come twice, in order, but nothing is missing.
+    // Lines shortly before the outage can be sent twice, but in order.
     assert.deepEqual([...new Set(server.logs())], names(0, 100));
     await server.down();
   });
 
-  it('goes on behind what was received when the agent is started again', async () => {
+  it('continues after the last received line when the agent restarts', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 2_000, 5);
     write(writer, 0, 40);
     const first = start(tcp(server.port));
-    await eventually('the lines to be noted', () => {
+    await eventually('the saved position', () => {
       const { cursor } = JSON.parse(readUnlessMissing(`${path}.sent`)) as { cursor?: Partial<Cursor> | null };
-      // What is noted on a slow machine may be the first of the lines only.
+      // On a slow machine, the saved position can be after the first lines.
       const { ino, dev, birthtimeNs, size } = statSync(path, { bigint: true });
       const isAtEnd = cursor?.file === `${dev}:${ino}:${birthtimeNs}` && cursor.offset === Number(size);
       return server.lines.length === 40 && isAtEnd;
@@ -175,15 +175,15 @@ describe('forwarding a log', () => {
     await server.down();
   });
 
-  it('brings a line of more than 16 KiB as one, also when the agent is started again in the middle of it', async () => {
+  it('sends a line of more than 16 KiB as one, also if the agent restarts in its middle', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 20_000, 9);
     const long = 'x'.repeat(50_000);
-    const [first = '', ...others] = piecesOf(`${long}\n`);
+    const [first = '', ...others] = partsOf(`${long}\n`);
     writer.write('before\n', 1_000);
     writer.write(first, 1_000);
     const interrupted = start(tcp(server.port));
-    await eventually('the piece to be noted', () => {
+    await eventually('the saved position', () => {
       const { cursor } = JSON.parse(readUnlessMissing(`${path}.sent`)) as { cursor?: Partial<Cursor> | null };
       return cursor?.offset === statSync(path).size;
     });
@@ -204,7 +204,7 @@ describe('forwarding a log', () => {
     await server.down();
   });
 
-  it('begins anew when its note is damaged, or is about another file', async () => {
+  it('starts at the beginning if its saved position is damaged or belongs to another file', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 100_000, 5);
     write(writer, 0, 5);
@@ -220,14 +220,14 @@ describe('forwarding a log', () => {
     await server.down();
   });
 
-  it('counts what rotation removed during an outage, and says so where it is missing', async () => {
+  it('counts the lines that rotation removed during an outage, and reports the gap', async () => {
     const server = await createLineServer();
     await server.down();
     const writer = createLogWriter(path, 1_000, 2);
     write(writer, 0, 10);
     const before = start(tcp(server.port));
-    await eventually('the outage to be said', () => said.length > 0);
-    await eventually('the files to be known', () => readUnlessMissing(`${path}.sent`).includes('"size":'));
+    await eventually('a message about the outage', () => messages.length > 0);
+    await eventually('the saved file sizes', () => readUnlessMissing(`${path}.sent`).includes('"size":'));
     before.stop(0);
     await before.done;
     const { size } = statSync(path);
@@ -241,18 +241,18 @@ describe('forwarding a log', () => {
     );
     assert.equal(bytes, size, first);
     assert.deepEqual(others, names(60 - others.length, 60));
-    assert.ok(said.some((text) => text.startsWith('Rotation removed lines')));
+    assert.ok(messages.some((text) => text.startsWith('Rotation removed lines')));
     await server.down();
   });
 
-  it('does not wait for ever for a receiver that takes nothing', async () => {
+  it('reconnects if the receiver does not read', async () => {
     const server = await createLineServer();
     server.setReads(false);
     const writer = createLogWriter(path, 100_000_000, 2);
-    // More than the system keeps for a connection.
+    // This is more than the socket buffers can contain.
     for (let index = 0; index < 1_000; index++) writer.write(`${index} ${'x'.repeat(16_000)}\n`, 1_000);
-    start(tcp(server.port), () => true, doubtfulClock);
-    await eventually('another try', () => server.connections() >= 2);
+    start(tcp(server.port), () => true, slowReceiptClock);
+    await eventually('another connection', () => server.connections() >= 2);
     server.setReads(true);
     await eventually('all lines', () => server.lines.at(-1)?.includes('"log":"999 ') === true);
     const numbers = new Set(server.logs().map((text) => Number.parseInt(text, 10)));
@@ -260,7 +260,7 @@ describe('forwarding a log', () => {
     await server.down();
   });
 
-  it('speaks RFC 5424 by datagrams and by a socket of the node', async () => {
+  it('supports RFC 5424 over UDP and a Unix socket', async () => {
     const message = /^<(\d+)>1 1970-01-01T00:00:01\.000000Z h1 web\.1 abcdefghijkl - - line \d$/;
     const writer = createLogWriter(path, 1_000_000, 2);
     write(writer, 0, 3);
@@ -279,14 +279,14 @@ describe('forwarding a log', () => {
     await eventually('the lines', () => server.lines.length === 3);
     for (const line of server.lines) assert.match(line, message);
     await server.down();
-    // Longer than a datagram can be.
-    for (const piece of piecesOf(`${'y'.repeat(100_000)}\n`)) writer.write(piece, 1_000);
+    // This line is longer than the maximum size of a datagram.
+    for (const piece of partsOf(`${'y'.repeat(100_000)}\n`)) writer.write(piece, 1_000);
     await start({ kind: 'syslog', transport, facility: 16 }, () => false).done;
     await eventually('the parts of the long line', () => datagrams.join('').split('y').length === 100_001);
     socket.close();
   });
 
-  it('follows what is wanted: it ends with its log, and goes on when a container is started again', async () => {
+  it('stops when the log is removed, and continues when the container restarts', async () => {
     const server = await createLineServer();
     const writer = createLogWriter(path, 1_000_000, 2);
     write(writer, 0, 2);
@@ -297,16 +297,16 @@ describe('forwarding a log', () => {
     const takeBack = forwarding.addSources(() => (wanted ? [source] : []));
     try {
       await eventually('the lines', () => server.lines.length === 2);
-      // Done: nothing is connected.
+      // Forwarding is complete, so there is no connection.
       await eventually('the end', () => server.connections() === 1 && server.isIdle());
       write(writer, 2, 4);
       live = true;
       await eventually('the lines of the second run', () => server.lines.length === 4);
       assert.deepEqual(server.logs(), names(0, 4));
-      // Written right before the log goes.
+      // These lines are written immediately before the log is removed.
       write(writer, 4, 6);
       wanted = false;
-      await eventually('the last words', () => server.lines.length === 6);
+      await eventually('the last lines', () => server.lines.length === 6);
       await eventually('the end of the connection', () => server.isIdle());
     } finally {
       takeBack();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { jsonMessage, syslogMessages } from '../../../../agent/logs/forward/core/forward-plan.ts';
-import type { LogRecord } from '../../../../agent/logs/log-row.ts';
+import type { LogRecord } from '../../../../agent/logs/log-files.ts';
 
 const origin = { hostname: 'h1', tag: 'web.1', containerId: 'abcdefghijklmnop' };
 const time = '2026-01-02T03:04:05.123456789Z';
@@ -13,15 +13,15 @@ const record = (text: string, stream: LogRecord['stream'] = 'stdout'): LogRecord
   text,
 });
 
-describe('a message of RFC 5424', () => {
-  it('has priority, time to the microsecond, host, tag and container', () => {
+describe('an RFC 5424 message', () => {
+  it('contains priority, time in microseconds, host, tag and container', () => {
     assert.deepEqual(syslogMessages(record('hello  world\r\n'), 3, origin), [
       '<30>1 2026-01-02T03:04:05.123456Z h1 web.1 abcdefghijkl - - hello  world',
     ]);
     assert.match(syslogMessages(record('bad\n', 'stderr'), 16, origin)[0] ?? '', /^<131>1 /);
   });
 
-  it('is one line with a well-formed header, whatever host, tag and text are', () => {
+  it('is one line with a valid header for any host, tag and text', () => {
     const header = /^<\d{1,3}>1 \S+Z [\x21-\x7e]{1,255} [\x21-\x7e]{1,48} [\x21-\x7e]{1,12} - - /;
     const texts = fc.tuple(fc.string({ unit: 'binary', maxLength: 80 }), fc.string({ maxLength: 300 }));
     fc.assert(
@@ -38,7 +38,7 @@ describe('a message of RFC 5424', () => {
     );
   });
 
-  it('is one for a long line, and several with the same header where no datagram could hold it', () => {
+  it('contains a long line, which is split with the same header only if it exceeds the size of a datagram', () => {
     const header = '<30>1 2026-01-02T03:04:05.123456Z h1 web.1 abcdefghijkl - - ';
     const long = 'x'.repeat(60_000);
     assert.deepEqual(syslogMessages(record(`${long}\n`), 3, origin), [`${header}${long}`]);
@@ -51,8 +51,8 @@ describe('a message of RFC 5424', () => {
   });
 });
 
-describe('a message of JSON', () => {
-  it('is one line that says it all, and whether the line goes on', () => {
+describe('a JSON message', () => {
+  it('is one line with all fields, and marks incomplete lines', () => {
     const whole = {
       time,
       stream: 'stderr',

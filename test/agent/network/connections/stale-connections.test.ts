@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { TrackedConnection } from '../../../../agent/network/connections/core/conntrack-codec.ts';
 import {
-  closedWays,
+  closedPorts,
   endedConnections,
   NO_ENDINGS,
   UDP,
@@ -54,23 +54,23 @@ function flow(askedPort: number, askedAddress = '192.0.2.1', protocol = UDP): Tr
   return { answeringAddress: TASK, askedAddress, askedPort, protocol, identity: [] };
 }
 
-describe('flows of UDP through a published port', () => {
+describe('UDP connections through a published port', () => {
   const plan = (...ports: readonly Partial<PortConfig>[]) =>
     planMesh(stateWith(...ports), { nodeId: 'n1', dataPathPort: 4789 });
-  const endsWhen = (...ports: readonly Partial<PortConfig>[]) => {
-    const closed = closedWays(plan({}), plan(...ports));
+  const endedWith = (...ports: readonly Partial<PortConfig>[]) => {
+    const closed = closedPorts(plan({}), plan(...ports));
     const found = [flow(8053), flow(8054), flow(8053, TASK), flow(8053, '192.0.2.1', 6)];
     return endedConnections(found, { ...NO_ENDINGS, closed });
   };
 
-  it('end when the port is closed or leads to another port of the task, and only those', () => {
-    assert.deepEqual(endsWhen(), [flow(8053)]);
-    assert.deepEqual(endsWhen({ targetPort: 54 }), [flow(8053)]);
-    assert.deepEqual(endsWhen({ publishedPort: 8055 }), [flow(8053)]);
+  it('end when the port is closed or has another target port', () => {
+    assert.deepEqual(endedWith(), [flow(8053)]);
+    assert.deepEqual(endedWith({ targetPort: 54 }), [flow(8053)]);
+    assert.deepEqual(endedWith({ publishedPort: 8055 }), [flow(8053)]);
   });
 
-  it('go on while the port leads to their task', () => {
-    assert.deepEqual(endsWhen({}), []);
-    assert.deepEqual(endsWhen({}, { publishedPort: 8054 }), []);
+  it('continue while the port has the same target', () => {
+    assert.deepEqual(endedWith({}), []);
+    assert.deepEqual(endedWith({}, { publishedPort: 8054 }), []);
   });
 });

@@ -71,7 +71,7 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     encryptions.set(host, encryption);
     return encryption;
   };
-  /** The third has nothing to do with it, and everything takes its time in an emulator. */
+  /** Only two hosts, because the emulator is slow. */
   const hosts = (): readonly TestHost[] => overlay.hosts.slice(0, 2);
   const of = (host: TestHost): Encryption => encryptions.get(host) ?? assert.fail('no encryption');
   const networkState = (): NetworkState => {
@@ -90,8 +90,8 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
       networks: [...NETWORKS, { ...SECRET, internal: false, ingress: false, encrypted: true }],
     };
   };
-  /** What managers do: every node hears what all say of themselves. */
-  const tell = async (): Promise<void> => {
+  /** Sends the keys of all nodes to every node, like the managers. */
+  const distribute = async (): Promise<void> => {
     const given = networkState();
     for (const host of hosts()) {
       host.network.apply(given);
@@ -102,26 +102,26 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
       await of(host).applied();
     }
   };
-  const wayFrom = (host: TestHost, address: string): Promise<string> =>
+  const routeOf = (host: TestHost, address: string): Promise<string> =>
     inside(host.namespace, 'ip', 'route', 'get', address);
   const ask = (task: TestTask, address: string, query = ''): Promise<string> =>
     fetchPage(task.namespace, `http://${address}/cgi-bin/who${query}`, 15);
-  const leads = async (over: string): Promise<boolean> =>
-    (await wayFrom(overlay.hosts[0], '10.77.3.12')).includes(over) &&
-    (await wayFrom(overlay.hosts[1], '10.77.3.11')).includes(over);
+  const usesDevice = async (over: string): Promise<boolean> =>
+    (await routeOf(overlay.hosts[0], '10.77.3.12')).includes(over) &&
+    (await routeOf(overlay.hosts[1], '10.77.3.11')).includes(over);
 
   before(async () => {
     overlay = createOverlay();
     folder = makeFolder();
     wire = join(folder, 'wire');
     execFileSync('gcc', ['-O1', '-o', wire, join(projectRoot(), 'test/agent/network/wire.c')]);
-    // In the middle of a period, so that nothing changes by itself.
+    // The time is in the middle of a key period, so that no keys change.
     offsetMs = KEY_PERIOD_MS / 2 - (Date.now() % KEY_PERIOD_MS);
     for (const host of hosts()) await open(host).applied();
-    await tell();
+    await distribute();
     one = await overlay.addTask(overlay.hosts[0], 'one', { secret: '10.77.3.11', front: '10.77.1.11' });
     two = await overlay.addTask(overlay.hosts[1], 'two', { secret: '10.77.3.12', front: '10.77.1.12' });
-    await tell();
+    await distribute();
     await overlay.serve(two, 80);
   });
   after(async () => {
@@ -129,90 +129,90 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     overlay?.remove();
   });
 
-  /** All that is on a host's wire while something is done. */
-  async function onTheWire(host: TestHost, act: () => Promise<void>): Promise<Buffer> {
+  /** Returns all packets on the network interface of a host during an action. */
+  async function capture(host: TestHost, act: () => Promise<void>): Promise<Buffer> {
     const reader: ChildProcess = overlay.start(host.namespace, [wire, 'read', 'eth0']);
     const parts: Buffer[] = [];
     reader.stdout?.on('data', (part: Buffer) => parts.push(part));
-    await eventually('the reader reads', async () => parts.length > 0);
+    await eventually('the first packet', async () => parts.length > 0);
     await act();
     await new Promise((resolve) => setTimeout(resolve, 500));
     reader.kill('SIGKILL');
     return Buffer.concat(parts);
   }
 
-  it('cannot be read on the wire, where another network can', async () => {
-    const plain = await onTheWire(overlay.hosts[1], async () => {
+  it('cannot be read on the wire, unlike another network', async () => {
+    const plain = await capture(overlay.hosts[1], async () => {
       assert.equal(await ask(one, '10.77.1.12', `?${MARKER}`), 'two 10.77.1.11');
     });
-    assert.ok(plain.includes(MARKER), 'the reader would see what can be read');
-    const secret = await onTheWire(overlay.hosts[1], async () => {
+    assert.ok(plain.includes(MARKER), 'the capture has no readable packets');
+    const secret = await capture(overlay.hosts[1], async () => {
       assert.equal(await ask(one, '10.77.3.12', `?${MARKER}`), 'two 10.77.3.11');
     });
     assert.ok(!secret.includes(MARKER));
-    // UDP from port 4790 to 4790, or 4791 to 4791: the two slots.
+    // The ports 4790 and 4791 are those of the two slots.
     const ports = [0x12b6, 0x12b7].map((port) => Buffer.from([port >> 8, port & 255, port >> 8, port & 255]));
     assert.ok(ports.some((pair) => secret.includes(pair)));
   });
 
-  it('moves to the preferred device once both sides have each other there', async () => {
+  it('uses the preferred device after both nodes have a handshake there', async () => {
     await eventually(
-      'both ways over one device',
-      async () => (await leads('skep-wg0')) || (await leads('skep-wg1')),
+      'a route through one device',
+      async () => (await usesDevice('skep-wg0')) || (await usesDevice('skep-wg1')),
     );
-    await eventually('nobody waits', async () => {
+    await eventually('the preferred device', async () => {
       await Promise.all(hosts().map((host) => of(host).compare()));
       const period = Math.floor(clock.nowMs() / KEY_PERIOD_MS);
-      return leads(`skep-wg${period % 2}`);
+      return usesDevice(`skep-wg${period % 2}`);
     });
   });
 
-  it('lets packets through that fit, and tells tasks what fits', async () => {
-    assert.match(await wayFrom({ ...overlay.hosts[0], namespace: one.namespace }, '10.77.3.12'), /mtu 1420/);
+  it('forwards packets up to the MTU, and reports the MTU to tasks', async () => {
+    assert.match(await routeOf({ ...overlay.hosts[0], namespace: one.namespace }, '10.77.3.12'), /mtu 1420/);
     const send = (bytes: number) => inside(one.namespace, wire, 'send', '10.77.3.12', '9001', String(bytes));
-    const received = await onTheWire({ ...overlay.hosts[1], namespace: two.namespace }, () =>
+    const received = await capture({ ...overlay.hosts[1], namespace: two.namespace }, () =>
       send(1420 - 28).then(() => undefined),
     );
     assert.ok(received.includes('U'.repeat(1420 - 28)));
     await assert.rejects(send(1420 - 27), /Message too long/);
-    // In fragments, and in a stream of full segments.
+    // Larger datagrams are fragmented, and a stream has full segments.
     await inside(one.namespace, 'busybox', 'ping', '-c', '1', '-W', '10', '-s', '8000', '10.77.3.12');
     writeFileSync(join(folder, 'million'), 'x'.repeat(1_000_000));
     overlay.start(two.namespace, ['busybox', 'httpd', '-f', '-p', '8081', '-h', folder]);
-    await eventually('a long stream arrives', async () => {
+    await eventually('the end of a long stream', async () => {
       const page = await fetchPage(one.namespace, 'http://10.77.3.12:8081/million', 15);
       return page.length === 1_000_000;
     });
   });
 
-  it('loses no packet while all nodes change their keys, and uses the new ones then', async () => {
+  it('loses no packets during a key change, and then uses the new keys', async () => {
     const before = hosts().map((host) => of(host).keys());
-    const from = (await leads('skep-wg0')) ? 'skep-wg0' : 'skep-wg1';
+    const from = (await usesDevice('skep-wg0')) ? 'skep-wg0' : 'skep-wg1';
     const other = from === 'skep-wg0' ? 'skep-wg1' : 'skep-wg0';
     const ping = overlay.start(one.namespace, ['busybox', 'ping', '-i', '0.5', '10.77.3.12']);
     const lines: string[] = [];
     ping.stdout?.on('data', (data) => lines.push(String(data)));
     const ended = new Promise((resolve) => ping.once('close', resolve));
-    // Each node at its own moment, the others hearing of it a little later.
+    // The nodes change their keys at different times, and others receive these later.
     offsetMs += KEY_PERIOD_MS - (clock.nowMs() % KEY_PERIOD_MS);
     for (const host of hosts()) {
       offsetMs += Math.max(0, keyDelayMs(host.nodeId) + 1_000 - (clock.nowMs() % KEY_PERIOD_MS));
       await of(host).compare();
       await new Promise((resolve) => setTimeout(resolve, 500));
-      await tell();
+      await distribute();
     }
-    assert.ok(await leads(from), 'the slot that rests is not used');
+    assert.ok(await usesDevice(from), 'the slot with new keys is not used yet');
     offsetMs += REST_MS;
-    await eventually('the new keys are in use', async () => {
+    await eventually('the use of the new keys', async () => {
       await Promise.all(hosts().map((host) => of(host).compare()));
-      return leads(other);
+      return usesDevice(other);
     });
     await new Promise((resolve) => setTimeout(resolve, 1_000));
     ping.kill('SIGINT');
     await ended;
     const received = [...lines.join('').matchAll(/seq=(\d+)/g)].map(([, number]) => Number(number));
     assert.ok(received.length > 10, lines.join(''));
-    // Up to the last that came back: later ones were under way when ping was ended.
+    // Only until the last response, as later packets were in transit when ping was stopped.
     assert.deepEqual(
       received,
       Array.from(received, (_, place) => place),
@@ -224,42 +224,40 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     });
   });
 
-  it('goes on while the daemon is started again, with the same keys', async () => {
+  it('continues with the same keys when the daemon restarts', async () => {
     const [host] = overlay.hosts;
     const keys = of(host).keys();
     await of(host).close();
     await open(host).applied();
     assert.deepEqual(of(host).keys(), keys);
     assert.equal(await ask(one, '10.77.3.12'), 'two 10.77.3.11');
-    await tell();
+    await distribute();
     assert.deepEqual(of(host).keys(), keys);
     assert.equal(await ask(one, '10.77.3.12'), 'two 10.77.3.11');
   });
 
-  it('takes nothing that comes in the clear, and is repaired', async () => {
+  it('refuses unencrypted packets, and repairs its configuration', async () => {
     const [sender, receiver] = overlay.hosts;
     const run = (host: TestHost, command: string) => inside(host.namespace, ...command.split(' '));
     const ping = () => inside(one.namespace, 'busybox', 'ping', '-c', '1', '-W', '3', '10.77.3.12');
     await run(sender, 'nft delete table inet skep_encryption');
     await run(sender, 'ip route replace 10.77.3.12/32 via 10.255.0.2 dev skep0 onlink');
-    await assert.rejects(ping(), 'the receiver takes what came in the clear');
+    await assert.rejects(ping(), 'the receiver accepted an unencrypted packet');
     await run(receiver, 'nft delete table inet skep_encryption');
     await run(receiver, 'ip route replace 10.77.3.11/32 via 10.255.0.1 dev skep0 onlink');
     await ping();
     for (const host of [sender, receiver]) await of(host).compare();
-    assert.ok((await leads('skep-wg0')) || (await leads('skep-wg1')));
+    assert.ok((await usesDevice('skep-wg0')) || (await usesDevice('skep-wg1')));
     assert.equal(await ask(one, '10.77.3.12'), 'two 10.77.3.11');
     await run(sender, 'ip route replace 10.77.3.12/32 via 10.255.0.2 dev skep0 onlink');
-    await assert.rejects(ping(), 'the sender sends in the clear');
+    await assert.rejects(ping(), 'the sender sent an unencrypted packet');
     await run(sender, 'ip link delete skep-wg0');
     await of(sender).compare();
-    await tell();
-    await eventually('a deleted device is made again', async () =>
-      (await ask(one, '10.77.3.12')).startsWith('two'),
-    );
+    await distribute();
+    await eventually('the deleted device', async () => (await ask(one, '10.77.3.12')).startsWith('two'));
   });
 
-  it('is out of reach where a node has no key, and never in the clear', async () => {
+  it('is unreachable if a node has no key, and never uses unencrypted packets', async () => {
     const given = networkState();
     const peers = given.peers.map((peer) =>
       peer.id === 'node2' ? { ...peer, encryptionKeys: undefined } : peer,
@@ -269,12 +267,12 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     of(host).apply({ ...given, peers });
     await host.network.applied();
     await of(host).compare();
-    await assert.rejects(wayFrom(host, '10.77.3.12'), /Permission denied|prohibited/);
-    await tell();
-    await eventually('it is back', async () => (await ask(one, '10.77.3.12')).startsWith('two'));
+    await assert.rejects(routeOf(host, '10.77.3.12'), /Permission denied|prohibited/);
+    await distribute();
+    await eventually('a response', async () => (await ask(one, '10.77.3.12')).startsWith('two'));
   });
 
-  it('leaves nothing behind', async () => {
+  it('removes all devices, tables and routes', async () => {
     const [host] = overlay.hosts;
     await of(host).removeAll();
     assert.doesNotMatch(await inside(host.namespace, 'ip', 'link'), /skep-wg/);

@@ -24,10 +24,10 @@ import {
 } from '../../../../agent/network/netlink/core/netlink-attributes.ts';
 import type { NetlinkMessage } from '../../../../agent/network/netlink/netlink-message.ts';
 
-/** The kernel's empty state. */
+/** A kernel without devices and routes. */
 export const BARE: EncryptionState = { devices: [null, null], routes: [] };
 
-/** A key pair whose halves are the same: that is what tells them apart. */
+/** Returns a key pair with equal halves for the model. */
 export function testKey(number: number): KeyPair {
   const privateKey = new Uint8Array(32);
   new DataView(privateKey.buffer).setUint32(4, number);
@@ -48,7 +48,7 @@ function text(bytes: Uint8Array | undefined): string {
   return String.fromCharCode(...(bytes ?? [])).replace(/\0.*$/s, '');
 }
 
-/** What a kernel holds after the messages; as far as the messages of encrypted networks go. Keys stand for themselves. */
+/** Returns the state of a kernel after messages about encrypted networks. Private and public keys are equal. */
 export function applyMessages(state: EncryptionState, messages: readonly NetlinkMessage[]): EncryptionState {
   return messages.reduce(applyMessage, state);
 }
@@ -67,7 +67,7 @@ function applyMessage(state: EncryptionState, { protocol, bytes }: NetlinkMessag
     return { ...state, routes: state.routes.filter((each) => !sameRoute(each, route)) };
   }
   if (!state.devices.some((device) => device?.link.index === route.linkIndex && device.link.up)) {
-    throw new Error(`a route to ${route.destination} over a device that is not there`);
+    throw new Error(`a route to ${route.destination} over a missing device`);
   }
   const others = state.routes.filter(({ destination }) => destination !== route.destination);
   return { ...state, routes: [...others, route] };
@@ -102,7 +102,7 @@ function changeLink(state: EncryptionState, type: number, bytes: Uint8Array): En
     const device = { name: named, publicKey: '', port: 0, peers: [] };
     return withDevice(state, slot, { link: { ...found, name: named, up: false }, device });
   }
-  if (before === null) throw new Error('set before it was made');
+  if (before === null) throw new Error('configured before its creation');
   const link = {
     ...before.link,
     ...(found !== null && found.mtu !== 0 ? { mtu: found.mtu, alias: found.alias } : {}),
@@ -113,12 +113,12 @@ function changeLink(state: EncryptionState, type: number, bytes: Uint8Array): En
 
 function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
   const parsed = parseMessage(bytes, 4);
-  // A change has the form of an answer, but for flags and keys.
+  // A change has the same format as a response, except for flags and keys.
   const change = parseDevice([bytes]);
   if (parsed === null || change === null) throw new Error('no device named');
   const slot = slotOfName(change.name);
   const before = state.devices[slot];
-  if (before === null || before.device === null) throw new Error('changed before it was made');
+  if (before === null || before.device === null) throw new Error('changed before its creation');
   const privateKey = parsed.attributes.get(3);
   let peers: readonly WireguardPeer[] = parsed.attributes.has(5) ? [] : before.device.peers;
   const entries = parseAttributes(parsed.attributes.get(8) ?? new Uint8Array(0));
@@ -153,7 +153,7 @@ function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
   return withDevice(state, slot, { ...before, device });
 }
 
-/** One peer of a change, read as if a device had it. */
+/** Parses one peer of a change. */
 function peerOf(entry: Uint8Array): WireguardPeer {
   const head = new Uint8Array(20);
   const name = new Uint8Array([6, 0, 2, 0, 120, 0, 0, 0]);

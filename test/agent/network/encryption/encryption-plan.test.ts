@@ -28,7 +28,7 @@ import { applyMessages, BARE, testKey } from './encryption-model.ts';
 
 const PORT = 4789;
 const MINUTE_MS = 60_000;
-/** In the middle of an even period: nothing changes by itself, slot 0 is preferred. */
+/** The middle of an even key period, when no keys change, and slot 0 is preferred. */
 const QUIET_MS = 40_000 * KEY_PERIOD_MS + KEY_PERIOD_MS / 2;
 const SECRET = {
   kind: 'network',
@@ -43,14 +43,14 @@ const SECRET = {
 const PLAIN = { ...SECRET, id: 'plain', name: 'plain', subnet: '10.2.0.0/16', encrypted: false } as const;
 
 let lastKey = 0;
-const spare = () => testKey(++lastKey);
+const newKey = () => testKey(++lastKey);
 const facts = (place: number) => ({
   nodeId: `node${place}`,
   dataPathAddress: `192.0.2.${place}`,
   dataPathPort: PORT,
 });
 
-/** A network state of nodes 1, 2, … by their keys, each with the given numbers of tasks' addresses. */
+/** Returns a network state of nodes 1, 2, … with their keys and the address numbers of their tasks. */
 function networkStateOf(
   keys: readonly (readonly EncryptionKey[])[],
   tasks: readonly (readonly number[])[],
@@ -95,7 +95,7 @@ function plan(
   state: EncryptionState,
   nowMs = QUIET_MS,
   place = 1,
-  asksAll = false,
+  contactsAll = false,
 ): EncryptionPlan {
   return planEncryption({
     view,
@@ -103,10 +103,10 @@ function plan(
     schedule: keySchedule(nowMs, keyDelayMs(`node${place}`)),
     nodeId: `node${place}`,
     dataPathPort: PORT,
-    asksAll,
+    contactsAll,
     mtu: 1420,
     family: 30,
-    spares: [spare(), spare()],
+    newKeys: [newKey(), newKey()],
   });
 }
 
@@ -114,8 +114,8 @@ const settle = (view: EncryptionView | null, state: EncryptionState, nowMs = QUI
   applyMessages(state, plan(view, state, nowMs, place).messages);
 const view1 = (networkState: NetworkState) => encryptionView(networkState, facts(1));
 const peersOf = (state: EncryptionState, slot: Slot) => state.devices[slot]?.device?.peers ?? [];
-/** All that could answer has answered. */
-const answered = (state: EncryptionState): EncryptionState => {
+/** Returns the state after all peers have responded. */
+const withHandshakes = (state: EncryptionState): EncryptionState => {
   const [one, two] = state.devices.map((found) =>
     found?.device
       ? {
@@ -133,7 +133,7 @@ const linkOf = (state: EncryptionState, destination: string) =>
   state.routes.find((route) => route.destination === destination)?.linkIndex;
 
 describe('the plan of encrypted networks', () => {
-  it('makes two devices with a key each, before there is any such network', () => {
+  it('creates two devices with a key each, before any encrypted network exists', () => {
     const made = plan(null, BARE);
     const state = applyMessages(BARE, made.messages);
     assert.deepEqual(
@@ -148,7 +148,7 @@ describe('the plan of encrypted networks', () => {
     assert.deepEqual(plan(null, state).keys, made.keys);
   });
 
-  it('leads to the tasks of encrypted networks alone, and takes from each node what its own tasks send', () => {
+  it('has routes only to tasks on encrypted networks, and accepts from each node only addresses of its tasks', () => {
     const networkState = networkStateOf([keysOf(900), keysOf(902), keysOf(904)], [[1], [2, 3], [4]]);
     const state = settle(view1(networkState), BARE);
     assert.deepEqual(state.routes.map(({ destination }) => destination).sort(), [
@@ -175,16 +175,16 @@ describe('the plan of encrypted networks', () => {
     const overlay = planNode(networkState, facts(1)).routes.map(({ destination }) => destination);
     assert.ok(overlay.includes('10.2.0.2/32'));
     assert.ok(!overlay.includes('10.1.0.2/32'));
-    assert.ok(overlay.includes('10.1.0.0/16'), 'without a way through WireGuard there is none');
+    assert.ok(overlay.includes('10.1.0.0/16'), 'packets without a WireGuard route are dropped');
   });
 
-  it('has no way to a node without a key', () => {
+  it('has no route to a node without keys', () => {
     const state = settle(view1(networkStateOf([keysOf(900), [], keysOf(904)], [[1], [2], [4]])), BARE);
     assert.equal(linkOf(state, '10.1.0.2/32'), undefined);
     assert.notEqual(linkOf(state, '10.1.0.4/32'), undefined);
   });
 
-  it('uses the slot that rests until a peer answered over the other', () => {
+  it('uses the other slot until a peer has responded in the preferred one', () => {
     const view = view1(networkStateOf([keysOf(900), keysOf(902)], [[1], [2]]));
     const state = settle(view, BARE);
     assert.equal(linkOf(state, '10.1.0.2/32'), encryptedLinkIndex(1));
@@ -193,33 +193,33 @@ describe('the plan of encrypted networks', () => {
       [25, 0],
     );
     assert.equal(plan(view, state).unanswered, 1);
-    const after = settle(view, answered(state));
+    const after = settle(view, withHandshakes(state));
     assert.equal(linkOf(after, '10.1.0.2/32'), encryptedLinkIndex(0));
     assert.equal(peersOf(after, 0)[0]?.keepaliveSeconds, 0);
     assert.deepEqual(plan(view, after).messages, []);
     assert.equal(plan(view, after).unanswered, 0);
   });
 
-  it('leaves it to one of two nodes to speak first, as long as that does', () => {
-    const keepalives = (place: number, asksAll: boolean) => {
+  it('lets only one of two nodes start the handshake, while that works', () => {
+    const keepalives = (place: number, contactsAll: boolean) => {
       const view = encryptionView(networkStateOf([keysOf(900), keysOf(902)], [[1], [2]]), facts(place));
-      const made = plan(view, BARE, QUIET_MS, place, asksAll);
+      const made = plan(view, BARE, QUIET_MS, place, contactsAll);
       assert.equal(made.unanswered, 1);
       return peersOf(applyMessages(BARE, made.messages), 0).map(({ keepaliveSeconds }) => keepaliveSeconds);
     };
     assert.deepEqual([keepalives(1, false), keepalives(2, false), keepalives(2, true)], [[25], [0], [25]]);
   });
 
-  it('leaves peers and routes alone before the first network state', () => {
+  it('does not change peers and routes before the first network state', () => {
     const view = view1(networkStateOf([keysOf(900), keysOf(902)], [[1], [2]]));
-    const state = answered(settle(view, BARE));
+    const state = withHandshakes(settle(view, BARE));
     const dueMs = (Math.floor(QUIET_MS / KEY_PERIOD_MS) + 1) * KEY_PERIOD_MS + RENEWAL_MS - 1;
     assert.deepEqual(plan(null, state).messages, []);
     assert.deepEqual(plan(null, state, dueMs).messages, []);
     assert.notDeepEqual(plan(view, state, dueMs).renewed, []);
   });
 
-  it('comes from any network state to any other, and finds nothing to do then', () => {
+  it('changes any network state to any other in one step', () => {
     const tasks = fc
       .uniqueArray(fc.integer({ min: 1, max: 60 }), { maxLength: 30 })
       .chain((numbers) =>
@@ -236,25 +236,25 @@ describe('the plan of encrypted networks', () => {
         const before = view1(networkStateOf([keysOf(900), ...keys1], first));
         const after = view1(networkStateOf([keysOf(900), ...keys2], second));
         const start = settle(before, BARE);
-        const changed = settle(after, hasAnswered ? answered(start) : start);
-        // One that answers over the preferred slot only after the change is moved by one more look.
+        const changed = settle(after, hasAnswered ? withHandshakes(start) : start);
+        // A peer that responds only after the change is moved by the next comparison.
         const end = settle(after, changed);
         assert.deepEqual(plan(after, end).messages, []);
         for (const slot of SLOTS) {
-          const there = peersOf(end, slot).map(({ publicKey, allowed }) => [publicKey, [...allowed].sort()]);
+          const actual = peersOf(end, slot).map(({ publicKey, allowed }) => [publicKey, [...allowed].sort()]);
           const unique = new Map<string, readonly string[]>();
           for (const { ends, addresses } of after.peers) {
             const key = ends[slot]?.publicKey ?? '';
             if (!unique.has(key)) unique.set(key, [...addresses].sort());
           }
-          assert.deepEqual(new Map(there as [string, string[]][]), unique);
+          assert.deepEqual(new Map(actual as [string, string[]][]), unique);
         }
       }),
       { numRuns: 60 },
     );
   });
 
-  it('puts thousands of addresses into messages that fit', () => {
+  it('splits thousands of addresses into messages of limited size', () => {
     const all = Array.from({ length: 1_200 }, (_, number) => ({
       networkId: 'secret',
       address: `10.1.${number >> 8}.${number & 255}`,
@@ -274,14 +274,14 @@ describe('the plan of encrypted networks', () => {
 interface ModelNode {
   readonly place: number;
   readonly skewMs: number;
-  /** Minutes until others hear of its keys. */
+  /** Minutes until other nodes receive its keys. */
   readonly lagMinutes: number;
   state: EncryptionState;
   keys: readonly EncryptionKey[];
   history: readonly (readonly EncryptionKey[])[];
 }
 
-/** Whether packets of one node reach the other by the way that its route takes. */
+/** Returns whether packets from one node reach the other. */
 function reaches(from: ModelNode, to: ModelNode): boolean {
   const link = linkOf(from.state, `10.1.0.${to.place}/32`);
   const slot = SLOTS.find((each) => encryptedLinkIndex(each) === link);
@@ -289,13 +289,13 @@ function reaches(from: ModelNode, to: ModelNode): boolean {
 }
 
 function areKnown(one: ModelNode, other: ModelNode, slot: Slot): boolean {
-  const knows = (who: ModelNode, whom: ModelNode) =>
+  const hasPeer = (who: ModelNode, whom: ModelNode) =>
     peersOf(who.state, slot).some(
       ({ publicKey, allowed }) =>
         publicKey === whom.state.devices[slot]?.device?.publicKey &&
         allowed.includes(`10.1.0.${whom.place}/32`),
     );
-  return knows(one, other) && knows(other, one);
+  return hasPeer(one, other) && hasPeer(other, one);
 }
 
 function shakeHands(nodes: readonly ModelNode[]): void {
@@ -313,8 +313,8 @@ function shakeHands(nodes: readonly ModelNode[]): void {
   }
 }
 
-describe('the change of keys', () => {
-  it('never leaves two nodes without a way, whatever their clocks within 5 minutes and the time until they hear', () => {
+describe('the key schedule', () => {
+  it('never interrupts the connection of two nodes, with clock differences and delays of several minutes', () => {
     const node = fc.record({
       skewMinutes: fc.integer({ min: -2, max: 2 }),
       lagMinutes: fc.integer({ min: 0, max: 2 }),
@@ -332,29 +332,29 @@ describe('the change of keys', () => {
           }),
         );
         const tasks = nodes.map(({ place }) => [place]);
-        const seen = new Set<string>();
+        const allKeys = new Set<string>();
         const startMs = Math.floor(QUIET_MS / KEY_PERIOD_MS) * KEY_PERIOD_MS + KEY_PERIOD_MS - 10 * MINUTE_MS;
         const turn = (minute: number, nowMs: number): void => {
           for (const [index, each] of nodes.entries()) {
-            // One daemon may be away for a whole period, and some come back late in a rest.
+            // One daemon can be down for a whole period, and then start late.
             if (index === missing && minute > 12 && minute < 40) continue;
-            const heard = nodes.map((other) =>
+            const receivedKeys = nodes.map((other) =>
               other === each
                 ? other.keys
                 : (other.history[Math.max(0, other.history.length - 1 - other.lagMinutes)] ?? []),
             );
-            const view = encryptionView(networkStateOf(heard, tasks), facts(each.place));
+            const view = encryptionView(networkStateOf(receivedKeys, tasks), facts(each.place));
             const made = plan(view, each.state, nowMs + each.skewMs, each.place);
             each.state = applyMessages(each.state, made.messages);
             each.keys = made.keys;
           }
           for (const each of nodes) {
             each.history = [...each.history, each.keys].slice(-4);
-            for (const { publicKey } of each.keys) seen.add(publicKey);
+            for (const { publicKey } of each.keys) allKeys.add(publicKey);
           }
           shakeHands(nodes);
         };
-        // A minute at a time around each change, with a jump over the rest of the period.
+        // Simulates each minute around a change, and skips the rest of the period.
         let minute = 0;
         for (const period of [0, 1, 2]) {
           for (let step = 0; step < 45; step++, minute++) {
@@ -368,13 +368,13 @@ describe('the change of keys', () => {
             }
           }
         }
-        assert.ok(seen.size >= nodes.length * 4, 'keys have changed');
+        assert.ok(allKeys.size >= nodes.length * 4, 'no key was changed');
       }),
       { numRuns: 12 },
     );
   });
 
-  it('renews each slot in its turn, early in a period, and prefers it once the rest is over', () => {
+  it('renews the slots alternately, early in a period, and prefers the new slot after a delay', () => {
     const start = 40_000 * KEY_PERIOD_MS;
     const at = (elapsedMs: number) => {
       const { renewed, preferred } = keySchedule(start + elapsedMs, MINUTE_MS);

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { GRAVE_KEY } from '../../../../agent/network/encryption/core/encryption-plan.ts';
+import { DISCARD_KEY } from '../../../../agent/network/encryption/core/encryption-plan.ts';
 import {
-  askFamily,
   createLink,
   deleteEncryptedRoute,
   getDevice,
+  getFamily,
   keyBytes,
   keyText,
   parseDevice,
@@ -26,14 +26,14 @@ import { formatAddress6 } from '../../../../lib/network/ip-address.ts';
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 const KEY = keyText(new Uint8Array(32).fill(0xaa));
 const AA = 'aa'.repeat(32);
-/** `skep-wg0`, with its end and the padding to four bytes. */
+/** `skep-wg0` with a zero byte and padding to four bytes. */
 const NAME = '0d000200736b65702d77673000000000';
 
-describe('messages about WireGuard', () => {
-  it('look for the family by its name, and read its number', () => {
+describe('netlink messages for WireGuard', () => {
+  it('find the number of the family by its name', () => {
     // Length 36, type 16, flags request and acknowledge; command 3 (get family); attribute 2: "wireguard".
     assert.equal(
-      hex(askFamily().bytes),
+      hex(getFamily().bytes),
       `24000000100005000000000000000000${'03010000'}${'0e000200'}${'776972656775617264000000'}`,
     );
     const answer = Buffer.from(
@@ -44,7 +44,7 @@ describe('messages about WireGuard', () => {
     assert.equal(parseFamily([]), null);
   });
 
-  it('set key, port and peers in one', () => {
+  it('set key, port and peers in one message', () => {
     const message = setDevice(30, 'skep-wg0', {
       privateKey: new Uint8Array(32).fill(0xbb),
       port: 4790,
@@ -79,7 +79,7 @@ describe('messages about WireGuard', () => {
     assert.equal(hex(getDevice(30, 'skep-wg0').bytes), `240000001e000503000000000000000000010000${NAME}`);
   });
 
-  it('tell of a device in several parts', () => {
+  it('can describe a device in several parts', () => {
     const part = (addresses: readonly string[]) =>
       setDevice(30, 'skep-wg1', {
         port: 4791,
@@ -103,7 +103,7 @@ describe('messages about WireGuard', () => {
     for (let length = 0; length < part([]).length; length++) parseDevice([part([]).subarray(0, length)]);
   });
 
-  it('write addresses so that they can be read again', () => {
+  it('have the same addresses after they are written and parsed', () => {
     fc.assert(
       fc.property(fc.bigInt(0n, 2n ** 128n - 1n), fc.ipV4(), fc.nat(65_535), (six, four, port) => {
         for (const address of [four, formatAddress6(six)]) {
@@ -116,19 +116,19 @@ describe('messages about WireGuard', () => {
     assert.equal(readSocketAddress(undefined), '');
   });
 
-  it('know a key by its 32 bytes', async () => {
+  it('accept only keys of 32 bytes', async () => {
     const { publicKey, privateKey } = await newKeyPair();
     assert.equal(privateKey.length, 32);
     assert.equal(keyText(keyBytes(publicKey) ?? undefined), publicKey);
     assert.notEqual(publicKey, (await newKeyPair()).publicKey);
-    assert.equal(keyBytes(GRAVE_KEY)?.[0], 9);
+    assert.equal(keyBytes(DISCARD_KEY)?.[0], 9);
     for (const text of ['', 'AAAA', `${KEY}=`, KEY.replace('=', 'A')]) assert.equal(keyBytes(text), null);
     assert.equal(keyText(new Uint8Array(32)), '');
   });
 });
 
-describe('messages about the links and routes of encrypted networks', () => {
-  it('name the device, its kind and what stands on it', () => {
+describe('netlink messages for encrypted links and routes', () => {
+  it('contain the name, type and alias of a device', () => {
     const made = parseLink([createLink('skep-wg0', 77, 1420).bytes]);
     assert.deepEqual(made, {
       index: 77,
@@ -144,7 +144,7 @@ describe('messages about the links and routes of encrypted networks', () => {
     assert.deepEqual(findLink('skep-wg0').tolerated, [19]);
   });
 
-  it('lead to one address of either family, and are told from routes of others', () => {
+  it('contain routes to IPv4 and IPv6 addresses, and ignore foreign routes', () => {
     for (const destination of ['10.1.0.2/32', 'fd00::2/128']) {
       const { bytes } = replaceEncryptedRoute({ destination, linkIndex: 77 });
       assert.deepEqual(parseEncryptedRoutes([bytes]), [{ destination, linkIndex: 77 }]);

@@ -13,7 +13,7 @@ import {
 } from '../../../../agent/network/link/core/task-link.ts';
 import { applyMessages, EMPTY_STATE } from '../model-kernel.ts';
 
-/** One entry per network: none, four or six and four. */
+/** One entry per network, with IPv4 or with both families. */
 const addresses: fc.Arbitrary<readonly LinkAddress[]> = fc.subarray([1, 2, 3, 4, 5]).map((networks) =>
   networks.map((network) => ({
     address: `10.9.${network}.7`,
@@ -39,11 +39,14 @@ const stateOf = ({ addresses: own, neighbours, routes }: LinkObjects): KernelSta
   routes,
 });
 
-const sorted = ({ addresses: own, neighbours, routes }: LinkObjects) =>
-  [own, neighbours, routes].map((items) => items.map((item) => JSON.stringify(item)).sort());
+/** Returns equal text for equal objects in any field order. */
+const textOf = (item: object): string => JSON.stringify(Object.entries(item).sort());
 
-describe('the link of a running container', () => {
-  it('carries exactly what it would if it had been made so', () => {
+const sorted = ({ addresses: own, neighbours, routes }: LinkObjects) =>
+  [own, neighbours, routes].map((items) => items.map(textOf).sort());
+
+describe('a link change of a running container', () => {
+  it('has the same result as a new link', () => {
     fc.assert(
       fc.property(addresses, addresses, (before, after) => {
         const [from, to] = [linkWith(before), linkWith(after)];
@@ -58,7 +61,7 @@ describe('the link of a running container', () => {
           host.addresses.some(({ linkIndex }) => linkIndex === 1),
           [...before, ...after].some(({ address6 }) => address6 !== null),
         );
-        // The node keeps its own gateway address, which is that of other tasks too.
+        // The gateway address of the node remains, as other tasks use it too.
         const kept = host.addresses.filter(({ linkIndex }) => linkIndex !== 1);
         const wanted = hostObjects(to).addresses.filter(({ linkIndex }) => linkIndex !== 1);
         assert.deepEqual(
@@ -69,22 +72,22 @@ describe('the link of a running container', () => {
     );
   });
 
-  it('loses nothing for a moment that it has before and after', () => {
+  it('never removes routes that exist before and after it', () => {
     fc.assert(
       fc.property(addresses, addresses, (before, after) => {
         const [from, to] = [linkWith(before), linkWith(after)];
-        const both = taskObjects(to).routes.map((route) => JSON.stringify(route));
-        const lasting = new Set(
+        const both = taskObjects(to).routes.map(textOf);
+        const unchanged = new Set(
           taskObjects(from)
-            .routes.map((route) => JSON.stringify(route))
+            .routes.map(textOf)
             .filter((route) => both.includes(route)),
         );
         let state = stateOf(taskObjects(from));
         for (const { side, messages } of linkSteps(from, to)) {
           for (const message of side === 'container' ? messages : []) {
             state = applyMessages(state, [message]);
-            const there = new Set(state.routes.map((route) => JSON.stringify(route)));
-            for (const route of lasting) assert.ok(there.has(route));
+            const current = new Set(state.routes.map(textOf));
+            for (const route of unchanged) assert.ok(current.has(route));
           }
         }
       }),

@@ -27,8 +27,8 @@ const INGRESS = { id: 'ingress', name: 'ingress', subnet: '10.1.0.0/24', interna
 const FACTS = { nodeId: 'n1', dataPathPort: 4789 };
 
 /**
- * Carries out `add` and `delete` lines as nft does: what is there cannot be added with another value, and a counter cannot go
- * while something refers to it.
+ * Executes `add` and `delete` lines like nft: an existing element cannot get another value, and a counter cannot be
+ * deleted while it is in use.
  */
 function execute(elements: MeshElements, script: string): MeshElements {
   const after = emptyElements();
@@ -59,7 +59,7 @@ function execute(elements: MeshElements, script: string): MeshElements {
 }
 
 describe('the mesh plan', () => {
-  it('is reached from any other by the difference, after which there is none', () => {
+  it('needs no further changes after the difference to any other plan is applied', () => {
     fc.assert(
       fc.property(networkStateArbitrary, networkStateArbitrary, (earlier, later) => {
         for (const family of MESH_FAMILIES) {
@@ -73,7 +73,7 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('sends new connections to ready tasks only', () => {
+  it('sends new connections only to ready tasks', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
@@ -89,7 +89,7 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('has every place filled of each service that it balances, and refuses the others', () => {
+  it('has a task in all places of balanced services, and refuses connections to the others', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
@@ -107,7 +107,7 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('opens a port in host mode only where a ready task is, and only to that task', () => {
+  it('opens a port in host mode only on nodes with a ready task, and only to that task', () => {
     const backend = (id: string, nodeId: string, address: string, ready: boolean) =>
       ({
         kind: 'backend',
@@ -148,7 +148,7 @@ describe('the mesh plan', () => {
     assert.equal(planMesh(networkState, { ...FACTS, nodeId: 'n3' }).ip.elements.idle_ports.size, 0);
   });
 
-  it('shares out evenly up to 32 tasks, and within one in eight above', () => {
+  it('distributes connections evenly for up to 32 tasks, and within 1/8 for more', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 2_000 }), (tasks) => {
         const size = tableSize(tasks);
@@ -164,7 +164,7 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('has the same rules whatever the services, and others for another router address', () => {
+  it('has the same rules for any services, but others for another router address', () => {
     const plan = {
       family: 'ip',
       router: '10.255.0.1',
@@ -180,7 +180,7 @@ describe('the mesh plan', () => {
     assert.notEqual(meshRevision({ ...plan, router: '10.255.0.2' }), meshRevision(plan));
   });
 
-  it('lets every subnet of one network talk with every other, and says which are internal', () => {
+  it('connects all subnets of a network, and marks internal ones', () => {
     const networks = [
       {
         subnet: '10.1.0.0/24',
@@ -190,7 +190,7 @@ describe('the mesh plan', () => {
         internal: true,
       },
       { subnet: '10.2.0.0/24', id: 'b', internal: false, local: true },
-      // It overlaps one before it, which the kernel would refuse.
+      // This subnet overlaps an earlier one, which the kernel would refuse.
       { subnet: '10.3.0.128/25', subnet6: 'nonsense', id: 'c', internal: false },
     ].map((network) => ({ ...network, kind: 'network' as const, name: network.id, ingress: false }));
     const { ip, ip6 } = planMesh({ peers: [], networks, balancers: [], backends: [] }, FACTS);
@@ -205,7 +205,7 @@ describe('the mesh plan', () => {
     assert.deepEqual([...ip6.elements.same_network.keys()], ['fd00:0:1::/64 . fd00:0:1::/64']);
   });
 
-  it('leads a port of the node to its own container, at one address where one was named', () => {
+  it('forwards a port of the node to a standalone container, optionally on one address', () => {
     const port = { protocol: 'tcp', hostPort: 80, address: '169.254.16.5', containerPort: 8000 } as const;
     const nothing: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
     const { elements } = planMesh(nothing, FACTS, [
@@ -217,7 +217,7 @@ describe('the mesh plan', () => {
     assert.deepEqual([...elements.hairpin.keys()], ['169.254.16.5 . 169.254.16.5']);
   });
 
-  it('has a counter for each service that takes connections, and goes on with the same number in a new table', () => {
+  it('has a counter for each service with connections, and keeps its value in a new table', () => {
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 80, publishMode: 'ingress' } as const;
     const service = (id: string, ports: readonly PortConfig[]) =>
       ({ kind: 'balancer', id, name: id, mode: 'dnsrr', vips: [], ports }) as const;
@@ -240,7 +240,7 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('leaves the port of the overlay alone on a node without a swarm', () => {
+  it('does not change packets to the data path port without a swarm', () => {
     const rulesOf = (dataPathPort: number) =>
       [
         ...meshChains({ family: 'ip', router: null, dataPathPort, elements: emptyElements() }).values(),
@@ -249,7 +249,7 @@ describe('the mesh plan', () => {
     assert.ok(!rulesOf(0).some((rule) => rule.includes('notrack') || rule.includes('data_paths')));
   });
 
-  it('goes on in one zone where the first version tracked connections, which would break otherwise', () => {
+  it('keeps one connection tracking zone after an upgrade from the first version, so that connections remain', () => {
     const plan = { family: 'ip', router: null, dataPathPort: 4789, elements: emptyElements() } as const;
     const setsZones = (built: FamilyPlan) => renderTable(built).includes('zone set');
     assert.ok(setsZones(planInPlaceOf('{"rule":{"expr":[{"ct":{"key":"zone","dir":"original"}}]}}', plan)));

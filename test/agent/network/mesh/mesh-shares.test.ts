@@ -23,7 +23,7 @@ const counts = (places: readonly string[]): ReadonlyMap<string, number> => {
 };
 
 describe('the shares of tasks in new connections', () => {
-  it('are in proportion to the weights: exactly for small services, within one in eight for others', () => {
+  it('are proportional to their weights: exactly for small services, and within 1/8 for others', () => {
     fc.assert(
       fc.property(sharesArbitrary(120), (shares) => {
         const places = spreadPlaces(shares);
@@ -32,14 +32,14 @@ describe('the shares of tasks in new connections', () => {
         for (const { address, weight } of shares) {
           const wanted = (places.length * weight) / whole;
           const given = found.get(address) ?? 0;
-          const slack = places.length <= 32 ? 0 : 1 + wanted / 8;
-          assert.ok(Math.abs(given - wanted) <= slack + 1e-9, `${given} places of ${wanted}`);
+          const tolerance = places.length <= 32 ? 0 : 1 + wanted / 8;
+          assert.ok(Math.abs(given - wanted) <= tolerance + 1e-9, `${given} places of ${wanted}`);
         }
       }),
     );
   });
 
-  it('need one place for each task where all weigh the same', () => {
+  it('need one place for each task if all weights are equal', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 32 }), fc.integer({ min: 1, max: 4 }), (tasks, weight) => {
         const shares = Array.from({ length: tasks }, (_, id) => ({ id: `${id}`, address: `a${id}`, weight }));
@@ -52,8 +52,8 @@ describe('the shares of tasks in new connections', () => {
   });
 });
 
-describe('the places that clients are hashed to', () => {
-  it('change for the clients of a task that leaves, and for nobody else', () => {
+describe('the hashed places of clients', () => {
+  it('change only for clients of a removed task', () => {
     fc.assert(
       fc.property(sharesArbitrary(12), fc.nat(), (shares, pick) => {
         const leaving = shares[pick % shares.length];
@@ -68,7 +68,7 @@ describe('the places that clients are hashed to', () => {
     );
   });
 
-  it('do not depend on the order of the tasks', () => {
+  it('do not depend on the order of tasks', () => {
     fc.assert(
       fc.property(sharesArbitrary(12), (shares) => {
         assert.deepEqual(hashPlaces(shares.toReversed()), hashPlaces(shares));
@@ -76,7 +76,7 @@ describe('the places that clients are hashed to', () => {
     );
   });
 
-  it('are roughly in proportion to the weights', () => {
+  it('are roughly proportional to the weights', () => {
     const shares = [4, 4, 4, 4, 2, 2, 1].map((weight, id) => ({ id: `task${id}`, address: `${id}`, weight }));
     const places = hashPlaces(shares);
     const found = counts(places);

@@ -38,7 +38,7 @@ const ROUTE: KernelRoute = {
 };
 
 describe('the netlink codec', () => {
-  it('reads back the routes that it writes', () => {
+  it('parses the routes that it writes', () => {
     const route = fc.record(
       {
         table: fc.integer({ min: 1, max: 0xffff_ffff }),
@@ -65,7 +65,7 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('reads back neighbours, forwarding entries, addresses and rules', () => {
+  it('parses the neighbours, forwarding entries, addresses and rules that it writes', () => {
     fc.assert(
       fc.property(index, address, mac, number, (linkIndex, ip, hardware, mark) => {
         const neighbour = { linkIndex, address: ip, mac: hardware, permanent: true };
@@ -86,7 +86,7 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('reads back a VXLAN device, down as it is born', () => {
+  it('parses the VXLAN device that it writes, which is down at first', () => {
     fc.assert(
       fc.property(
         index,
@@ -102,7 +102,7 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('reads back objects of IPv6, whose texts have one form', () => {
+  it('parses the IPv6 objects that it writes, with canonical addresses', () => {
     const address6 = fc.bigInt({ min: 0n, max: 2n ** 128n - 1n }).map(formatAddress6);
     fc.assert(
       fc.property(
@@ -133,7 +133,7 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('marks where the namespace descriptor goes: in the payload of an attribute of type 28', () => {
+  it('returns the offset of the namespace descriptor in an attribute of type 28', () => {
     fc.assert(
       fc.property(fc.stringMatching(/^skt[a-z0-9]{1,12}$/), (name) => {
         const { bytes, namespaceOffset } = createVeth({
@@ -152,7 +152,7 @@ describe('the netlink codec', () => {
     );
   });
 
-  it('ends each message at a multiple of four bytes and names its length', () => {
+  it('aligns messages to four bytes, and writes their length', () => {
     const kinds: readonly DumpKind[] = ['links', 'addresses', 'routes', 'neighbours', 'forwarding', 'rules'];
     for (const kind of kinds) {
       const { bytes } = dumpMessage(kind);
@@ -161,7 +161,7 @@ describe('the netlink codec', () => {
     }
   });
 
-  it('survives any bytes in place of a message', () => {
+  it('accepts any bytes as message without an exception', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         parseMessage(bytes, 12);

@@ -13,8 +13,8 @@ import { withDaemon } from '../../daemon-double.ts';
 const IMAGE_ID = `sha256:${'ab'.repeat(32)}`;
 const exec = promisify(execFile);
 
-/** What a build was asked for. */
-interface Asked {
+/** What the daemon received of a build. */
+interface ReceivedBuild {
   header?: BuildHeader | undefined;
   names: string[];
   isWhole: boolean;
@@ -25,38 +25,38 @@ function step(number: number, name: string, state: BuildStepState): BuildMessage
   return { totalSteps: 2, step: { number, name, state, ...times }, progress: [], warnings: [] };
 }
 
-function prints(number: number, text: string): BuildMessage {
-  const output = { step: number, stream: 'stdout', data: Buffer.from(text) };
-  return { totalSteps: 2, output, progress: [], warnings: [] };
+function output(number: number, text: string): BuildMessage {
+  const bytes = { step: number, stream: 'stdout', data: Buffer.from(text) };
+  return { totalSteps: 2, output: bytes, progress: [], warnings: [] };
 }
 
-/** A context that did not change for a moment is sent only when it is asked for. */
+/** The daemon asks for a context that has changed since the last build. */
 const CONTEXT_WANTED: BuildMessage = { totalSteps: 0, progress: [], warnings: [], contextWanted: true };
 
-async function takeInput(inputs: AsyncIterable<BuildInput>, asked: Asked): Promise<void> {
+async function takeInput(inputs: AsyncIterable<BuildInput>, received: ReceivedBuild): Promise<void> {
   const archive = async function* () {
     for await (const { header, data, end } of inputs) {
-      if (header !== undefined) asked.header = header;
-      if (end) asked.isWhole = true;
+      if (header !== undefined) received.header = header;
+      if (end) received.isWhole = true;
       if (data.length > 0) yield data;
     }
   };
   for await (const { member, data } of readTar(archive())) {
-    asked.names.push(member.name);
+    received.names.push(member.name);
     for await (const _ of data);
   }
 }
 
-function builder(asked: Asked) {
+function builder(received: ReceivedBuild) {
   return async function* (inputs: AsyncIterable<BuildInput>): AsyncGenerator<BuildMessage> {
     yield CONTEXT_WANTED;
-    await takeInput(inputs, asked);
+    await takeInput(inputs, received);
     yield step(1, '[1/2] FROM base', 'started');
     yield step(1, '[1/2] FROM base', 'cached');
     yield step(2, '[2/2] RUN make', 'started');
-    yield prints(2, 'cc a.c\n');
+    yield output(2, 'cc a.c\n');
     yield step(2, '[2/2] RUN make', 'done');
-    const references = asked.header?.references ?? [];
+    const references = received.header?.references ?? [];
     yield { totalSteps: 2, progress: [], warnings: [], result: { imageId: IMAGE_ID, references } };
   };
 }
@@ -71,8 +71,8 @@ async function fillContext(folder: string): Promise<string> {
   return context;
 }
 
-interface Workplace {
-  readonly asked: Asked;
+interface BuildTest {
+  readonly received: ReceivedBuild;
   readonly context: string;
   readonly folder: string;
   readonly run: (
@@ -81,13 +81,13 @@ interface Workplace {
   ) => ReturnType<Parameters<Parameters<typeof withDaemon>[1]>[0]['run']>;
 }
 
-async function inWorkplace(use: (place: Workplace) => Promise<void>): Promise<void> {
-  const asked: Asked = { names: [], isWhole: false };
-  await withDaemon({ images: { build: builder(asked) } }, async ({ run, folder }) => {
+async function withBuildTest(use: (place: BuildTest) => Promise<void>): Promise<void> {
+  const received: ReceivedBuild = { names: [], isWhole: false };
+  await withDaemon({ images: { build: builder(received) } }, async ({ run, folder }) => {
     const context = await fillContext(folder);
     const environment = { DOCKER_CONFIG: folder };
     await use({
-      asked,
+      received,
       context,
       folder,
       run: (line, options) =>
@@ -96,15 +96,15 @@ async function inWorkplace(use: (place: Workplace) => Promise<void>): Promise<vo
   });
 }
 
-describe('build', () => {
-  it('sends the context without what .dockerignore names, and shows the steps', async () => {
-    await inWorkplace(async ({ asked, context, run }) => {
+describe('skep build', () => {
+  it('sends the context without ignored files, and prints the steps', async () => {
+    await withBuildTest(async ({ received, context, run }) => {
       const { exitCode, stdout, stderr } = await run(['-t', 'web', '-t', 'web:2', context]);
       assert.deepEqual([exitCode, stdout], [0, '']);
-      assert.deepEqual(asked.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
-      assert.ok(asked.isWhole);
-      assert.equal(asked.header?.dockerfile, 'FROM base\nRUN make\n');
-      assert.deepEqual(asked.header?.references, ['web:latest', 'web:2']);
+      assert.deepEqual(received.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
+      assert.ok(received.isWhole);
+      assert.equal(received.header?.dockerfile, 'FROM base\nRUN make\n');
+      assert.deepEqual(received.header?.references, ['web:latest', 'web:2']);
       const log = stderr
         .replace(/#2 0\.\d{3} /, '#2 0.000 ')
         .trimEnd()
@@ -123,8 +123,8 @@ describe('build', () => {
     });
   });
 
-  it('draws a picture on a terminal, and prints the id alone with -q', async () => {
-    await inWorkplace(async ({ context, folder, run }) => {
+  it('draws the progress on a terminal, and prints only the ID with -q', async () => {
+    await withBuildTest(async ({ context, folder, run }) => {
       const drawn = await run([context], { errorIsInteractive: true });
       assert.match(drawn.stderr, /\[\+\] Building \d+\.\ds \(2\/2\) FINISHED/);
       const idFile = join(folder, 'id');
@@ -134,8 +134,8 @@ describe('build', () => {
     });
   });
 
-  it('takes arguments, secrets and times from flags and environment', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('reads arguments, secrets and the source date from flags and environment', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       await writeFile(join(folder, 'token'), 'open sesame');
       const flags = [
         '--build-arg',
@@ -167,7 +167,7 @@ describe('build', () => {
       const environment = { B: 'two', TOKEN: 'shh', SOURCE_DATE_EPOCH: '1700000000' };
       const outcome = await run([...flags, ...secrets, ...rest, context], { environment });
       assert.equal(outcome.exitCode, 0, outcome.stderr);
-      const { header } = asked;
+      const { header } = received;
       assert.deepEqual(header?.buildArgs, { A: '1', B: 'two', SOURCE_DATE_EPOCH: '1700000000' });
       assert.equal(header?.sourceDateEpoch, 1_700_000_000);
       assert.deepEqual(
@@ -187,56 +187,56 @@ describe('build', () => {
     });
   });
 
-  it('finds the Dockerfile by --file, outside the context and on standard input', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('reads the Dockerfile from --file, outside the context or standard input', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       const other = join(folder, 'Other');
       await writeFile(other, 'FROM other');
       await writeFile(`${other}.dockerignore`, 'src\n');
       await run(['-f', other, context]);
-      assert.deepEqual([asked.header?.dockerfile, asked.header?.dockerfileName], ['FROM other', other]);
-      // The ignore file beside the Dockerfile goes before the one of the context.
-      assert.deepEqual(asked.names, ['.dockerignore', 'Dockerfile', 'secret.txt']);
+      assert.deepEqual([received.header?.dockerfile, received.header?.dockerfileName], ['FROM other', other]);
+      // An ignore file next to the Dockerfile has priority over .dockerignore.
+      assert.deepEqual(received.names, ['.dockerignore', 'Dockerfile', 'secret.txt']);
       await run(['-f', '-', context], { input: 'FROM input' });
-      assert.equal(asked.header?.dockerfile, 'FROM input');
+      assert.equal(received.header?.dockerfile, 'FROM input');
     });
   });
 
-  it('takes dockerfile where there is no Dockerfile, with the ignore file beside it', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('finds a file dockerfile if there is no Dockerfile, with its ignore file', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       await writeFile(join(context, 'dockerfile'), 'FROM lower');
       await writeFile(join(context, 'dockerfile.dockerignore'), 'src\n*ockerfile*\n');
       await run([context]);
-      assert.equal(asked.header?.dockerfile, 'FROM base\nRUN make\n');
+      assert.equal(received.header?.dockerfile, 'FROM base\nRUN make\n');
       await rm(join(context, 'Dockerfile'));
       const archive = join(folder, 'context.tar');
       await exec('tar', ['-C', context, '-cf', archive, '.']);
       for (const line of [[context], ['-f', 'Dockerfile', context], [archive]]) {
-        asked.names.length = 0;
+        received.names.length = 0;
         assert.equal((await run(line)).exitCode, 0, line.join(' '));
-        assert.equal(asked.header?.dockerfile, 'FROM lower');
-        assert.deepEqual(asked.names, ['.dockerignore', 'secret.txt']);
+        assert.equal(received.header?.dockerfile, 'FROM lower');
+        assert.deepEqual(received.names, ['.dockerignore', 'secret.txt']);
       }
-      assert.equal(asked.header?.dockerfileName, 'dockerfile');
+      assert.equal(received.header?.dockerfileName, 'dockerfile');
       await rename(join(context, 'dockerfile.dockerignore'), join(context, 'Dockerfile.dockerignore'));
-      asked.names.length = 0;
+      received.names.length = 0;
       await run([context]);
-      assert.deepEqual(asked.names, ['.dockerignore', 'secret.txt']);
+      assert.deepEqual(received.names, ['.dockerignore', 'secret.txt']);
     });
   });
 
-  it('reads Dockerfile and ignore file however they were saved, or names what is wrong', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('reads files with other encodings and line endings, and reports invalid ones', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       await rename(join(context, 'Dockerfile'), join(context, 'dockerfile'));
       const dockerfile = 'FROM base\r\n# käse\r\n';
       await writeFile(join(context, 'dockerfile'), `\uFEFF${dockerfile}`, 'utf16le');
       await writeFile(join(context, '.dockerignore'), '\uFEFF# käse\rsecret.txt\rsrc', 'utf16le');
       await run([context]);
       assert.deepEqual(
-        [asked.header?.dockerfile, asked.names],
+        [received.header?.dockerfile, received.names],
         [dockerfile, ['.dockerignore', 'dockerfile']],
       );
       await run(['-f', '-', context], { input: 'FROM base\rRUN make\r' });
-      assert.equal(asked.header?.dockerfile, 'FROM base\nRUN make\n');
+      assert.equal(received.header?.dockerfile, 'FROM base\nRUN make\n');
       await writeFile(join(folder, 'Latin'), 'FROM base\n# käse\n', 'latin1');
       const refused: readonly (readonly [flags: readonly string[], reason: RegExp])[] = [
         [['-f', join(folder, 'Latin')], /line 2 of .*Latin is not valid UTF-8/],
@@ -252,8 +252,8 @@ describe('build', () => {
     });
   });
 
-  it('takes a tar archive, from a file or standard input, or a Dockerfile alone', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('accepts a tar archive from a file or standard input, or only a Dockerfile', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       const archive = join(folder, 'context.tar.gz');
       const temporary = join(folder, 'temporary');
       await mkdir(temporary);
@@ -261,28 +261,28 @@ describe('build', () => {
       after(() => delete process.env.TMPDIR);
       await exec('tar', ['-C', context, '-czf', archive, '.']);
       await run([archive]);
-      assert.deepEqual(asked.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
-      asked.names.length = 0;
+      assert.deepEqual(received.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
+      received.names.length = 0;
       await run(['-'], { input: await readFile(archive) });
-      assert.deepEqual(asked.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
+      assert.deepEqual(received.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c']);
       for (const flag of ['--xz', '--bzip2']) {
-        asked.names.length = 0;
+        received.names.length = 0;
         await exec('tar', ['-C', context, flag, '-cf', archive, '.']);
         await run([archive]);
-        assert.deepEqual(asked.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c'], flag);
+        assert.deepEqual(received.names, ['.dockerignore', 'Dockerfile', 'src/', 'src/a.c'], flag);
       }
       await writeFile(archive, (await readFile(archive)).subarray(0, 60));
       assert.match((await run([archive])).stderr, /the build context is corrupt: .*bzip2 data is truncated/);
-      asked.names.length = 0;
+      received.names.length = 0;
       await run(['-'], { input: 'FROM scratch\n' });
-      assert.deepEqual([asked.names, asked.header?.dockerfile], [[], 'FROM scratch\n']);
+      assert.deepEqual([received.names, received.header?.dockerfile], [[], 'FROM scratch\n']);
       assert.equal(tmpdir(), temporary);
       assert.deepEqual(await readdir(temporary), []);
     });
   });
 
-  it('takes along the logins of the registries that are named, and of the default one', async () => {
-    await inWorkplace(async ({ asked, context, folder, run }) => {
+  it('sends the logins of the default registry and of those in the Dockerfile', async () => {
+    await withBuildTest(async ({ received, context, folder, run }) => {
       const auth = Buffer.from('ann:secret').toString('base64');
       const auths = {
         'r.example': { auth },
@@ -293,18 +293,18 @@ describe('build', () => {
       await writeFile(join(context, 'Dockerfile'), 'FROM r.example/base\n');
       await run([context]);
       assert.deepEqual(
-        asked.header?.logins.map(({ server }) => server),
+        received.header?.logins.map(({ server }) => server),
         ['docker.io', 'r.example'],
       );
     });
   });
 
-  it('ends with 1, the last output of the step, and the place in the Dockerfile', async () => {
+  it('exits with 1, and prints the output of the failed step and its line in the Dockerfile', async () => {
     const build = async function* (inputs: AsyncIterable<BuildInput>): AsyncGenerator<BuildMessage> {
       yield CONTEXT_WANTED;
       await takeInput(inputs, { names: [], isWhole: false });
       yield step(1, '[1/1] RUN make', 'started');
-      yield prints(1, 'a.c:1: ouch\n');
+      yield output(1, 'a.c:1: ouch\n');
       yield step(1, '[1/1] RUN make', 'failed');
       const excerpt = 'Dockerfile:2:1\n   1 | FROM base\n>> 2 | RUN make';
       throw new SkepError('FAILED_PRECONDITION', `RUN make exited with code 2\n${excerpt}`);
@@ -331,7 +331,7 @@ describe('build', () => {
     });
   });
 
-  it('is given up at the daemon when the user presses Ctrl-C', async () => {
+  it('cancels the build in the daemon after Ctrl-C', async () => {
     let isGivenUp: () => void = () => undefined;
     const givenUp = new Promise<void>((resolve) => {
       isGivenUp = resolve;
@@ -374,13 +374,13 @@ describe('build', () => {
     ['', 2, /missing required argument/],
   ];
   for (const [line, exitCode, pattern] of refused) {
-    it(`refuses, with a reason: ${line}`, async () => {
-      await inWorkplace(async ({ asked, context, run }) => {
+    it(`refuses with a reason: ${line}`, async () => {
+      await withBuildTest(async ({ received, context, run }) => {
         const words = line.split(' ').filter((word) => word !== '');
         const outcome = await run(words.map((word) => (word === 'CONTEXT' ? context : word)));
         assert.equal(outcome.exitCode, exitCode, outcome.stderr);
         assert.match(outcome.stderr, pattern);
-        assert.equal(asked.header, undefined);
+        assert.equal(received.header, undefined);
       });
     });
   }

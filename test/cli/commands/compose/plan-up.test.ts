@@ -25,40 +25,40 @@ const present = (name: string, changes: Partial<ExistingContainer> = {}): Existi
 });
 const CHANGED = { recreate: 'changed' } as const;
 
-/** `-` removed, `+` made, `>` started. */
-function told(services: readonly WantedContainers[], there: readonly ExistingContainer[], choices = CHANGED) {
+/** Lists the steps in order: `-` removes, `+` creates, and `>` starts a container. */
+function steps(services: readonly WantedContainers[], old: readonly ExistingContainer[], choices = CHANGED) {
   const known = services.map(({ service }) => service);
-  return planUp(services, there, known, choices).services.flatMap(({ remove, create, start }) => [
+  return planUp(services, old, known, choices).services.flatMap(({ remove, create, start }) => [
     ...remove.map(({ name }) => `-${name}`),
     ...create.map((name) => `+${name}`),
     ...start.map(({ name }) => `>${name}`),
   ]);
 }
 
-describe('the plan of skep compose up', () => {
+describe('planUp', () => {
   const rows = [
-    ['makes what is missing', [wanted('a', 2)], [present('a-1')], ['+a-2']],
-    ['removes what is too much', [wanted('a', 1)], [present('a-1'), present('a-2')], ['-a-2']],
-    ['makes anew what changed', [wanted('a', 1)], [present('a-1', { hash: 'x' })], ['-a-1', '+a-1']],
-    ['makes anew for another image', [wanted('a', 1)], [present('a-1', { imageId: 'x' })], ['-a-1', '+a-1']],
-    ['starts what stands still', [wanted('a', 1)], [present('a-1', { isRunning: false })], ['>a-1']],
+    ['creates missing containers', [wanted('a', 2)], [present('a-1')], ['+a-2']],
+    ['removes surplus containers', [wanted('a', 1)], [present('a-1'), present('a-2')], ['-a-2']],
+    ['recreates changed containers', [wanted('a', 1)], [present('a-1', { hash: 'x' })], ['-a-1', '+a-1']],
+    ['recreates for a new image', [wanted('a', 1)], [present('a-1', { imageId: 'x' })], ['-a-1', '+a-1']],
+    ['starts stopped containers', [wanted('a', 1)], [present('a-1', { isRunning: false })], ['>a-1']],
     [
-      'begins with dependencies',
+      'creates dependencies first',
       [wanted('a', 1, { dependsOn: ['b'] }), wanted('b', 1)],
       [],
       ['+b-1', '+a-1'],
     ],
     [
-      'makes anew what shares a namespace with something new',
+      'recreates containers that join a recreated one',
       [wanted('a', 1, { joins: ['b'] }), wanted('b', 1)],
       [present('a-1'), present('b-1', { hash: 'x' })],
       ['-b-1', '+b-1', '-a-1', '+a-1'],
     ],
   ] as const;
-  for (const [title, services, there, steps] of rows)
-    it(title, () => assert.deepEqual(told(services, there), steps));
+  for (const [title, services, old, expected] of rows)
+    it(title, () => assert.deepEqual(steps(services, old), expected));
 
-  it('comes to rest: carried out, it finds nothing more to do', () => {
+  it('returns no steps after its plan was carried out', () => {
     const name = fc.constantFrom('a', 'b', 'c');
     const service = fc.record({ service: name, count: fc.nat({ max: 3 }), hash: fc.constantFrom('h', 'x') });
     const container = fc.record({
@@ -70,9 +70,9 @@ describe('the plan of skep compose up', () => {
       fc.property(
         fc.uniqueArray(service, { selector: (one) => one.service }),
         fc.uniqueArray(container, { selector: (one) => `${one.service}${one.number}` }),
-        (files, there) => {
+        (files, old) => {
           const services = files.map(({ service: own, count, hash }) => wanted(own, count, { hash }));
-          const before = there.map(({ service: own, number, isRunning }) =>
+          const before = old.map(({ service: own, number, isRunning }) =>
             present(`${own}-${number}`, { isRunning }),
           );
           const known = services.map((one) => one.service);
@@ -82,7 +82,7 @@ describe('the plan of skep compose up', () => {
           for (const { service: own, create } of plan.services)
             for (const made of create)
               after.push(present(made, { hash: services.find((one) => one.service === own)?.hash ?? '' }));
-          assert.deepEqual(told(services, after), []);
+          assert.deepEqual(steps(services, after), []);
           assert.deepEqual(
             after.map((one) => one.name).sort(),
             services.flatMap(({ names }) => names).sort(),
@@ -93,7 +93,7 @@ describe('the plan of skep compose up', () => {
     );
   });
 
-  it('stops in the other order, and names projects as folders are called', () => {
+  it('stops dependents first, and derives the project name from the folder', () => {
     const groups = stopOrder([present('b-1'), present('a-1', { dependsOn: ['b'] }), present('b-2')]);
     assert.deepEqual(
       groups.map((group) => group.map(({ name }) => name)),

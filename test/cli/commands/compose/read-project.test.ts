@@ -6,7 +6,7 @@ import { describe, it } from 'node:test';
 import { projectRoot } from '../../../../cli/project.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 
-/** What `skep compose config` prints in a folder `shop` with these files. */
+/** Returns the output of `skep compose config` in a folder `shop` with these files. */
 function config(
   files: Readonly<Record<string, string>>,
   environment: Readonly<Record<string, string>> = {},
@@ -37,7 +37,7 @@ describe('the project of skep compose', () => {
     'deploy/.env': 'TAG=5\n',
   };
 
-  it('is named by .env, and so are its files', () => {
+  it('gets its name and files from .env', () => {
     const env =
       'COMPOSE_PROJECT_NAME=hive\nCOMPOSE_FILE=deploy/two.yaml,deploy/over.yaml\nCOMPOSE_PATH_SEPARATOR=,\n';
     const text = config({ ...files, '.env': env });
@@ -46,14 +46,14 @@ describe('the project of skep compose', () => {
     assert.match(text, /user: "?7"?\n/);
   });
 
-  it('goes by the environment and flags first', () => {
+  it('prefers the environment and flags to .env', () => {
     const all = { ...files, '.env': 'COMPOSE_PROJECT_NAME=hive\nCOMPOSE_FILE=none.yaml\n' };
     assert.match(config(all, { COMPOSE_PROJECT_NAME: 'meadow' }, '-f', 'compose.yaml'), /^name: meadow\n/);
     assert.match(config(all, { COMPOSE_FILE: 'compose.yaml' }, '-p', 'field'), /^name: field\n/);
     assert.match(config(all, { COMPOSE_DISABLE_ENV_FILE: '1' }), /^name: shop\n/);
   });
 
-  it('takes the variables of the files that the environment names', () => {
+  it('reads the environment files given by COMPOSE_ENV_FILES or --env-file', () => {
     const all = {
       ...files,
       '.env': 'COMPOSE_PROJECT_NAME=hive\n',

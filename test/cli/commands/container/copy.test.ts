@@ -11,8 +11,8 @@ import { plainPath } from '../../../../lib/text/plain-path.ts';
 import type { CopyToHeader, CopyToRequest } from '../../../../proto/messages.ts';
 import { type CommandOutcome, type RunOptions, withDaemon } from '../../daemon-double.ts';
 
-describe('one side of a copy', () => {
-  it('is a container’s, this side’s, or an archive', () => {
+describe('an argument of skep cp', () => {
+  it('is a path in a container, a local path or an archive', () => {
     assert.deepEqual(parseCopySide('-'), { kind: 'archive' });
     assert.deepEqual(parseCopySide('web:/a'), { kind: 'container', reference: 'web', path: '/a' });
     assert.deepEqual(parseCopySide('web:a:b'), { kind: 'container', reference: 'web', path: 'a:b' });
@@ -21,13 +21,13 @@ describe('one side of a copy', () => {
     for (const text of ['', ':/a', 'web:']) assert.throws(() => parseCopySide(text), /invalid path/);
   });
 
-  it('has no dots in a container', () => {
+  it('is normalized if it is a path in a container', () => {
     const rows = { '/': '/', a: '/a', '/a/./b/../c/': '/a/c', '../../x': '/x', '/etc/.': '/etc' };
     for (const [path, clean] of Object.entries(rows)) assert.equal(plainPath(path), clean);
   });
 });
 
-describe('where a copy goes', () => {
+describe('the destination of a copy', () => {
   type Row = readonly [
     source: string,
     isFolder: boolean,
@@ -46,14 +46,14 @@ describe('where a copy goes', () => {
     ['/s/d', true, '/t/new/', 'missing', '/t new'],
   ];
   for (const [written, isFolder, to, kind, place] of rows) {
-    it(`${isFolder ? 'folder' : 'file'} ${written} to ${to}, which is ${kind}: ${place}`, () => {
+    it(`is "${place}" for ${isFolder ? 'folder' : 'file'} ${written} and ${to} (${kind})`, () => {
       const name = basename(resolve(written));
       const plan = planCopy({ written, name, isFolder }, { written: to, path: resolve(to), kind });
       assert.equal(`${plan.folder} ${plan.rootName}`, place);
     });
   }
 
-  it('is refused for a folder onto a file, and for a file where a folder must be', () => {
+  it('is refused for a folder onto a file, or if a file must be a directory', () => {
     const file = { written: 'f', name: 'f', isFolder: false };
     const folder = { written: 'd', name: 'd', isFolder: true };
     assert.throws(
@@ -68,7 +68,7 @@ describe('where a copy goes', () => {
     );
   });
 
-  it('renames the root of an archive and nothing else', () => {
+  it('replaces only the first part of each path in the archive', () => {
     const rename = renameRoot('new');
     assert.deepEqual(['old/', 'old/a', 'old/a/old'].map(rename), ['new', 'new/a', 'new/a/old']);
     assert.throws(() => rename('other'), { code: 'INVALID_ARGUMENT' });
@@ -80,16 +80,16 @@ describe('where a copy goes', () => {
   });
 });
 
-interface Copying {
+interface CopyTest {
   readonly folder: string;
-  /** What stands for the root of the container. */
+  /** The folder that acts as the root of the container. */
   readonly root: string;
   readonly headers: readonly CopyToHeader[];
   run(line: string, options?: RunOptions): Promise<CommandOutcome>;
 }
 
-/** A daemon with one container, `web`, whose files lie in a folder; the real tar packs and unpacks them. */
-async function withContainer(use: (copying: Copying) => Promise<void>): Promise<void> {
+/** Runs a daemon with one container, `web`, whose files are in a folder. */
+async function withContainer(use: (test: CopyTest) => Promise<void>): Promise<void> {
   const root = await mkdtemp(join(tmpdir(), 'skep-copy-test-'));
   const headers: CopyToHeader[] = [];
   const inside = ({ reference, path }: { reference: string; path: string }) => {
@@ -147,7 +147,7 @@ async function withContainer(use: (copying: Copying) => Promise<void>): Promise<
 }
 
 describe('skep cp', () => {
-  it('copies files and folders out, by Docker’s rules for names', async () => {
+  it('copies files and folders from a container, and names them as Docker does', async () => {
     await withContainer(async ({ folder, root, run }) => {
       await mkdir(join(root, 'etc/inner'), { recursive: true });
       await writeFile(join(root, 'etc/hosts'), 'hosts');
@@ -168,7 +168,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('copies what a link leads to with -L, under the link’s name', async () => {
+  it('copies the target of a link with -L, under the name of the link', async () => {
     await withContainer(async ({ folder, root, run }) => {
       await mkdir(join(root, 'a'));
       await writeFile(join(root, 'a/real'), 'real');
@@ -182,7 +182,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('writes through a link of the user’s own, which names the destination', async () => {
+  it('writes to the target if the destination is a link', async () => {
     await withContainer(async ({ folder, root, run }) => {
       await writeFile(join(root, 'f'), 'new');
       await writeFile(join(folder, 'target'), 'old');
@@ -195,7 +195,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('copies in, and says whether owners are kept', async () => {
+  it('copies to a container, and keeps owners with -a', async () => {
     await withContainer(async ({ folder, root, headers, run }) => {
       await mkdir(join(folder, 'd'));
       await writeFile(join(folder, 'd/f'), 'one');
@@ -217,7 +217,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('takes and gives archives at -', async () => {
+  it('reads and writes archives with -', async () => {
     await withContainer(async ({ folder, root, run }) => {
       await mkdir(join(root, 'tmp'));
       await writeFile(join(folder, 'f'), 'x');
@@ -233,7 +233,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('needs one container, which is there', async () => {
+  it('needs exactly one container, which must exist', async () => {
     await withContainer(async ({ run }) => {
       assert.match((await run('cp web:/a web:/b')).stderr, /between containers is not supported/);
       assert.match((await run('cp /a /b')).stderr, /must specify at least one container source/);
@@ -242,7 +242,7 @@ describe('skep cp', () => {
     });
   });
 
-  it('copies 20 MB both ways unchanged', async () => {
+  it('copies 20 MB unchanged in both directions', async () => {
     await withContainer(async ({ folder, root, run }) => {
       const content = Buffer.alloc(20_000_000, 'some bytes that are not aligned');
       await writeFile(join(folder, 'big'), content);

@@ -4,17 +4,12 @@ import fc from 'fast-check';
 import { programFailureExitCode, runFailureExitCode } from '../../../../cli/commands/container/exit-codes.ts';
 import type { Flags } from '../../../../cli/flag-values.ts';
 import { UsageError } from '../../../../cli/usage.ts';
-import {
-  type DetachMatch,
-  NO_MATCH,
-  parseDetachKeys,
-  scanForDetach,
-} from '../../../../lib/containers/detach-keys.ts';
+import { parseDetachKeys, scanForDetach } from '../../../../lib/containers/detach-keys.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { specOf } from './sample-containers.ts';
 
 describe('detach keys', () => {
-  it('are named one by one', () => {
+  it('are parsed from a list', () => {
     assert.deepEqual(parseDetachKeys(undefined), [16, 17]);
     assert.deepEqual(parseDetachKeys('ctrl-a,d'), [1, 100]);
     assert.deepEqual(parseDetachKeys('ctrl-@,ctrl-[,ctrl-\\,ctrl-],ctrl-^,ctrl-_'), [0, 27, 28, 29, 30, 31]);
@@ -26,7 +21,7 @@ describe('detach keys', () => {
   const byte = fc.integer({ min: 0, max: 1 });
   const keysOf = fc.array(byte, { minLength: 1, maxLength: 4 });
 
-  /** Where the sequence ends for the first time, in plain words. */
+  /** Returns the index at which the sequence is first complete. */
   function endOfSequence(keys: readonly number[], typed: readonly number[]): number {
     return typed.findIndex(
       (_, at) =>
@@ -34,15 +29,15 @@ describe('detach keys', () => {
     );
   }
 
-  it('are found wherever reads split them, and everything typed before them is passed on', () => {
+  it('are found across reads, and earlier input is forwarded', () => {
     fc.assert(
       fc.property(keysOf, fc.array(fc.array(byte, { maxLength: 5 }), { maxLength: 8 }), (keys, pieces) => {
-        let match: DetachMatch = NO_MATCH;
+        let matched = 0;
         const passed: number[] = [];
         let detached = false;
         for (const piece of pieces) {
-          const scan = scanForDetach(keys, match, Uint8Array.from(piece));
-          match = scan.match;
+          const scan = scanForDetach(keys, matched, Uint8Array.from(piece));
+          matched = scan.matched;
           passed.push(...scan.passed);
           if (scan.detached) {
             detached = true;
@@ -52,7 +47,7 @@ describe('detach keys', () => {
         const typed = pieces.flat();
         const end = endOfSequence(keys, typed);
         assert.equal(detached, end >= 0);
-        const held = keys.slice(0, match.matched);
+        const held = keys.slice(0, matched);
         const expected = end < 0 ? typed : typed.slice(0, end + 1 - keys.length);
         assert.deepEqual([...passed, ...(detached ? [] : held)], expected);
       }),
@@ -65,7 +60,7 @@ describe('the exit code of a failure', () => {
   const error = (message: string, cause?: string) =>
     new SkepError('FAILED_PRECONDITION', message, cause === undefined ? {} : { cause: new Error(cause) });
 
-  it('is 127 for a program that is not there, 126 for one that cannot be invoked, 125 for the rest of run', () => {
+  it('is 127 for a missing program, 126 for one that cannot run, and 125 for other errors', () => {
     const missing = error(
       'container x: exec: "foo": executable file not found in $PATH (step 71, exec foo, ENOENT)',
     );
@@ -85,8 +80,8 @@ describe('the exit code of a failure', () => {
   });
 });
 
-describe('what a line of run asks for', () => {
-  it('is a bridge, no restart and the image as it is when there are no flags', () => {
+describe('the specification of skep run', () => {
+  it('has a bridge, no restart and the command of the image without flags', () => {
     const { container, ...others } = specOf({}, ['sh', '-c', 'x']);
     assert.deepEqual(others, {
       name: '',
@@ -104,7 +99,7 @@ describe('what a line of run asks for', () => {
     assert.equal('controlGroup' in container, false);
   });
 
-  it('takes Docker’s names for the process and its inputs', () => {
+  it("supports Docker's flags for the process, its environment and its files", () => {
     const { container } = specOf(
       {
         interactive: true,
@@ -145,14 +140,14 @@ describe('what a line of run asks for', () => {
     assert.equal(container.init && container.readOnlyRoot, true);
   });
 
-  it('has an entrypoint of one word, and none of the image when it is empty', () => {
+  it('has an entrypoint of one word, or none if the flag is empty', () => {
     const split = specOf({ entrypoint: '/bin/a b' }, ['c']).container;
     assert.deepEqual([split.command, split.args], [['/bin/a b'], ['c']]);
     const without = specOf({ entrypoint: '' }, ['c', 'd']).container;
     assert.deepEqual([without.command, without.args], [['c', 'd'], []]);
   });
 
-  it('has limits where they are given and none where they are lifted', () => {
+  it('has the given limits, and no limit for -1 or 0', () => {
     const spec = specOf({
       memory: '64m',
       cpus: '0.5',
@@ -171,7 +166,7 @@ describe('what a line of run asks for', () => {
     assert.equal(specOf({ memorySwappiness: '0' }).container.controlGroup?.memorySwappiness, 0);
   });
 
-  it('has devices, rates, namespaces and a log driver', () => {
+  it('contains devices, rates, namespaces and a log driver', () => {
     const { container } = specOf({
       device: ['/dev/fuse', '/dev/a:/dev/b', '/dev/a:r', '/dev/a:/dev/c:rw'],
       deviceCgroupRule: ['c 10:200 rwm'],
@@ -194,7 +189,7 @@ describe('what a line of run asks for', () => {
     assert.equal(privileged, true);
   });
 
-  it('publishes exposed ports only with publish-all, and none twice', () => {
+  it('publishes exposed ports only with --publish-all, and each port once', () => {
     const flags = { expose: ['80-81'], publish: ['8080:80'] };
     assert.equal(specOf(flags).ports.length, 1);
     const all = specOf({ ...flags, publishAll: true }).ports;
@@ -209,36 +204,36 @@ describe('what a line of run asks for', () => {
 
   const restarts = { no: 0, always: 0, 'unless-stopped': 0, 'on-failure': 0, 'on-failure:3': 3 };
   for (const [text, maxRetries] of Object.entries(restarts)) {
-    it(`restarts ${text}`, () => {
+    it(`accepts the restart policy ${text}`, () => {
       assert.deepEqual(specOf({ restart: text }).restart, { name: text.split(':')[0], maxRetries });
     });
   }
 
   const refused: readonly (readonly [why: string, flags: Flags])[] = [
-    ['a restart policy that is none', { restart: 'sometimes' }],
-    ['retries of always', { restart: 'always:3' }],
-    ['retries that are no number', { restart: 'on-failure:x' }],
-    ['a restart of what is removed', { restart: 'always', rm: true }],
+    ['an unknown restart policy', { restart: 'sometimes' }],
+    ['retries for the restart policy always', { restart: 'always:3' }],
+    ['retries that are not a number', { restart: 'on-failure:x' }],
+    ['a restart policy with --rm', { restart: 'always', rm: true }],
     ['the host’s network and another one', { network: ['host', 'b'] }],
     ['a fixed address on the default bridge', { ip: '10.1.0.5' }],
-    ['a network without its name', { network: ['alias=a'] }],
-    ['a word of a network that there is not', { network: ['name=a,mac=1'] }],
-    ['ports of another container’s network', { network: ['container:a'], publish: ['80'] }],
-    ['one mount point twice', { volume: ['/a:/x'], tmpfs: ['/x'] }],
-    ['an empty entrypoint with nothing after it', { entrypoint: '' }],
-    ['a time to fetch an image that there is not', { pull: 'sometimes' }],
-    ['another processor', { platform: 'linux/s390x' }],
-    ['a platform that is none', { platform: 'solid' }],
-    ['two words for the CPU', { cpus: '1', cpuQuota: '1000' }],
-    ['a pid mode that is none', { pid: 'shareable' }],
-    ['a uts mode of another container', { uts: 'container:a' }],
-    ['permissions that are none', { device: ['/dev/a:/dev/b:x'] }],
+    ['a network without a name', { network: ['alias=a'] }],
+    ['an unknown option of a network', { network: ['name=a,mac=1'] }],
+    ['published ports in the network of another container', { network: ['container:a'], publish: ['80'] }],
+    ['a duplicate mount point', { volume: ['/a:/x'], tmpfs: ['/x'] }],
+    ['an empty entrypoint without a command', { entrypoint: '' }],
+    ['an unknown pull policy', { pull: 'sometimes' }],
+    ['a platform that this machine cannot run', { platform: 'linux/s390x' }],
+    ['an invalid platform', { platform: 'solid' }],
+    ['two flags for the CPU limit', { cpus: '1', cpuQuota: '1000' }],
+    ['an invalid PID mode', { pid: 'shareable' }],
+    ['the UTS namespace of another container', { uts: 'container:a' }],
+    ['invalid device permissions', { device: ['/dev/a:/dev/b:x'] }],
     ['a rate without a device', { deviceReadBps: ['1mb'] }],
     ['a host without an address', { addHost: ['db'] }],
     ['a negative stop timeout', { stopTimeout: '-1' }],
   ];
   for (const [why, flags] of refused) {
-    it(`${why} is refused`, () => {
+    it(`refuses ${why}`, () => {
       assert.throws(() => specOf(flags), UsageError);
     });
   }

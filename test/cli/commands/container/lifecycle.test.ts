@@ -9,30 +9,30 @@ import { CONTAINER_ID, sampleContainer } from './sample-containers.ts';
 
 type ContainerHandlers = Partial<Handlers<typeof containerMethods>>;
 
-/** A daemon that does as it is told, but for the container `bad`; collects what it was told. */
-function obedient() {
+/** Returns handlers that record requests. Requests for `bad` and `gone` fail. */
+function recordingHandlers() {
   const asked: unknown[] = [];
-  const obey =
+  const record =
     (call: string) =>
     async (request: { readonly reference: string }): Promise<Record<string, never>> => {
       asked.push({ call, ...request });
-      if (request.reference === 'bad') throw new SkepError('FAILED_PRECONDITION', 'bad does not want to');
+      if (request.reference === 'bad') throw new SkepError('FAILED_PRECONDITION', 'bad cannot be changed');
       if (request.reference === 'gone') throw new SkepError('NOT_FOUND', 'no such container: gone');
       return {};
     };
   const containers: ContainerHandlers = {
-    stop: obey('stop'),
-    restart: obey('restart'),
-    kill: obey('kill'),
-    pause: obey('pause'),
-    unpause: obey('unpause'),
-    remove: obey('remove'),
-    rename: obey('rename'),
+    stop: record('stop'),
+    restart: record('restart'),
+    kill: record('kill'),
+    pause: record('pause'),
+    unpause: record('unpause'),
+    remove: record('remove'),
+    rename: record('rename'),
   };
   return { asked, containers };
 }
 
-describe('commands for what exists', () => {
+describe('commands for existing containers', () => {
   const rows: readonly (readonly [line: string, request: object])[] = [
     ['stop web', { call: 'stop', reference: 'web', signal: '' }],
     ['stop -t 3 -s INT web', { call: 'stop', reference: 'web', signal: 'INT', graceMs: 3_000 }],
@@ -47,8 +47,8 @@ describe('commands for what exists', () => {
     ['container rm -fv web', { call: 'remove', reference: 'web', force: true, volumes: true }],
   ];
   for (const [line, request] of rows) {
-    it(`${line} asks for that, and prints the name`, async () => {
-      const { asked, containers } = obedient();
+    it(`${line} sends one request and prints the name`, async () => {
+      const { asked, containers } = recordingHandlers();
       await withDaemon({ containers }, async ({ run }) => {
         const { stdout, stderr } = await run(line.split(' '));
         assert.equal(stdout, 'web\n', stderr);
@@ -57,7 +57,7 @@ describe('commands for what exists', () => {
     });
   }
 
-  it('update changes what it names and keeps the rest', async () => {
+  it('update keeps settings without a flag', async () => {
     const asked: unknown[] = [];
     const containers: ContainerHandlers = {
       inspect: async () => sampleContainer({}, { memory: '64m', pidsLimit: '9', cpuShares: '512' }),
@@ -78,7 +78,7 @@ describe('commands for what exists', () => {
   });
 
   it('rename prints nothing', async () => {
-    const { asked, containers } = obedient();
+    const { asked, containers } = recordingHandlers();
     await withDaemon({ containers }, async ({ run }) => {
       assert.equal((await run(['rename', 'web', 'www'])).stdout, '');
     });
@@ -86,26 +86,26 @@ describe('commands for what exists', () => {
   });
 
   for (const command of ['stop', 'kill', 'pause', 'rm']) {
-    it(`${command} goes on with the others after one that fails`, async () => {
-      const { containers } = obedient();
+    it(`${command} continues with the next container after a failure`, async () => {
+      const { containers } = recordingHandlers();
       await withDaemon({ containers }, async ({ run }) => {
         const outcome = await run([command, 'a', 'bad', 'b']);
         assert.equal(outcome.stdout, 'a\nb\n');
-        assert.match(outcome.stderr, /^Error: bad does not want to\n$/);
+        assert.match(outcome.stderr, /^Error: bad cannot be changed\n$/);
         assert.equal(outcome.exitCode, 1);
       });
     });
   }
 
-  it('rm -f takes what is not there for removed', async () => {
-    const { containers } = obedient();
+  it('rm -f ignores containers that do not exist', async () => {
+    const { containers } = recordingHandlers();
     await withDaemon({ containers }, async ({ run }) => {
       assert.equal((await run(['rm', '-f', 'gone'])).exitCode, 0);
       assert.equal((await run(['rm', 'gone'])).exitCode, 1);
     });
   });
 
-  it('stops sixty containers without one waiting for another, fifty at a time', async () => {
+  it('stop sends at most 50 of 60 requests at a time', async () => {
     let stopping = 0;
     let most = 0;
     let release: () => void = () => undefined;
@@ -116,7 +116,7 @@ describe('commands for what exists', () => {
       stop: async () => {
         stopping++;
         most = Math.max(most, stopping);
-        // Time for more to come, if more were sent.
+        // Give further requests time to arrive, in case they are sent.
         for (let turn = 0; turn < 50 && stopping >= 50; turn++) {
           await new Promise((resolve) => setImmediate(resolve));
         }
@@ -133,7 +133,7 @@ describe('commands for what exists', () => {
     assert.equal(most, 50);
   });
 
-  it('wait prints exit codes in the order asked', async () => {
+  it('wait prints exit codes in the order of the arguments', async () => {
     const containers: ContainerHandlers = {
       wait: async ({ reference }) => {
         if (reference === 'slow') await new Promise((resolve) => setImmediate(resolve));
@@ -158,7 +158,7 @@ describe('skep container prune', () => {
   ];
 
   async function pruned(line: string, input?: string) {
-    const { asked, containers } = obedient();
+    const { asked, containers } = recordingHandlers();
     const list = async () => ({ containers: listed });
     let shown = '';
     await withDaemon({ containers: { ...containers, list } }, async ({ run }) => {
@@ -167,18 +167,18 @@ describe('skep container prune', () => {
     return { shown, removed: asked.map((request) => (request as { reference: string }).reference) };
   }
 
-  it('removes what does not run and is no task’s', async () => {
+  it('removes stopped containers, except those of tasks', async () => {
     const { shown, removed } = await pruned('container prune -f');
     assert.deepEqual(removed, [ids.old, ids.made]);
     assert.equal(shown, `Deleted Containers:\n${ids.old}\n${ids.made}\n\nTotal reclaimed space: 2kB\n`);
   });
 
-  it('asks first, and takes only a yes for one', async () => {
+  it('asks for confirmation', async () => {
     assert.deepEqual((await pruned('container prune', 'n\n')).removed, []);
     assert.deepEqual((await pruned('container prune', 'y\n')).removed, [ids.old, ids.made]);
   });
 
-  it('keeps to labels and ages', async () => {
+  it('filters by label and age', async () => {
     assert.deepEqual((await pruned('container prune -f --filter label=keep')).removed, [ids.old]);
     assert.deepEqual((await pruned('container prune -f --filter label!=keep')).removed, [ids.made]);
     assert.deepEqual((await pruned('container prune -f --filter until=1h')).removed, []);

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 
-/** What a person does at a terminal, in order. `expect` waits until the text was shown; `mode` notes how it is set. */
+/** A step of a session at a terminal. `expect` waits for output, and `mode` records the terminal settings. */
 export type PtyStep =
   | readonly ['expect', string]
   | readonly ['type', string]
@@ -12,13 +12,13 @@ export type PtyStep =
 export interface PtyOutcome {
   readonly output: string;
   readonly exitCode: number;
-  /** For each `mode` step: which of these are on, as `icanon echo isig opost`. */
+  /** For each `mode` step, the active settings of `icanon echo isig opost`. */
   readonly modes: readonly string[];
-  /** True when the terminal is set at the end as it was before. */
+  /** True if the terminal settings at the end equal those at the start. */
   readonly restored: boolean;
 }
 
-/** Runs a program on a pseudo terminal of its own, as its controlling one. */
+/** Runs a program with a new pseudo terminal as its controlling terminal. */
 const DRIVER = `
 import fcntl, json, os, pty, select, signal, struct, sys, termios, time
 steps, argv = json.loads(sys.argv[1]), sys.argv[2:]
@@ -73,7 +73,7 @@ after = termios.tcgetattr(slave)
 print(json.dumps({'output': output.decode(), 'exitCode': os.waitstatus_to_exitcode(status), 'modes': modes, 'restored': before == after}))
 `;
 
-/** Runs `argv` on a terminal of 80 × 24 and does these things there; ends it by force after 20 s. */
+/** Runs `argv` on a terminal of 80 × 24, performs the steps, and kills the program after 20 s. */
 export async function runOnTerminal(argv: readonly string[], steps: readonly PtyStep[]): Promise<PtyOutcome> {
   const driver = spawn('/usr/bin/python3', ['-c', DRIVER, JSON.stringify(steps), ...argv], {
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -26,7 +26,7 @@ export function bytes(text: string): Uint8Array {
   return Buffer.from(text);
 }
 
-/** A daemon whose containers run this program; collects what it is asked. */
+/** Returns handlers for a daemon whose containers run this program, and records the requests. */
 export function runDouble(program: Program, others: ContainerHandlers = {}) {
   const specs: LocalContainerSpec[] = [];
   const headers: StreamInput[] = [];
@@ -74,14 +74,14 @@ export async function outcomeOf(
   return outcome;
 }
 
-/** Says the same whatever comes, and ends. */
-export function says(...messages: readonly Parameters<typeof Object.assign>[0][]): Program {
+/** A program that sends these messages regardless of its input. */
+export function emit(...messages: readonly Parameters<typeof Object.assign>[0][]): Program {
   return async function* () {
     for (const message of messages) yield message;
   };
 }
 
-/** A person who types these pieces and then nothing more. */
+/** Yields these pieces as typed input, and then waits forever. */
 export async function* typing(pieces: readonly string[]): AsyncGenerator<Uint8Array> {
   for (const piece of pieces) yield bytes(piece);
   await new Promise(() => undefined);

@@ -6,7 +6,7 @@ import { THEN_MS } from '../../sample-objects.ts';
 
 export const CONTAINER_ID = 'c0ffee'.padEnd(64, '0');
 
-/** What a line of `run` with these flags asks for, on a node that resolves paths below /here. */
+/** Returns the specification of `skep run` with these flags, on a node that resolves paths below /here. */
 export function specOf(
   flags: Flags = {},
   args: readonly string[] = [],
@@ -20,7 +20,7 @@ export function specOf(
   });
 }
 
-/** A running container as the daemon tells of it. */
+/** Returns a running container, as the daemon describes it. */
 export function sampleContainer(
   fields: Partial<LocalContainerMessage> = {},
   flags: Flags = {},
@@ -51,31 +51,31 @@ export function sampleContainer(
   };
 }
 
-/** A message of a container's stream that carries only what is given. */
+/** Returns a message from a container's stream with default values for other fields. */
 export function streamOutput(fields: Partial<StreamOutput>): StreamOutput {
   return { open: false, stream: 'stdout', data: new Uint8Array(), closed: false, ...fields };
 }
 
-/** A program at the other end of a stream: says what it likes while it reads what comes. */
+/** A program in a container: reads input messages and yields output messages. */
 export type Program = (
   inputs: AsyncIterable<StreamInput>,
   header: StreamInput,
 ) => AsyncGenerator<Partial<StreamOutput>>;
 
-/** A handler of `attach` or `exec` with this program behind it; `headers` collects what was asked. */
+/** Returns a handler of `attach` or `exec` that runs this program. `headers` records the first messages. */
 export function streamHandler(program: Program, headers: StreamInput[] = []) {
   return async function* (requests: AsyncIterable<StreamInput>): AsyncGenerator<StreamOutput> {
     const iterator = requests[Symbol.asyncIterator]();
     const header = (await iterator.next()).value as StreamInput;
     headers.push(header);
     yield streamOutput({ open: true });
-    // A program that reads no further must not break its answers off with that.
+    // If the program closed the requests, that would also end the response.
     const rest = { [Symbol.asyncIterator]: () => ({ next: () => iterator.next() }) };
     for await (const message of program(rest, header)) yield streamOutput(message);
   };
 }
 
-/** Says what it reads until its input ends, and ends with the exit code given. */
+/** A program that returns its input, and exits with this code when the input ends. */
 export function echo(exitCode = 0): Program {
   return async function* (inputs) {
     for await (const input of inputs) {

@@ -6,18 +6,18 @@ import { describe, it } from 'node:test';
 import { SkepError } from '../../../../lib/errors.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { withDaemon } from '../../daemon-double.ts';
-import { bytes, deferred, outcomeOf, runDouble, says, typing } from './run-double.ts';
+import { bytes, deferred, emit, outcomeOf, runDouble, typing } from './run-double.ts';
 import { CONTAINER_ID, echo, type Program, sampleContainer } from './sample-containers.ts';
 
 describe('skep run in the foreground', () => {
-  const both = says(
+  const both = emit(
     { data: bytes('out') },
     { stream: 'stderr', data: bytes('err') },
     { closed: true, exitCode: 0 },
   );
 
-  it('creates, and starts with its streams attached from the first byte on', async () => {
-    const { containers, headers, specs } = runDouble(says({ closed: true, exitCode: 0 }));
+  it('creates the container, and attaches before it starts', async () => {
+    const { containers, headers, specs } = runDouble(emit({ closed: true, exitCode: 0 }));
     const { exitCode, stderr } = await outcomeOf('run --name x web:1 ls -l', containers);
     assert.equal(exitCode, 0, stderr);
     assert.deepEqual(specs[0]?.container.args, ['ls', '-l']);
@@ -25,42 +25,42 @@ describe('skep run in the foreground', () => {
     assert.deepEqual(headers[0]?.attach, attach);
   });
 
-  it('keeps standard output and standard error apart', async () => {
+  it('separates standard output and standard error', async () => {
     const outcome = await outcomeOf('run web:1', runDouble(both).containers);
     assert.equal(outcome.bytes.toString(), 'out');
     assert.equal(outcome.errorBytes.toString(), 'err');
   });
 
-  it('shows only the streams that --attach names', async () => {
+  it('shows only the streams given by --attach', async () => {
     const outcome = await outcomeOf('run -a stderr web:1', runDouble(both).containers);
     assert.equal(outcome.bytes.toString(), '');
     assert.equal(outcome.errorBytes.toString(), 'err');
   });
 
   for (const exitCode of [0, 1, 42, 137, 255]) {
-    it(`ends with the container's exit code ${exitCode}`, async () => {
-      const { containers } = runDouble(says({ closed: true, exitCode }));
+    it(`exits with the exit code ${exitCode} of the container`, async () => {
+      const { containers } = runDouble(emit({ closed: true, exitCode }));
       assert.equal((await outcomeOf('run web:1', containers)).exitCode, exitCode);
     });
   }
 
-  it('makes the missing source of -v, and none of --mount', async () => {
+  it('creates a missing source folder for -v, but not for --mount', async () => {
     const folder = makeFolder();
-    const { containers, specs } = runDouble(says({ closed: true, exitCode: 0 }));
+    const { containers, specs } = runDouble(emit({ closed: true, exitCode: 0 }));
     const mount = `type=bind,source=${folder}/named,target=/b`;
     await outcomeOf(`run -v ${folder}/made/deep:/a --mount ${mount} web:1`, containers);
     assert.deepEqual(await readdir(folder, { recursive: true }), ['made', 'made/deep']);
     assert.equal(specs[0]?.container.mounts.length, 2);
   });
 
-  it('sends its input and the end of it', async () => {
+  it('sends its input and the end of the input', async () => {
     const outcome = await outcomeOf('run -i web:1', runDouble(echo()).containers, { input: 'over and out' });
     assert.equal(outcome.bytes.toString(), 'over and out');
     assert.equal(outcome.exitCode, 0);
   });
 
   it('does not read its input without -i', async () => {
-    const { containers, specs } = runDouble(says({ closed: true, exitCode: 0 }));
+    const { containers, specs } = runDouble(emit({ closed: true, exitCode: 0 }));
     await outcomeOf('run -a stdin -a stdout web:1', containers, {
       typed: (async function* () {
         yield await Promise.reject(new Error('it was read'));
@@ -69,7 +69,7 @@ describe('skep run in the foreground', () => {
     assert.equal(specs[0]?.container.openStdin, undefined);
   });
 
-  it('writes a megabyte of binary output as it is', async () => {
+  it('writes binary output unchanged', async () => {
     const block = Buffer.from(Array.from({ length: 65_536 }, (_, index) => index % 256));
     const program: Program = async function* () {
       for (let at = 0; at < 16; at++) yield { data: block };
@@ -79,13 +79,13 @@ describe('skep run in the foreground', () => {
     assert.ok(outcome.bytes.equals(Buffer.concat(Array.from({ length: 16 }, () => block))));
   });
 
-  it('takes output no faster than its reader does', async () => {
-    let said = 0;
+  it('limits the output that is in transit to a slow reader', async () => {
+    let sent = 0;
     const isStopped = deferred<void>();
-    const goOn = deferred<void>();
+    const resume = deferred<void>();
     const total = 2_000;
     const program: Program = async function* () {
-      for (; said < total; said++) yield { data: Buffer.alloc(32_768) };
+      for (; sent < total; sent++) yield { data: Buffer.alloc(32_768) };
       yield { closed: true, exitCode: 0 };
     };
     let taken = 0;
@@ -94,26 +94,26 @@ describe('skep run in the foreground', () => {
       takeBytes: async (part) => {
         taken += part.length;
         isStopped.resolve();
-        await goOn.promise;
+        await resume.promise;
       },
     });
     await isStopped.promise;
-    // The producer comes to rest: what it said does not change any more although nobody reads.
-    for (let before = -1; before !== said; ) {
-      before = said;
+    // Wait until the program is blocked because nothing reads its output.
+    for (let before = -1; before !== sent; ) {
+      before = sent;
       for (let turn = 0; turn < 200; turn++) await new Promise((resolve) => setImmediate(resolve));
     }
-    assert.ok(said < total / 2, `${said} of ${total} pieces were taken while nobody read`);
-    goOn.resolve();
+    assert.ok(sent < total / 2, `${sent} of ${total} pieces were sent while nothing read them`);
+    resume.resolve();
     assert.equal((await outcome).exitCode, 0);
     assert.equal(taken, total * 32_768);
   });
 
-  it('with --rm ends once the container is gone', async () => {
-    const { containers, asked } = runDouble(says({ closed: true, exitCode: 3 }));
+  it('ends with --rm after the container is removed', async () => {
+    const { containers, asked } = runDouble(emit({ closed: true, exitCode: 3 }));
     assert.equal((await outcomeOf('run --rm web:1', containers)).exitCode, 3);
     assert.deepEqual(asked, ['wait removed']);
-    const gone = runDouble(says({ closed: true, exitCode: 3 }), {
+    const gone = runDouble(emit({ closed: true, exitCode: 3 }), {
       wait: async () => {
         throw new SkepError('NOT_FOUND', 'no such container');
       },
@@ -121,13 +121,13 @@ describe('skep run in the foreground', () => {
     assert.equal((await outcomeOf('run --rm web:1', gone.containers)).exitCode, 3);
   });
 
-  it('asks how the container ended when the stream did not say', async () => {
+  it('reads the exit code from the container if the stream ends without one', async () => {
     const ended = { inspect: async () => sampleContainer({ state: 'exited', exitCode: 9 }) };
-    const closed = says({ closed: true });
+    const closed = emit({ closed: true });
     assert.equal((await outcomeOf('run web:1', runDouble(closed, ended).containers)).exitCode, 9);
-    const goesOn = await outcomeOf('run web:1', runDouble(closed).containers);
-    assert.equal(goesOn.exitCode, 125);
-    assert.match(goesOn.stderr, /lost the connection to web; the container is still running/);
+    const running = await outcomeOf('run web:1', runDouble(closed).containers);
+    assert.equal(running.exitCode, 125);
+    assert.match(running.stderr, /lost the connection to web; the container is still running/);
   });
 
   const failures: readonly (readonly [exitCode: number, message: string])[] = [
@@ -136,7 +136,7 @@ describe('skep run in the foreground', () => {
     [125, 'port 80 is taken by container db'],
   ];
   for (const [exitCode, message] of failures) {
-    it(`ends with ${exitCode} when the start fails: ${message.slice(0, 30)}`, async () => {
+    it(`exits with ${exitCode} if the start fails: ${message.slice(0, 30)}`, async () => {
       const { containers, asked } = runDouble(echo(), {
         // biome-ignore lint/correctness/useYield: a stream that is refused has no message.
         attach: async function* () {
@@ -150,7 +150,7 @@ describe('skep run in the foreground', () => {
     });
   }
 
-  it('leaves a container that could not be started, unless it was to be removed', async () => {
+  it('keeps a container that did not start, unless --rm is given', async () => {
     const { containers, asked } = runDouble(echo(), {
       // biome-ignore lint/correctness/useYield: a stream that is refused has no message.
       attach: async function* () {
@@ -161,7 +161,7 @@ describe('skep run in the foreground', () => {
     assert.deepEqual(asked, []);
   });
 
-  it('says how a missing image comes to the node', async () => {
+  it('explains how to get a missing image', async () => {
     const { containers } = runDouble(echo(), {
       create: async () => {
         throw new SkepError('NOT_FOUND', 'no such image: web:1');
@@ -172,22 +172,22 @@ describe('skep run in the foreground', () => {
     assert.match(outcome.stderr, /web:1 \(without a registry, use skep image load -i FILE, or skep image/);
   });
 
-  it('refuses a terminal where standard input is none, before it makes anything', async () => {
+  it('refuses -it before it creates a container if standard input is not a terminal', async () => {
     const { containers, specs } = runDouble(echo());
     const outcome = await outcomeOf('run -it web:1', containers, { input: '' });
     assert.equal(outcome.exitCode, 125);
     assert.match(outcome.stderr, /the input device is not a TTY/);
     assert.equal(specs.length, 0);
-    const alone = await outcomeOf('run -t web:1', runDouble(says({ closed: true, exitCode: 0 })).containers, {
+    const alone = await outcomeOf('run -t web:1', runDouble(emit({ closed: true, exitCode: 0 })).containers, {
       input: '',
     });
-    assert.equal(alone.exitCode, 0, 'a terminal without input needs none here');
+    assert.equal(alone.exitCode, 0, '-t without -i works without a terminal');
     assert.equal(alone.rawMode.entered, 0);
   });
 });
 
 describe('skep run -d', () => {
-  it('prints the id and does not attach', async () => {
+  it('prints the ID and does not attach', async () => {
     const { containers, asked, headers } = runDouble(echo());
     assert.equal((await outcomeOf('run -d web:1', containers)).stdout, `${CONTAINER_ID}\n`);
     assert.deepEqual(asked, ['start']);
@@ -195,7 +195,7 @@ describe('skep run -d', () => {
     assert.equal((await outcomeOf('run -d -a stdin web:1', containers)).exitCode, 125);
   });
 
-  it('writes the id to --cidfile, which must not be there before', async () => {
+  it('writes the ID to --cidfile, and refuses an existing file', async () => {
     const { containers, specs } = runDouble(echo());
     await withDaemon({ containers }, async ({ run, folder }) => {
       const file = join(folder, 'cid');
@@ -208,9 +208,9 @@ describe('skep run -d', () => {
     });
   });
 });
-describe('a terminal', () => {
-  it('is in raw mode while the stream is open, and restored when the daemon goes away too', async () => {
-    const fine = await outcomeOf('run -it web:1', runDouble(says({ closed: true, exitCode: 0 })).containers, {
+describe('the terminal of skep run -it', () => {
+  it('is in raw mode while the stream is open, and is restored after errors', async () => {
+    const fine = await outcomeOf('run -it web:1', runDouble(emit({ closed: true, exitCode: 0 })).containers, {
       typed: typing([]),
     });
     assert.deepEqual(fine.rawMode, { entered: 1, left: 1 });
@@ -223,7 +223,7 @@ describe('a terminal', () => {
     assert.equal(outcome.exitCode, 125);
   });
 
-  it('sends its size at first, and each time it changes', async () => {
+  it('sends its size at the start and after each change', async () => {
     let resize: () => void = () => undefined;
     let size = { columns: 80, rows: 24 };
     const sizes: unknown[] = [];
@@ -250,46 +250,46 @@ describe('a terminal', () => {
     assert.deepEqual(sizes, [{ columns: 132, rows: 50 }]);
   });
 
-  /** What comes of a line when these pieces are typed, each once everything before came back. */
-  async function typedAt(line: string, pieces: readonly string[], expected: string) {
+  /** Types these pieces. The last one follows when the output equals `expected`. */
+  async function outcomeOfTyping(line: string, pieces: readonly string[], expected: string) {
     const { containers, asked } = runDouble(async function* (inputs) {
       for await (const input of inputs) yield { data: input.data };
     });
-    const cameBack = deferred<void>();
+    const echoed = deferred<void>();
     let shown = '';
     const outcome = await outcomeOf(line, containers, {
       typed: (async function* () {
         yield* pieces.slice(0, -1).map(bytes);
-        await cameBack.promise;
+        await echoed.promise;
         yield bytes(pieces.at(-1) ?? '');
         await new Promise(() => undefined);
       })(),
       takeBytes: async (part) => {
         shown += Buffer.from(part).toString();
-        if (shown === expected) cameBack.resolve();
+        if (shown === expected) echoed.resolve();
       },
     });
     return { outcome, asked, shown };
   }
 
-  it('is let go by the detach keys, and the container goes on', async () => {
-    const { outcome, asked, shown } = await typedAt('run -it --rm web:1', ['a', '\x10', '\x11'], 'a');
+  it('detaches with the detach keys, and the container keeps running', async () => {
+    const { outcome, asked, shown } = await outcomeOfTyping('run -it --rm web:1', ['a', '\x10', '\x11'], 'a');
     assert.equal(outcome.exitCode, 0);
     assert.equal(shown, 'a');
     assert.match(outcome.stderr, /read escape sequence/);
     assert.deepEqual(outcome.rawMode, { entered: 1, left: 1 });
-    assert.deepEqual(asked, [], 'nobody waits for its removal');
+    assert.deepEqual(asked, [], 'skep does not wait until the container is removed');
   });
 
-  it('has other detach keys when they are given, and passes the usual ones on', async () => {
+  it('supports other detach keys, and then forwards the default ones', async () => {
     const pieces = ['\x10\x11', '\x01', 'b', '\x01', 'd'];
     const line = 'run -it --detach-keys ctrl-a,d web:1';
-    const { outcome, shown } = await typedAt(line, pieces, '\x10\x11\x01b');
+    const { outcome, shown } = await outcomeOfTyping(line, pieces, '\x10\x11\x01b');
     assert.equal(outcome.exitCode, 0);
     assert.equal(shown, '\x10\x11\x01b');
   });
 
-  it('makes a program that draws already draw anew when attached to', async () => {
+  it('changes its size briefly on attach, so that the program redraws', async () => {
     const sizes: unknown[] = [];
     const tty = sampleContainer({}, { tty: true, interactive: true });
     const program: Program = async function* (inputs, header) {
@@ -310,9 +310,9 @@ describe('a terminal', () => {
   });
 });
 
-describe('a signal', () => {
-  /** Runs until a signal reached the container; `send` is called once output shows that the stream is open. */
-  async function signalled(line: string, names: readonly NodeJS.Signals[]) {
+describe('a signal to skep run', () => {
+  /** Sends these signals when the first output arrives. The container ends after the last one. */
+  async function outcomeOfSignals(line: string, names: readonly NodeJS.Signals[]) {
     const reached = deferred<void>();
     const double = runDouble(
       async function* () {
@@ -322,7 +322,7 @@ describe('a signal', () => {
       },
       {
         kill: async ({ signal }) => {
-          // One that is slow to arrive must not be overtaken by the next.
+          // Delay the first signal, to find out whether the next one overtakes it.
           for (let turn = 0; turn < 50 && signal === 'HUP'; turn++) {
             await new Promise((resolve) => setImmediate(resolve));
           }
@@ -346,25 +346,25 @@ describe('a signal', () => {
     return { outcome, asked: double.asked };
   }
 
-  it('goes to the container in its order, and the container’s end is awaited', async () => {
-    const { outcome, asked } = await signalled('run web:1', ['SIGHUP', 'SIGUSR1', 'SIGINT']);
+  it('is forwarded to the container in order, and skep waits until the container ends', async () => {
+    const { outcome, asked } = await outcomeOfSignals('run web:1', ['SIGHUP', 'SIGUSR1', 'SIGINT']);
     assert.deepEqual(asked, ['kill HUP', 'kill USR1', 'kill INT']);
     assert.equal(outcome.exitCode, 143);
   });
 
-  it('ends this side alone with --sig-proxy=false', async () => {
-    const { outcome, asked } = await signalled('run --sig-proxy=false web:1', ['SIGTERM']);
+  it('ends only skep with --sig-proxy=false', async () => {
+    const { outcome, asked } = await outcomeOfSignals('run --sig-proxy=false web:1', ['SIGTERM']);
     assert.deepEqual(asked, []);
     assert.equal(outcome.exitCode, 143);
   });
 
-  it('ends this side alone where a terminal’s keys send signals', async () => {
-    const { outcome, asked } = await signalled('run -t web:1', ['SIGINT']);
+  it('ends only skep with -t', async () => {
+    const { outcome, asked } = await outcomeOfSignals('run -t web:1', ['SIGINT']);
     assert.deepEqual(asked, []);
     assert.equal(outcome.exitCode, 130);
   });
 
-  it('that comes after the container has ended is nobody’s fault', async () => {
+  it('is ignored after the container has ended', async () => {
     const { containers } = runDouble(
       async function* () {
         yield { data: bytes('up') };

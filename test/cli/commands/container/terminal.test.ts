@@ -19,11 +19,11 @@ const COOKED = 'icanon echo isig opost';
 interface Double {
   readonly headers: readonly StreamInput[];
   readonly kills: readonly string[];
-  /** The launcher and the words before the command. */
+  /** The program and its global flags. */
   readonly skep: readonly string[];
 }
 
-/** The built command line against a daemon whose containers run this program. */
+/** Runs the built `skep` with a daemon whose containers run this program. */
 async function withSkep(program: Program, use: (double: Double) => Promise<void>): Promise<void> {
   const headers: StreamInput[] = [];
   const kills: string[] = [];
@@ -52,7 +52,7 @@ async function onTerminal(program: Program, steps: readonly PtyStep[], line = 'r
   return { ...outcome, header: seen[0] };
 }
 
-/** Shows what is typed, in hexadecimal, and the sizes of the terminal; ends at a `q`. */
+/** Prints its input in hexadecimal, and new sizes of the terminal. Ends after `q`. */
 const shell: Program = async function* (inputs) {
   yield { data: Buffer.from('ready') };
   for await (const { data, size } of inputs) {
@@ -65,7 +65,7 @@ const shell: Program = async function* (inputs) {
 };
 
 describe('skep run -it on a terminal', () => {
-  it('passes every key on as it is, and restores the terminal at the end', async () => {
+  it('forwards all keys unchanged, and restores the terminal at the end', async () => {
     const outcome = await onTerminal(shell, [
       ['expect', 'ready'],
       ['mode'],
@@ -76,13 +76,13 @@ describe('skep run -it on a terminal', () => {
       ['type', 'q'],
     ]);
     assert.equal(outcome.exitCode, 7);
-    assert.deepEqual(outcome.modes, [''], 'nothing of the keys and of the output is changed on the way');
+    assert.deepEqual(outcome.modes, [''], 'the terminal is in raw mode');
     assert.ok(outcome.output.includes('<03>\n<0d>\n'), JSON.stringify(outcome.output));
     assert.equal(outcome.restored, true);
     assert.deepEqual(outcome.header?.attach?.size, { columns: 80, rows: 24 });
   });
 
-  it('tells the container of a new size', async () => {
+  it('sends a new size to the container', async () => {
     const steps: PtyStep[] = [
       ['expect', 'ready'],
       ['resize', 50, 132],
@@ -104,7 +104,7 @@ describe('skep run -it on a terminal', () => {
     assert.equal(outcome.restored, true);
   });
 
-  it('restores the terminal when a signal ends it', async () => {
+  it('restores the terminal after a signal', async () => {
     const outcome = await onTerminal(shell, [
       ['expect', 'ready'],
       ['signal', SIGTERM],
@@ -113,7 +113,7 @@ describe('skep run -it on a terminal', () => {
     assert.equal(outcome.restored, true);
   });
 
-  it('restores the terminal when the daemon goes away', async () => {
+  it('restores the terminal if the daemon stops', async () => {
     const broken: Program = async function* (inputs) {
       yield { data: Buffer.from('ready') };
       for await (const _ of inputs) throw new SkepError('UNAVAILABLE', 'the daemon stops');
@@ -125,7 +125,7 @@ describe('skep run -it on a terminal', () => {
     assert.equal(outcome.restored, true);
   });
 
-  it('leaves the terminal as it is without -t', async () => {
+  it('does not change the terminal without -t', async () => {
     const outcome = await onTerminal(shell, [['expect', 'ready'], ['mode'], ['type', 'q\n']], 'run -i web:1');
     assert.equal(outcome.exitCode, 7);
     assert.deepEqual(outcome.modes, [COOKED]);
@@ -133,7 +133,7 @@ describe('skep run -it on a terminal', () => {
 });
 
 describe('skep run in a pipeline', () => {
-  it('ends with its container although its input stays open', async () => {
+  it('ends with the container while its input is still open', async () => {
     const program: Program = async function* () {
       yield { closed: true, exitCode: 3 };
     };
@@ -147,7 +147,7 @@ describe('skep run in a pipeline', () => {
     });
   });
 
-  it('passes input and its end on, and every byte back', async () => {
+  it('forwards input and output completely', async () => {
     await withSkep(echo(), async ({ skep: [launcher = '', ...words] }) => {
       const child = spawn(launcher, [...words, 'run', '-i', 'web:1'], { stdio: ['pipe', 'pipe', 'inherit'] });
       const sent = Buffer.alloc(3_000_000, 'the same line again\n');
@@ -158,21 +158,21 @@ describe('skep run in a pipeline', () => {
     });
   });
 
-  it('makes the container wait for a slow reader, and loses nothing', async () => {
+  it('slows down the container for a slow reader, and loses no output', async () => {
     const lines = 40_000;
-    let said = 0;
+    let sent = 0;
     const program: Program = async function* () {
-      for (; said < lines; said++) yield { data: Buffer.from(`${String(said).padStart(999, '0')}\n`) };
+      for (; sent < lines; sent++) yield { data: Buffer.from(`${String(sent).padStart(999, '0')}\n`) };
       yield { closed: true, exitCode: 0 };
     };
     await withSkep(program, async ({ skep: [launcher = '', ...words] }) => {
       const child = spawn(launcher, [...words, 'run', 'web:1'], { stdio: ['ignore', 'pipe', 'inherit'] });
       let before = -1;
-      while (said === 0 || before !== said) {
-        before = said;
+      while (sent === 0 || before !== sent) {
+        before = sent;
         await setTimeout(200);
       }
-      assert.ok(said < lines / 2, `${said} lines were taken while nobody read`);
+      assert.ok(sent < lines / 2, `${sent} lines were sent while nothing read them`);
       let next = 0;
       let rest = '';
       for await (const part of child.stdout) {
@@ -184,7 +184,7 @@ describe('skep run in a pipeline', () => {
     });
   });
 
-  it('passes signals on, and ends as the container does', async () => {
+  it('forwards signals, and exits with the exit code of the container', async () => {
     const interrupted: { resolve: () => void } = { resolve: () => undefined };
     const wasInterrupted = new Promise<void>((resolve) => {
       interrupted.resolve = resolve;

@@ -10,7 +10,7 @@ import { withDaemon } from '../../daemon-double.ts';
 const URL = 'http://127.0.0.1:8947/link/one-time';
 
 describe('skep dashboard', () => {
-  it('prints a link, to look only when that is asked for', async () => {
+  it('prints a link, which is read-only with --read-only', async () => {
     const asked: boolean[] = [];
     const openDashboard = async ({ readOnly }: { readonly readOnly: boolean }) => {
       asked.push(readOnly);
@@ -25,10 +25,10 @@ describe('skep dashboard', () => {
     assert.deepEqual(asked, [false, true]);
   });
 
-  it('gives a browser the link in a file that goes again, and not where others read it', async () => {
+  it('opens the browser with a private temporary file that contains the link', async () => {
     await withFolder(async (folder) => {
       const seen = join(folder, 'seen');
-      // A browser that cannot start, so that nobody waits for it.
+      // This browser fails, so that openBrowser returns immediately.
       const program = `#!/bin/sh\n{ echo "$@"; stat -c %a "$1"; cat "$1"; } > ${seen}\nexit 3\n`;
       writeFileSync(join(folder, 'xdg-open'), program);
       chmodSync(join(folder, 'xdg-open'), 0o755);
@@ -48,7 +48,7 @@ describe('skep dashboard', () => {
 });
 
 describe('skep dashboard user', () => {
-  it('takes the password from standard input or the terminal', async () => {
+  it('reads the password from standard input or the terminal', async () => {
     const added: AddDashboardUserRequest[] = [];
     const addDashboardUser = async (request: AddDashboardUserRequest) => {
       added.push(request);

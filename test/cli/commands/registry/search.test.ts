@@ -8,12 +8,12 @@ const FOUND = [
   { name: 'bob/web', description: '', stars: 2, isOfficial: false },
 ];
 
-/** What the line prints, and what the daemon was asked. */
+/** Runs the command line, and returns its output and the calls to the daemon. */
 async function search(line: string) {
-  const asked: unknown[] = [];
+  const calls: unknown[] = [];
   const images = {
     search: async (request: object) => {
-      asked.push(request);
+      calls.push(request);
       return { repositories: FOUND };
     },
   };
@@ -21,13 +21,13 @@ async function search(line: string) {
   await withDaemon({ images }, async ({ run }) => {
     outcome = await run(['search', ...line.split(' ')]);
   });
-  return { ...outcome, asked };
+  return { ...outcome, calls };
 }
 
 describe('skep search', () => {
-  it('shows Docker’s columns, descriptions cut', async () => {
-    const { stdout, asked } = await search('web');
-    assert.deepEqual(asked, [{ domain: 'docker.io', term: 'web', limit: 25 }]);
+  it("prints Docker's columns, with truncated descriptions", async () => {
+    const { stdout, calls } = await search('web');
+    assert.deepEqual(calls, [{ domain: 'docker.io', term: 'web', limit: 25 }]);
     assert.deepEqual(stdout.trimEnd().split(/ *\n/), [
       'NAME      DESCRIPTION                                     STARS     OFFICIAL',
       'web       A server of pages. A server of pages. A serv…   900       [OK]',
@@ -36,21 +36,21 @@ describe('skep search', () => {
     assert.match((await search('--no-trunc web')).stdout, /A server of pages\. And more\./);
   });
 
-  it('filters, and prints what a template says', async () => {
+  it('supports filters and templates', async () => {
     const format = ['--format', '{{.Name}}'].join(' ');
     assert.equal((await search(`--filter stars=3 ${format} web`)).stdout, 'web\n');
     assert.equal((await search(`-f is-official=false ${format} web`)).stdout, 'bob/web\n');
   });
 
-  it('asks the registry that stands before the term', async () => {
+  it('searches the registry before the term', async () => {
     const line = '--limit 3 registry.example:5000/team/web';
-    assert.deepEqual((await search(line)).asked, [
+    assert.deepEqual((await search(line)).calls, [
       { domain: 'registry.example:5000', term: 'team/web', limit: 3 },
     ]);
-    assert.deepEqual((await search('bob/web')).asked, [{ domain: 'docker.io', term: 'bob/web', limit: 25 }]);
+    assert.deepEqual((await search('bob/web')).calls, [{ domain: 'docker.io', term: 'bob/web', limit: 25 }]);
   });
 
-  it('refuses what is no limit or filter', async () => {
+  it('refuses invalid limits and filters', async () => {
     for (const line of ['--limit 0 web', '--limit 101 web', '-f size=3 web'])
       assert.equal((await search(line)).exitCode, 2, line);
   });

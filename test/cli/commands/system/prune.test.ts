@@ -5,7 +5,7 @@ import type { PruneImagesRequest } from '../../../../proto/messages.ts';
 import { type Answers, withDaemon } from '../../daemon-double.ts';
 import { CONTAINER_ID, sampleContainer } from '../container/sample-containers.ts';
 
-/** A node with something to remove of each kind; collects the order in which it goes. */
+/** Returns a node with an unused object of each kind, and records the order of removals. */
 function fullNode() {
   const asked: string[] = [];
   const answers: Answers = {
@@ -44,7 +44,7 @@ function fullNode() {
 }
 
 describe('skep system prune', () => {
-  it('removes what uses others first, and says what went', async () => {
+  it('removes containers before the objects that they use, and prints the result', async () => {
     const { asked, answers } = fullNode();
     await withDaemon(answers, async ({ run }) => {
       const { stdout, stderr } = await run(['system', 'prune', '-a', '--volumes', '--force']);
@@ -59,7 +59,7 @@ describe('skep system prune', () => {
     assert.deepEqual(asked, ['container', 'networks', 'volumes false ', 'images true', 'builds true']);
   });
 
-  it('asks first, in Docker’s words, and does nothing without a yes', async () => {
+  it("asks for confirmation with Docker's text", async () => {
     const { asked, answers } = fullNode();
     await withDaemon(answers, async ({ run }) => {
       const { stdout } = await run(['system', 'prune', '--filter', 'label=old'], { input: 'n\n' });
@@ -73,7 +73,7 @@ describe('skep system prune', () => {
     assert.deepEqual(asked, []);
   });
 
-  it('refuses a filter that it cannot hold to before anything goes', async () => {
+  it('refuses invalid filters before it removes anything', async () => {
     const { asked, answers } = fullNode();
     await withDaemon(answers, async ({ run }) => {
       for (const words of [

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { requireSameFiles } from '../../../../cli/commands/system/reset.ts';
 
-describe('the data of a node that is reset', () => {
-  it('are those of the daemon that answers, not what another one keeps under the same path', async () => {
+describe('requireSameFiles', () => {
+  it('accepts a data folder only if it belongs to the daemon that responded', async () => {
     const dataRoot = await mkdtemp(join(tmpdir(), 'skep-reset-'));
     try {
       await assert.rejects(requireSameFiles({ dataRoot, pid: 12 }), { code: 'FAILED_PRECONDITION' });

@@ -18,10 +18,10 @@ function manager(voters: number, storeAddress = ''): Info {
   return { ...worker, role: 'manager', quorum };
 }
 
-describe('what is said before a node is reset', () => {
+describe('the warnings before a reset', () => {
   const cases: readonly (readonly [string, Info | null, RegExp | undefined])[] = [
     ['a node without a daemon', null, undefined],
-    ['a node in no swarm', alone, undefined],
+    ['a node outside a swarm', alone, undefined],
     ['a worker', worker, /leaves its swarm/],
     ['the only manager', manager(1), /the swarm is lost, with all services, secrets and configs\. Save them/],
     [
@@ -39,14 +39,14 @@ describe('what is said before a node is reset', () => {
     ['a locked manager', { ...worker, swarmState: 'locked' }, /locked/],
   ];
   for (const [what, info, warning] of cases) {
-    it(`tells ${warning === undefined ? 'nothing of a swarm' : 'what it is to its swarm'}: ${what}`, () => {
-      const said = swarmWarnings({ info });
-      if (warning === undefined) assert.deepEqual(said, []);
-      else assert.match(said.join(), warning);
+    it(`${warning === undefined ? 'do not mention a swarm' : 'explain the effect on the swarm'}: ${what}`, () => {
+      const warnings = swarmWarnings({ info });
+      if (warning === undefined) assert.deepEqual(warnings, []);
+      else assert.match(warnings.join(), warning);
     });
   }
 
-  it('names volumes that are to go, and says where others stay', () => {
+  it('list the volumes to delete, or the folder in which they remain', () => {
     const loss = { info: alone, dataRoot: '/data', volumes: ['db', 'web'] };
     assert.match(resetQuestion({ ...loss, removesVolumes: true }), /deletes 2 volumes .*: db, web\./);
     assert.match(resetQuestion({ ...loss, removesVolumes: false }), /2 volumes remain in \/data\/volumes/);

@@ -4,13 +4,13 @@ import { concernsOf, underusedNodes, updateProgress } from '../../../../dashboar
 import { applyMessage, EMPTY_CLUSTER } from '../../../../dashboard/page/state/cluster.ts';
 import { hasRoomForNames, movesBetween } from '../../../../dashboard/page/state/map.ts';
 import { groupTasks, NO_GROUPS } from '../../../../dashboard/page/state/task-groups.ts';
-import { slotsOf, stateWord, toneOf } from '../../../../dashboard/page/state/task-view.ts';
+import { currentTasks, slotsOf, stateWord, toneOf } from '../../../../dashboard/page/state/task-view.ts';
 import type { Tables, TaskRow } from '../../../../dashboard/protocol.ts';
 import { nodeRow, serviceRow, taskRow } from '../../../samples/dashboard-rows.ts';
 
 const ENDED = { state: 'FAILED', desiredState: 'SHUTDOWN' };
 
-function sentences(tables: Partial<Tables>): readonly string[] {
+function concernsIn(tables: Partial<Tables>): readonly string[] {
   const empty = { nodes: [], services: [], tasks: [], networks: [], files: [] };
   const cluster = applyMessage(EMPTY_CLUSTER, { kind: 'all', tables: { ...empty, ...tables } });
   return concernsOf(cluster, groupTasks(cluster.tasks, NO_GROUPS)).map(
@@ -19,38 +19,38 @@ function sentences(tables: Partial<Tables>): readonly string[] {
   );
 }
 
-describe('what needs attention', () => {
-  it('is nothing while all is as it was asked to be', () => {
-    const former = taskRow('web', 1, 'h1', { id: 'old', ...ENDED, message: 'exit code 1' });
+describe('the list of problems', () => {
+  it('is empty if all services run as requested', () => {
+    const previous = taskRow('web', 1, 'h1', { id: 'old', ...ENDED, message: 'exit code 1' });
     const tables = {
       nodes: [nodeRow('h1')],
       services: [serviceRow('web')],
-      tasks: [taskRow('web', 1, 'h1'), former],
+      tasks: [taskRow('web', 1, 'h1'), previous],
     };
-    assert.deepEqual(sentences(tables), []);
+    assert.deepEqual(concernsIn(tables), []);
   });
 
-  it('says for each thing why it waits or failed, the worst first and the same only once', () => {
-    const waits = { state: 'PENDING', message: 'no suitable node' };
-    const told = sentences({
+  it('has one reason for each node and service, with failures first', () => {
+    const pending = { state: 'PENDING', message: 'no suitable node' };
+    const concerns = concernsIn({
       nodes: [nodeRow('h1'), nodeRow('h2', { state: 'down', message: 'no heartbeat', downSinceMs: 1 })],
       services: [serviceRow('web', { running: 0, desired: 3 }), serviceRow('api', { running: 0 })],
       tasks: [
-        ...[1, 2, 3].map((slot) => taskRow('web', slot, '', waits)),
+        ...[1, 2, 3].map((slot) => taskRow('web', slot, '', pending)),
         taskRow('api', 1, 'h1', { id: 'a', ...ENDED, sinceMs: 1, message: 'exit code 1' }),
         taskRow('api', 1, 'h1', { id: 'b', ...ENDED, sinceMs: 2, message: 'exit code 2' }),
       ],
     });
-    assert.deepEqual(told, [
+    assert.deepEqual(concerns, [
       'failed: h2 has been down for no heartbeat (1)',
       'failed: api exit code 2 (1)',
       'waiting: web no suitable node (3)',
     ]);
   });
 
-  it('tells of an update that stopped by itself', () => {
+  it('contains updates that paused automatically', () => {
     const update = { state: 'paused', message: 'update paused: web.1 exited with code 1', startedAtMs: 1 };
-    assert.deepEqual(sentences({ services: [serviceRow('web', { update })] }), [
+    assert.deepEqual(concernsIn({ services: [serviceRow('web', { update })] }), [
       'failed: web update paused: web.1 exited with code 1 (1)',
     ]);
   });
@@ -67,7 +67,7 @@ describe('a node with few tasks', () => {
     return underusedNodes(cluster, groupTasks(cluster.tasks, NO_GROUPS)).map(({ name }) => name);
   };
 
-  it('is named where the others have many more, and it could take some', () => {
+  it('is shown if other nodes have many more, and it accepts tasks', () => {
     assert.deepEqual(underused({ h1: 10, h2: 10, h3: 1 }), ['h3']);
     assert.deepEqual(underused({ h1: 10, h2: 10, h3: 1 }, { availability: 'drain' }), []);
     assert.deepEqual(underused({ h1: 2, h2: 2, h3: 0 }), []);
@@ -76,7 +76,7 @@ describe('a node with few tasks', () => {
 });
 
 describe('the map', () => {
-  it('has room for names as long as those fit into two windows', () => {
+  it('shows names of tasks if it is at most twice as high as the window', () => {
     const window = { width: 1400, height: 900 };
     assert.equal(hasRoomForNames({ ...window, nodes: 3, tasks: 13 }), true);
     assert.equal(hasRoomForNames({ ...window, nodes: 3, tasks: 50 }), true);
@@ -88,7 +88,7 @@ describe('the map', () => {
 });
 
 describe('an update', () => {
-  it('is as far as tasks run that it need not replace any more', () => {
+  it('shows the number of replaced tasks', () => {
     const service = serviceRow('web', {
       ...{ desired: 3, running: 3, outdated: 2 },
       update: { state: 'updating', message: '', startedAtMs: 100 },
@@ -99,7 +99,7 @@ describe('an update', () => {
 });
 
 describe('a task', () => {
-  it('has a tone by its state, what it is meant to do, and its health', () => {
+  it('has a colour for its state, desired state and health', () => {
     const tone = (fields: Partial<TaskRow>) => toneOf(taskRow('web', 1, 'h1', fields));
     assert.equal(tone({}), 'running');
     assert.equal(tone({ health: 'unhealthy' }), 'sick');
@@ -113,7 +113,7 @@ describe('a task', () => {
     assert.equal(tone({ state: 'COMPLETE' }), 'ended');
   });
 
-  it('is lost with its node, where nothing starts or stops', () => {
+  it('is lost if its node is down', () => {
     const down = nodeRow('h3', { state: 'down' });
     const [running, leaving] = [
       taskRow('web', 1, 'h3'),
@@ -124,7 +124,7 @@ describe('a task', () => {
     assert.equal(stateWord(leaving, nodeRow('h3')), 'stopping');
   });
 
-  it('stands above those that were in its place', () => {
+  it('is listed above previous tasks in the same slot', () => {
     const tasks = [
       taskRow('web', 2, 'h1'),
       taskRow('web', 1, 'h1', { id: 'first', ...ENDED, sinceMs: 1 }),
@@ -132,12 +132,25 @@ describe('a task', () => {
       taskRow('web', 1, 'h2', { id: 'now', state: 'READY', sinceMs: 0 }),
     ];
     assert.deepEqual(
-      slotsOf(tasks).map((mates) => mates.map(({ id }) => id)),
+      slotsOf(tasks).map((siblings) => siblings.map(({ id }) => id)),
       [['now', 'second', 'first'], ['web-2']],
     );
   });
 
-  it('moved when it is in the place of one on another node', () => {
+  it('is shown together with a running task of another version in the same slot', () => {
+    const tasks = [
+      taskRow('web', 1, 'h1', { id: 'canary', sinceMs: 3 }),
+      taskRow('web', 1, 'h2', { id: 'old', sinceMs: 2 }),
+      taskRow('web', 1, 'h2', { id: 'ended', ...ENDED, sinceMs: 1 }),
+    ];
+    const shown = slotsOf(tasks).flatMap(currentTasks);
+    assert.deepEqual(
+      shown.map(({ id }) => id),
+      ['canary', 'old'],
+    );
+  });
+
+  it('has moved if the previous task in its slot was on another node', () => {
     const group = (...tasks: TaskRow[]) =>
       groupTasks(new Map(tasks.map((task) => [task.id, task])), NO_GROUPS);
     const before = group(taskRow('web', 1, 'h1'), taskRow('web', 2, 'h1'));

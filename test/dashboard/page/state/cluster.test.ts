@@ -17,7 +17,7 @@ const NOTHING = { nodes: [], services: [], tasks: [], networks: [], files: [] };
 describe('a sorted table', () => {
   const rows = [{ name: 'h10' }, { name: 'h9', size: 2 }, { name: '' }, { name: 'h1', size: 10 }];
 
-  it('counts numbers in names, and has rows without a value last in both directions', () => {
+  it('sorts numbers in names by value, and always has rows without a value at the end', () => {
     const names = (isDescending: boolean) =>
       sortedRows(rows, ({ name }) => name, isDescending).map(({ name }) => name);
     assert.deepEqual(names(false), ['h1', 'h9', 'h10', '']);
@@ -27,15 +27,15 @@ describe('a sorted table', () => {
   });
 });
 
-describe('what a page knows of the cluster', () => {
-  it('is what the manager told last, whatever came before', () => {
-    const told = applyMessage(EMPTY_CLUSTER, { kind: 'all', tables: manyRows(3, 4) });
-    const anew = applyMessage(told, { kind: 'all', tables: { ...NOTHING, nodes: [nodeRow('h9')] } });
-    assert.deepEqual([...anew.nodes.keys()], ['node-h9']);
-    assert.equal(anew.tasks.size, 0);
+describe('the state of the cluster in the page', () => {
+  it('is replaced by a complete message of the manager', () => {
+    const before = applyMessage(EMPTY_CLUSTER, { kind: 'all', tables: manyRows(3, 4) });
+    const after = applyMessage(before, { kind: 'all', tables: { ...NOTHING, nodes: [nodeRow('h9')] } });
+    assert.deepEqual([...after.nodes.keys()], ['node-h9']);
+    assert.equal(after.tasks.size, 0);
   });
 
-  it('follows changes as a plain table would', () => {
+  it('is updated by random changes like a map', () => {
     const slot = fc.integer({ min: 1, max: 6 });
     const change = fc.record({ put: fc.uniqueArray(slot), gone: fc.uniqueArray(slot), sinceMs: fc.nat() });
     fc.assert(
@@ -56,14 +56,14 @@ describe('what a page knows of the cluster', () => {
     );
   });
 
-  it('keeps the tables that nothing happened to', () => {
+  it('keeps the same objects for unchanged tables', () => {
     const before = applyMessage(EMPTY_CLUSTER, { kind: 'all', tables: manyRows(2, 2) });
     const after = applyMessage(before, { kind: 'changes', put: { nodes: [nodeRow('h1')] }, gone: {} });
     assert.equal(after.tasks, before.tasks);
     assert.notEqual(after.nodes, before.nodes);
   });
 
-  it('lists names as people count, and finds rows by name or id', () => {
+  it('sorts numbers in names by value, and finds rows by name or ID', () => {
     const nodes = new Map(['web10', 'web2', 'Web1'].map((name) => [`node-${name}`, nodeRow(name)]));
     assert.deepEqual(
       byName(nodes).map(({ name }) => name),
@@ -83,7 +83,7 @@ describe('tasks by node and service', () => {
       .byNode.get(node)
       ?.map(({ id }) => id);
 
-  it('show a failed task until another one is in its place', () => {
+  it('contain a failed task until another task has its slot', () => {
     const failed = taskRow('web', 1, 'h1', { id: 'old', state: 'FAILED', desiredState: 'SHUTDOWN' });
     assert.deepEqual(idsOn([failed], 'node-h1'), ['old']);
     assert.deepEqual(idsOn([failed, taskRow('web', 1, 'h1')], 'node-h1'), ['web-1']);
@@ -91,7 +91,7 @@ describe('tasks by node and service', () => {
     assert.equal(idsOn([done], 'node-h1'), undefined);
   });
 
-  it('stay the same objects where nothing changed', () => {
+  it('keep the same objects for unchanged groups', () => {
     const { tasks } = applyMessage(EMPTY_CLUSTER, { kind: 'all', tables: manyRows(10, 5) });
     const before = groupTasks(tasks, NO_GROUPS);
     const [first] = tasks.values();

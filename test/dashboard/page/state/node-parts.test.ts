@@ -1,7 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { containerWords, sinceMs, toneOfContainer } from '../../../../dashboard/page/state/container-view.ts';
+import {
+  containerStateText,
+  sinceMs,
+  toneOfContainer,
+} from '../../../../dashboard/page/state/container-view.ts';
 import { fullPercent, partsOfDisk } from '../../../../dashboard/page/state/disk-view.ts';
 import { userLabel } from '../../../../dashboard/page/state/task-view.ts';
 import type { HeldContainer, HeldDisk } from '../../../../proto/messages.ts';
@@ -12,7 +16,7 @@ describe('the disk of a node', () => {
     shares: [{ kind: 'images', usedBytes: 100, reclaimableBytes: 10 }, { kind: 'logs' }],
   };
 
-  it('comes in parts that are as large together', () => {
+  it('is divided into parts with the same total size', () => {
     const parts = partsOfDisk(disk);
     assert.deepEqual(
       parts.map(({ kind, bytes }) => [kind, bytes]),
@@ -26,10 +30,10 @@ describe('the disk of a node', () => {
     assert.equal(fullPercent(disk), 60);
   });
 
-  it('is shown without what only a later version knows, and with files of other disks', () => {
-    const later = { kind: 'snapshots', usedBytes: 50 } as unknown as HeldDisk['shares'][number];
-    const elsewhere = { kind: 'volumes', usedBytes: 5_000 } as const;
-    const parts = partsOfDisk({ ...disk, shares: [later, elsewhere] });
+  it('is shown without unknown parts, and with volumes on other disks', () => {
+    const unknownPart = { kind: 'snapshots', usedBytes: 50 } as unknown as HeldDisk['shares'][number];
+    const otherDisk = { kind: 'volumes', usedBytes: 5_000 } as const;
+    const parts = partsOfDisk({ ...disk, shares: [unknownPart, otherDisk] });
     assert.deepEqual(
       parts.map(({ kind, bytes }) => [kind, bytes]),
       [
@@ -48,22 +52,26 @@ describe('a container of one node', () => {
     ...{ finishedAtMs: 3, exitCode: 0, health: '', error: '', ports: [] },
   };
 
-  it('has a tone, words, and a time since when it is so', () => {
-    const seen = (fields: Partial<HeldContainer>) => {
-      const one = { ...container, ...fields };
-      return [toneOfContainer(one), containerWords(one), sinceMs(one)];
+  it('has a colour, a description, and the time of its last change', () => {
+    const viewOf = (fields: Partial<HeldContainer>) => {
+      const changed = { ...container, ...fields };
+      return [toneOfContainer(changed), containerStateText(changed), sinceMs(changed)];
     };
-    assert.deepEqual(seen({}), ['running', 'running', 2]);
-    assert.deepEqual(seen({ health: 'unhealthy' }), ['sick', 'running, unhealthy', 2]);
-    assert.deepEqual(seen({ state: 'exited' }), ['ended', 'ended', 3]);
-    assert.deepEqual(seen({ state: 'exited', exitCode: 7 }), ['failed', 'ended with 7', 3]);
-    assert.deepEqual(seen({ state: 'created' }), ['waiting', 'not started yet', 1]);
-    assert.deepEqual(seen({ state: 'created', error: 'no such program' }), ['failed', 'not started yet', 1]);
+    assert.deepEqual(viewOf({}), ['running', 'running', 2]);
+    assert.deepEqual(viewOf({ health: 'unhealthy' }), ['sick', 'running, unhealthy', 2]);
+    assert.deepEqual(viewOf({ state: 'exited' }), ['ended', 'ended', 3]);
+    assert.deepEqual(viewOf({ state: 'exited', exitCode: 7 }), ['failed', 'ended with 7', 3]);
+    assert.deepEqual(viewOf({ state: 'created' }), ['waiting', 'not started yet', 1]);
+    assert.deepEqual(viewOf({ state: 'created', error: 'no such program' }), [
+      'failed',
+      'not started yet',
+      1,
+    ]);
   });
 });
 
-describe('who uses a volume or network', () => {
-  it('is a task by its place, or a container by its whole name', () => {
+describe('the user of a volume or network', () => {
+  it('is shown as the slot of a task, or as the name of a container', () => {
     const node = { id: '71azxu0eohtxji0znf4clbxhq', name: 'h2' };
     assert.equal(userLabel('web.3.0jsl54xx7xskh5fl7q9spzhcx', node), 'web.3');
     assert.equal(userLabel(`agent.${node.id}.0jsl54xx7xskh5fl7q9spzhcx`, node), 'agent.h2');

@@ -3,6 +3,12 @@ import { describe, it } from 'node:test';
 import { UPDATE_FLAGS } from '../../../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../../../cli/flag-values.ts';
 import { applyFlags } from '../../../../cli/specification/flag.ts';
+import {
+  hasHidden,
+  withoutPasswords,
+  withPasswords,
+} from '../../../../daemon/dashboard/core/hidden-secrets.ts';
+import { messageText, readMessage } from '../../../../daemon/dashboard/core/message-json.ts';
 import { SECTIONS } from '../../../../dashboard/page/state/service-fields.ts';
 import {
   createCommand,
@@ -13,8 +19,10 @@ import {
   type Typed,
   updateCommand,
 } from '../../../../dashboard/page/state/wanted.ts';
+import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
+import { controlMethods } from '../../../../proto/services.ts';
 
 const HASH = `$2y$05$${'a'.repeat(53)}`;
 const FIELDS = SECTIONS.flatMap(({ fields }) => fields);
@@ -24,8 +32,8 @@ const NETWORKS = new Map([
 ]);
 const BLANK = blankServiceSpec('web', { kind: 'replicated', replicas: 2 }, 'web:1');
 
-/** What people may type into each field, first for a new service and then for a change of that one. */
-const TYPED: Readonly<Record<string, readonly [string, string]>> = {
+/** Input for each field: first for a new service, then for a change of this service. */
+const INPUTS: Readonly<Record<string, readonly [string, string]>> = {
   image: ['web:2', 'web:3'],
   entrypoint: ["sh -c 'echo a b'", ''],
   args: ['--port 80', "--name 'a b'"],
@@ -53,6 +61,19 @@ const TYPED: Readonly<Record<string, readonly [string, string]>> = {
   host: ['db:192.0.2.1\nnode:host-gateway', 'db:192.0.2.2'],
   dns: ['192.0.2.53', '192.0.2.54\n192.0.2.53'],
   domain: ['shop.example.com:8080\nshop.example.com/api:81,strip-path', 'shop.example.com:81'],
+  schedule: ['0 3 * * *', '@daily'],
+  'time-zone': ['Europe/Berlin', 'Asia/Kolkata'],
+  overlap: ['replace', 'allow'],
+  'schedule-deadline': ['10m0s', ''],
+  'schedule-history': ['3', ''],
+  'before-deploy': ["sh -c 'a && b'", './migrate'],
+  'before-deploy-timeout': ['10m0s', '1m0s'],
+  'after-deploy': ['./announce', ''],
+  'after-deploy-timeout': ['10m0s', '1m0s'],
+  canary: ['10%,50%', '5%'],
+  'canary-pause': ['1m0s', ''],
+  'blue-green': ['true', ''],
+  'blue-green-keep': ['10m0s', ''],
   'domain-redirect': ['www.example.com', 'example.com'],
   'domain-http': ['true', ''],
   'domain-auth': [`ann:${HASH}\nbob:${HASH}`, `bob:${HASH}`],
@@ -62,6 +83,12 @@ const TYPED: Readonly<Record<string, readonly [string, string]>> = {
   'domain-timeout': ['5m0s', ''],
   'domain-header': ['X-Frame-Options: DENY\nX-Robots-Tag: none', 'X-Frame-Options: SAMEORIGIN'],
   replicas: ['3', '0'],
+  'max-replicas': ['10', '5'],
+  'min-replicas': ['2', '3'],
+  'target-cpu': ['70%', '12.5%'],
+  'target-memory': ['80%', ''],
+  'target-requests': ['50/s', '30/m'],
+  'target-connections': ['100', ''],
   constraint: ['node.role==worker\nnode.labels.disk==ssd', 'node.labels.disk==ssd'],
   'placement-pref': [
     'spread=node.labels.zone',
@@ -88,7 +115,7 @@ const TYPED: Readonly<Record<string, readonly [string, string]>> = {
   'log-opt': ['max-size=10m\nmax-file=3', 'max-size=20m'],
 };
 for (const side of ['update', 'rollback']) {
-  Object.assign(TYPED, {
+  Object.assign(INPUTS, {
     [`${side}-parallelism`]: ['2', ''],
     [`${side}-order`]: ['start-first', 'stop-first'],
     [`${side}-delay`]: ['10s', ''],
@@ -98,8 +125,22 @@ for (const side of ['update', 'rollback']) {
   });
 }
 
-/** The specification that the command line makes of the same flags. */
-function byCommandLine(spec: ServiceSpec, flags: readonly (readonly [string, string])[]): ServiceSpec {
+for (const kind of ['canary', 'blue-green']) {
+  Object.assign(INPUTS, {
+    [`${kind}-promote`]: ['manual', 'auto'],
+    [`${kind}-success-rate`]: ['99.5%', ''],
+    [`${kind}-latency`]: ['500ms', ''],
+  });
+}
+
+/** Returns a service that supports the flag. For example, some flags need a canary release. */
+function serviceFor(flag: string): ServiceSpec {
+  if (flag.startsWith('canary-')) return { ...BLANK, release: { kind: 'canary', steps: [10] } };
+  return flag.startsWith('blue-green-') ? { ...BLANK, release: { kind: 'blue-green', steps: [] } } : BLANK;
+}
+
+/** Applies flags like the command line. */
+function applyCommandLine(spec: ServiceSpec, flags: readonly (readonly [string, string])[]): ServiceSpec {
   const given: Record<string, string | string[]> = {};
   for (const [flag, value] of flags) {
     const key = flag.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
@@ -111,43 +152,84 @@ function byCommandLine(spec: ServiceSpec, flags: readonly (readonly [string, str
 }
 
 describe('the fields of a service', () => {
-  it('read what they show, and change what the command beside them changes', () => {
-    assert.deepEqual(FIELDS.map(({ flag }) => flag).toSorted(), Object.keys(TYPED).toSorted());
+  it('accept the text that they show, and have the same effect as the command line', () => {
+    assert.deepEqual(FIELDS.map(({ flag }) => flag).toSorted(), Object.keys(INPUTS).toSorted());
     for (const field of FIELDS) {
-      let spec = BLANK;
-      for (const text of TYPED[field.flag] ?? []) {
+      let spec = serviceFor(field.flag);
+      for (const text of INPUTS[field.flag] ?? []) {
         const edit = editService(spec, [field], { [field.flag]: text }, NETWORKS);
         assert.deepEqual(edit.faults, {}, field.flag);
         assert.deepEqual(
           field.lines(edit.spec, NETWORKS).toSorted(),
           linesOf(text).toSorted(),
-          `${field.flag} shows what was typed`,
+          `${field.flag} shows the entered text`,
         );
-        assert.deepEqual(edit.spec, byCommandLine(spec, edit.flags), field.flag);
+        assert.deepEqual(edit.spec, applyCommandLine(spec, edit.flags), field.flag);
         spec = edit.spec;
       }
     }
   });
 
-  it('change nothing while nobody types something else', () => {
-    const typed = Object.fromEntries(Object.entries(TYPED).map(([flag, [text]]) => [flag, text]));
-    const { spec } = editService(BLANK, FIELDS, typed, NETWORKS);
-    const again = editService(spec, FIELDS, typed, NETWORKS);
-    assert.deepEqual(again, { spec, flags: [], faults: {} });
+  it('change nothing if their text stays the same', () => {
+    // A service can only have one of these kinds of updates.
+    for (const other of ['canary', 'blue-green']) {
+      const texts = Object.entries(INPUTS).filter(([flag]) => !flag.startsWith(other));
+      const typed = Object.fromEntries(texts.map(([flag, [text]]) => [flag, text]));
+      const { spec, faults } = editService(BLANK, FIELDS, typed, NETWORKS);
+      assert.deepEqual(faults, {});
+      const again = editService(spec, FIELDS, typed, NETWORKS);
+      assert.deepEqual(again, { spec, flags: [], faults: {} });
+    }
   });
 
-  it('keep the pin of an image until that is another one', () => {
+  it('do not change other settings, not even passwords that the page does not receive', () => {
+    const typed = Object.fromEntries(Object.entries(INPUTS).map(([flag, [text]]) => [flag, text]));
+    const { spec } = editService(BLANK, FIELDS, typed, NETWORKS);
+    const containerWithShare = (password: string): ContainerSpec => {
+      const options = { type: 'cifs', o: `username=app,password=${password}` };
+      const share = {
+        kind: 'volume',
+        source: 'share',
+        target: '/share',
+        readOnly: false,
+        noCopy: false,
+      } as const;
+      return { ...BLANK.task.container, mounts: [{ ...share, driver: { options } }] };
+    };
+    const items = ['one', 'two'].map((name) => ({
+      ...{ name, container: containerWithShare(`of-${name}`), startsAfter: true },
+      limits: { memoryBytes: 2 ** 20 },
+    }));
+    const stored: ServiceSpec = {
+      ...spec,
+      ...{ minAvailable: '1', priority: 7, dependsOn: { items: [{ service: 'db', condition: 'healthy' }] } },
+      task: {
+        ...spec.task,
+        container: { ...containerWithShare('of-web'), shmSizeBytes: 2 ** 20 },
+        sidecars: { items },
+      },
+    };
+    const shown = messageText(withoutPasswords(stored));
+    assert.doesNotMatch(shown, /of-/);
+    const edited = editService(JSON.parse(shown), FIELDS, { label: 'team=other' }, NETWORKS).spec;
+    const request = { reference: 'web', version: 1, rollback: false, spec: edited };
+    const sent = readMessage(controlMethods.updateService.request, JSON.parse(JSON.stringify(request)));
+    assert.ok(sent.spec !== undefined && hasHidden(sent.spec));
+    assert.deepEqual(withPasswords(sent.spec, stored), { ...stored, labels: { team: 'other' } });
+  });
+
+  it('keep the image ID until the image changes', () => {
     const container = { ...BLANK.task.container, imageId: 'sha256:1' };
     const pinned = { ...BLANK, task: { ...BLANK.task, container } };
-    const pinAfter = (typed: Typed) =>
+    const imageIdAfter = (typed: Typed) =>
       editService(pinned, FIELDS, typed, NETWORKS).spec.task.container.imageId;
     assert.deepEqual(
-      [pinAfter({ image: 'web:1', env: 'A=1' }), pinAfter({ image: 'web:2' })],
+      [imageIdAfter({ image: 'web:1', env: 'A=1' }), imageIdAfter({ image: 'web:2' })],
       ['sha256:1', undefined],
     );
   });
 
-  it('say what is wrong with a text, and leave the service as it is', () => {
+  it('show errors for invalid text, without a change of the service', () => {
     const faultOf = (flag: string, text: string) => {
       const { spec, faults } = editService(BLANK, FIELDS, { [flag]: text }, NETWORKS);
       assert.deepEqual(spec, BLANK);
@@ -159,7 +241,7 @@ describe('the fields of a service', () => {
     assert.match(faultOf('mount', 'source=a'), /"target" is missing/);
   });
 
-  it('come with the commands to copy', () => {
+  it('show the equivalent commands', () => {
     const typed = { env: "A=it's", publish: '8080:80', args: '--port 80', 'domain-http': 'true' };
     const { spec, flags } = editService(BLANK, FIELDS, typed, NETWORKS);
     assert.equal(
@@ -174,7 +256,7 @@ describe('the fields of a service', () => {
 });
 
 describe('two specifications of a service', () => {
-  it('differ in the words of their fields, whatever the fields are', () => {
+  it('are compared with the titles of fields', () => {
     const typed = { env: 'A=1', network: 'back', 'update-order': 'start-first' };
     const { spec } = editService(BLANK, FIELDS, typed, NETWORKS);
     const after = { ...spec, minAvailable: '1' };
@@ -189,12 +271,22 @@ describe('two specifications of a service', () => {
 });
 
 describe('settings without a field', () => {
-  it('are shown all the same, and defaults are not', () => {
+  it('are shown unless they have default values', () => {
     assert.deepEqual(furtherSettings(BLANK), []);
     const container = { ...BLANK.task.container, capabilityAdd: ['CAP_NET_ADMIN'], shmSizeBytes: 2 ** 20 };
     const spec = { ...BLANK, minAvailable: '1', task: { ...BLANK.task, container, drainMs: 5_000 } };
     assert.deepEqual(Object.fromEntries(furtherSettings(spec)), {
       ...{ 'Capability add': '[ "CAP_NET_ADMIN" ]', 'Shm size': '1m', Drain: '5s', 'Min available': '1' },
     });
+  });
+
+  it('include those of sidecars', () => {
+    const container = { ...BLANK.task.container, image: 'proxy:1', env: ['A=1'] };
+    const items = [{ name: 'proxy', container, limits: { memoryBytes: 2 ** 20 } }];
+    assert.deepEqual(furtherSettings({ ...BLANK, task: { ...BLANK.task, sidecars: { items } } }), [
+      ['Sidecar proxy: image', 'proxy:1'],
+      ['Sidecar proxy: env', '[ "A=1" ]'],
+      ['Sidecar proxy: limits memory', '1m'],
+    ]);
   });
 });

@@ -57,7 +57,7 @@ async function make(
     name,
     keys,
     pem: `${certificate.toString('pem')}\n`,
-    keyPem: await exportPrivateKey(keys.privateKey),
+    keyPem: exportPrivateKey(keys.privateKey),
   };
 }
 
@@ -76,15 +76,15 @@ describe('a certificate of a user', () => {
     return { root, middle, shop };
   };
 
-  it('is accepted as people save it, and stored in order without the root', () => {
+  it('is accepted in common encodings, and stored in order without the root', () => {
     const { root: top, middle: between, shop: leaf } = parts();
     const text = `Subject: shop\n${top.pem}${leaf.pem}\n\n${between.pem}`;
     const encodings: Readonly<Record<string, Buffer>> = {
-      'UTF-8 with a mark': Buffer.from(`\ufeff${text}`),
-      'Windows lines': Buffer.from(text.replaceAll('\n', '\r\n')),
-      'old Mac lines': Buffer.from(text.replaceAll('\n', '\r')),
+      'UTF-8 with a byte order mark': Buffer.from(`\ufeff${text}`),
+      'Windows line breaks': Buffer.from(text.replaceAll('\n', '\r\n')),
+      'old Mac line breaks': Buffer.from(text.replaceAll('\n', '\r')),
       'UTF-16': Buffer.from(`\ufeff${text}`, 'utf16le'),
-      'spaces at the ends': Buffer.from(text.replaceAll('\n', '  \n')),
+      'spaces at the ends of lines': Buffer.from(text.replaceAll('\n', '  \n')),
     };
     for (const [title, bytes] of Object.entries(encodings)) {
       const { certificate } = read(decodeUserText(bytes, title), leaf.keyPem);
@@ -94,15 +94,15 @@ describe('a certificate of a user', () => {
     assert.equal(read(`${leaf.keyPem}${text}`).certificate.keyPem, leaf.keyPem, 'the key in the same file');
   });
 
-  it('is refused with the reason', async () => {
+  it('is refused with the reason if certificate or key are not usable', async () => {
     const { middle: between, shop: leaf } = parts();
     const chain = `${leaf.pem}${between.pem}`;
     const expired = await make('old', between, { hosts: ['old.example.com'], endsAtMs: NOW - DAY_MS });
     const nameless = await make('nameless', between);
     const weak = generateKeyPairSync('rsa', { modulusLength: 1_024 }).privateKey;
-    const exotic = generateKeyPairSync('ed25519').privateKey;
-    const locked = parts().shop.keys && generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
-    const lockedPem = locked
+    const unsupported = generateKeyPairSync('ed25519').privateKey;
+    const encrypted = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+    const encryptedPem = encrypted
       .export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'x' })
       .toString();
     const cases: readonly (readonly [() => unknown, RegExp])[] = [
@@ -110,9 +110,9 @@ describe('a certificate of a user', () => {
       [() => read('hello', leaf.keyPem), /no certificate in PEM/],
       [() => read(chain, between.keyPem.replace(/[A-Za-z]{8}/, 'AAAAAAAA')), /private key/],
       [() => read(chain, expired.keyPem), /does not belong to the certificate \(shop, Middle\)/],
-      [() => read(chain, lockedPem), /encrypted/],
+      [() => read(chain, encryptedPem), /encrypted/],
       [() => read(chain, pemOf(weak)), /only 1024 bits/],
-      [() => read(chain, pemOf(exotic)), /do not support ed25519/],
+      [() => read(chain, pemOf(unsupported)), /do not support ed25519/],
       [() => read(expired.pem, expired.keyPem), /old expired at 2026-12-20/],
       [() => read(nameless.pem, nameless.keyPem), /no alternative names/],
       [
@@ -123,13 +123,13 @@ describe('a certificate of a user', () => {
     for (const [act, reason] of cases) assert.throws(act, refusal('INVALID_ARGUMENT', reason));
   });
 
-  it('gets warnings about what clients may not accept', async () => {
+  it('causes warnings about problems that clients may have with it', async () => {
     const { root: top, middle: between, shop: leaf } = parts();
     const warningsOf = (pem: string, key: string) => read(pem, key).warnings.join();
     assert.match(warningsOf(leaf.pem, leaf.keyPem), /incomplete: shop is signed by Middle/);
     assert.match(
       warningsOf(`${leaf.pem}${between.pem}${top.pem}`, leaf.keyPem),
-      /Root is no public authority/,
+      /Root is not a public authority/,
     );
     const alone = await make('alone', undefined, { hosts: ['alone.example.com'], endsAtMs: NOW + DAY_MS });
     assert.match(warningsOf(alone.pem, alone.keyPem), /signed by itself.*expires at 2026-12-22/);

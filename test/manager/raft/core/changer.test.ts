@@ -50,8 +50,8 @@ function startTracker(): Tracker {
 
 const sorted = (ids: Iterable<number>): readonly number[] => [...ids].sort((one, other) => one - other);
 
-describe('changing the configuration', () => {
-  it('keeps its parts together through any sequence of changes, and a refused one changes nothing', () => {
+describe('a configuration change', () => {
+  it('results in a valid configuration, or is refused without a change, in any sequence', () => {
     fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
@@ -61,7 +61,7 @@ describe('changing the configuration', () => {
           assert.equal(JSON.stringify([confStateOf(tracker.config), [...tracker.progress]]), before);
           if (changed === undefined) continue;
           checkInvariants(changed.config, changed.progress);
-          assert.ok(changed.config.voters.incoming.size > 0, 'someone votes');
+          assert.ok(changed.config.voters.incoming.size > 0, 'the configuration has voters');
           assert.deepEqual([...changed.progress.keys()], sorted(changed.progress.keys()));
           Object.assign(tracker, changed);
         }
@@ -69,14 +69,14 @@ describe('changing the configuration', () => {
     );
   });
 
-  it('lets any two quorums of one configuration and the next meet', () => {
+  it('results in a configuration whose quorums overlap with those of the previous one', () => {
     fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
         for (const one of sequence) {
           const changed = change(tracker, one);
           if (changed === undefined) continue;
-          assert.ok(quorumsMeet(tracker.config.voters, changed.config.voters));
+          assert.ok(doQuorumsOverlap(tracker.config.voters, changed.config.voters));
           Object.assign(tracker, changed);
         }
       }),
@@ -84,7 +84,7 @@ describe('changing the configuration', () => {
     );
   });
 
-  it('leads to the same members through a joint configuration as directly', () => {
+  it('results in the same members directly and through a joint configuration', () => {
     fc.assert(
       fc.property(memberChanges, memberChange, (setup, last) => {
         const tracker = startTracker();
@@ -99,7 +99,7 @@ describe('changing the configuration', () => {
     );
   });
 
-  it('restores what it was from what snapshots keep', () => {
+  it('can be restored from the configuration in a snapshot', () => {
     fc.assert(
       fc.property(steps, (sequence) => {
         const tracker = startTracker();
@@ -112,7 +112,7 @@ describe('changing the configuration', () => {
     );
   });
 
-  it('is joint for several changes or on demand, and leaves by itself unless told otherwise', () => {
+  it('uses a joint configuration for several members or on request, and leaves it automatically by default', () => {
     const one: MemberChange = { kind: 'add-voter', memberId: 2 };
     const stepOf = (transition: ConfChange['transition'], changes: readonly MemberChange[]) =>
       stepOfChange({ transition, changes, context: new Uint8Array(0) });
@@ -126,8 +126,8 @@ describe('changing the configuration', () => {
 
 type Voters = { readonly incoming: ReadonlySet<number>; readonly outgoing: ReadonlySet<number> };
 
-/** Tries every split of the members into those who agree with the one and those who agree with the other. */
-function quorumsMeet(one: Voters, other: Voters): boolean {
+/** Checks for each division of the members into two groups that not both are a quorum. */
+function doQuorumsOverlap(one: Voters, other: Voters): boolean {
   for (let mask = 0; mask < 1 << 6; mask++) {
     const isLeft = (id: number): boolean => (mask & (1 << (id - 1))) !== 0;
     if (decides(one, isLeft) && decides(other, (id) => !isLeft(id))) return false;
@@ -141,8 +141,8 @@ function decides({ incoming, outgoing }: Voters, agrees: (id: number) => boolean
   );
 }
 
-describe('a change in an entry', () => {
-  it('comes out as it went in', () => {
+describe('an encoded configuration change', () => {
+  it('is decoded without a change', () => {
     const confChange: fc.Arbitrary<ConfChange> = fc.record({
       transition: fc.constantFrom('auto', 'joint-implicit', 'joint-explicit'),
       changes: fc.array(fc.record({ kind: memberChange.map(({ kind }) => kind), memberId: fc.maxSafeNat() })),
@@ -155,14 +155,14 @@ describe('a change in an entry', () => {
     );
   });
 
-  it('takes no bytes when it only leaves a joint configuration', () => {
+  it('is empty if it only leaves a joint configuration', () => {
     assert.equal(
       encodeConfChange({ transition: 'auto', changes: [], context: new Uint8Array(0) }).byteLength,
       0,
     );
   });
 
-  it('is refused when it is cut short or unknown, whatever the bytes', () => {
+  it('is refused if it is truncated or invalid', () => {
     fc.assert(
       fc.property(fc.uint8Array({ minLength: 1, maxLength: 30 }), (bytes) => {
         try {

@@ -16,15 +16,15 @@ export interface LabMember {
   readonly events: RaftEvent[];
 }
 
-/** A small cluster in which messages arrive at once, unless a test holds them back. */
+/** A small cluster that delivers messages immediately, unless a test drops them. */
 export interface Lab {
   readonly members: readonly LabMember[];
   member(id: number): LabMember;
-  /** Messages for which this says no are lost; all arrive by default. */
+  /** Returns whether a message is delivered. By default, all are. */
   arrives: (message: Message) => boolean;
-  /** Lets all members work until nothing is left to do. */
+  /** Processes messages until none are left. */
   settle(): void;
-  /** Makes that member the leader. */
+  /** Makes the member the leader. */
   elect(id: number): void;
   tick(id: number, times: number): void;
 }
@@ -34,7 +34,7 @@ export interface LabOptions extends Partial<Omit<RaftOptions, 'id' | 'storage'>>
   readonly learners?: readonly number[];
 }
 
-/** Members with the ids of `voters` and `learners`, by default three voters. */
+/** Creates members with the ids of `voters` and `learners`, by default three voters. */
 export function createLab(options: LabOptions = {}): Lab {
   const { voters = [1, 2, 3], learners = [], ...raftOptions } = options;
   const members: LabMember[] = [];
@@ -43,7 +43,7 @@ export function createLab(options: LabOptions = {}): Lab {
     arrives: () => true,
     member: (id) => {
       const member = members.find((one) => one.id === id);
-      assert.ok(member !== undefined, `there is a member ${id}`);
+      assert.ok(member !== undefined, `no member with id ${id}`);
       return member;
     },
     settle: () => {
@@ -55,7 +55,7 @@ export function createLab(options: LabOptions = {}): Lab {
           if (target !== undefined && lab.arrives(message)) target.raft.step(message);
         }
       }
-      assert.fail('the lab does not come to rest');
+      assert.fail('the members do not finish their work');
     },
     elect: (id) => {
       lab.member(id).raft.campaign();
@@ -94,7 +94,7 @@ export function createLab(options: LabOptions = {}): Lab {
   return lab;
 }
 
-/** Does what one Ready asks; returns the messages to deliver. */
+/** Processes one Ready, and returns the messages to deliver. */
 export function work({ raft, storage, applied, reads }: LabMember): readonly Message[] {
   const ready = raft.ready();
   if (ready.hardState !== undefined) storage.setHardState(ready.hardState);
@@ -109,7 +109,6 @@ export function work({ raft, storage, applied, reads }: LabMember): readonly Mes
   return ready.messages;
 }
 
-/** Data of a proposal. */
 export function text(value: string): Uint8Array {
   return new TextEncoder().encode(value);
 }

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  acknowledgeInflights,
   addInflight,
   becomeProbe,
   becomeReplicate,
@@ -29,8 +28,8 @@ const inflightSteps = fc.array(
   { maxLength: 60 },
 );
 
-describe('the window of messages on their way', () => {
-  it('is a queue of indexes with a limit on number and bytes', () => {
+describe('the window of messages in flight', () => {
+  it('is a queue with limits on the number of messages and bytes', () => {
     const limits = [fc.integer({ min: 1, max: 12 }), fc.constantFrom(0, 5, 20)] as const;
     fc.assert(
       fc.property(...limits, inflightSteps, (maxMessages, maxBytes, steps) => {
@@ -59,7 +58,7 @@ describe('the window of messages on their way', () => {
     );
   });
 
-  it('takes no message beyond the limit', () => {
+  it('refuses messages above the limit', () => {
     const inflights = createInflights(1, 0);
     addInflight(inflights, 1, 1);
     assert.throws(() => addInflight(inflights, 2, 1), /window is full/);
@@ -77,8 +76,8 @@ function newProgress(next: number, maxInflightMessages = 3): Progress {
   });
 }
 
-type Act = (progress: Progress, amount: number) => void;
-const ACTS: Readonly<Record<string, Act>> = {
+type Operation = (progress: Progress, amount: number) => void;
+const STEPS: Readonly<Record<string, Operation>> = {
   send: (progress, amount) => {
     if (!isPaused(progress)) noteSentEntries(progress, progress.inflights.count < 3 ? amount : 0, amount);
   },
@@ -86,7 +85,7 @@ const ACTS: Readonly<Record<string, Act>> = {
     const index = Math.min(progress.match + amount, progress.next - 1);
     if (!maybeUpdate(progress, index)) return;
     if (progress.state === 'StateProbe') becomeReplicate(progress);
-    else acknowledgeInflights(progress, index);
+    else freeInflights(progress.inflights, index);
   },
   refuse: (progress, amount) => {
     if (maybeDecrease(progress, progress.next - 1 - (amount % 2), progress.next - amount)) {
@@ -97,23 +96,23 @@ const ACTS: Readonly<Record<string, Act>> = {
   probe: becomeProbe,
 };
 
-describe('the progress of a member', () => {
-  it('always has the next index above the match, and sends nothing while it waits for a snapshot', () => {
-    const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(ACTS)), fc.integer({ min: 0, max: 5 })));
+describe('the replication progress of a member', () => {
+  it('always has a next index above the match, and pauses while it waits for a snapshot', () => {
+    const steps = fc.array(fc.tuple(fc.constantFrom(...Object.keys(STEPS)), fc.integer({ min: 0, max: 5 })));
     fc.assert(
-      fc.property(steps, (acts) => {
+      fc.property(steps, (operations) => {
         const progress = newProgress(5);
         let match = 0;
-        for (const [name, amount] of acts) {
-          ACTS[name]?.(progress, amount);
+        for (const [name, amount] of operations) {
+          STEPS[name]?.(progress, amount);
           assert.ok(
             progress.match < progress.next,
             `${name}: match ${progress.match}, next ${progress.next}`,
           );
-          assert.ok(progress.match >= match, 'a match is never taken back');
+          assert.ok(progress.match >= match, 'the match never decreases');
           assert.ok(
             progress.state !== 'StateProbe' || progress.inflights.count === 0,
-            'a probe has no window',
+            'no messages are in flight in state StateProbe',
           );
           assert.equal(progress.pendingSnapshot > 0 && progress.state !== 'StateSnapshot', false);
           if (progress.state === 'StateSnapshot') assert.ok(isPaused(progress));
@@ -123,14 +122,14 @@ describe('the progress of a member', () => {
     );
   });
 
-  it('probes with one message at a time', () => {
+  it('sends one message at a time in state StateProbe', () => {
     const progress = newProgress(5);
     noteSentEntries(progress, 2, 10);
     assert.ok(isPaused(progress));
     assert.equal(progress.next, 5);
   });
 
-  it('replicates ahead until the window is full', () => {
+  it('sends messages until the window is full in state StateReplicate', () => {
     const progress = newProgress(1);
     becomeReplicate(progress);
     for (let sent = 0; sent < 3; sent++) {
@@ -141,7 +140,7 @@ describe('the progress of a member', () => {
     assert.equal(progress.next, 7);
   });
 
-  it('goes on after the snapshot when it was delivered, and after the match when it was not', () => {
+  it('continues after a delivered snapshot, or after the match if the snapshot failed', () => {
     const delivered = newProgress(2);
     becomeSnapshot(delivered, 9);
     becomeProbe(delivered);
@@ -153,7 +152,7 @@ describe('the progress of a member', () => {
     assert.equal(failed.next, 1);
   });
 
-  it('ignores a refusal of an older probe', () => {
+  it('ignores a rejection of an earlier probe', () => {
     const progress = newProgress(10);
     assert.equal(maybeDecrease(progress, 5, 3), false);
     assert.equal(progress.next, 10);
@@ -161,7 +160,7 @@ describe('the progress of a member', () => {
     assert.equal(progress.next, 4);
   });
 
-  it('is sent a commit index only when it can make use of it', () => {
+  it('requires a new commit index only if the member can use it', () => {
     const progress = newProgress(10);
     progress.sentCommit = 9;
     assert.equal(canBumpCommit(progress, 12), false);

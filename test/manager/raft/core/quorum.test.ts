@@ -15,7 +15,7 @@ const indexes = fc
 const votes = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.boolean())).map((pairs) => new Map(pairs));
 
 describe('a majority quorum', () => {
-  it('commits the highest index that more than half of the voters hold', () => {
+  it('commits the highest index that more than half of the voters have', () => {
     fc.assert(
       fc.property(voters, indexes, (ids, acked) => {
         const committed = majorityCommittedIndex(ids, (id) => acked.get(id));
@@ -27,7 +27,7 @@ describe('a majority quorum', () => {
     );
   });
 
-  it('is won by more than half, lost when they cannot come together, and open otherwise', () => {
+  it('wins with more than half of the votes, loses if that is impossible, and is otherwise pending', () => {
     fc.assert(
       fc.property(voters, votes, (ids, cast) => {
         const yes = [...ids].filter((id) => cast.get(id) === true).length;
@@ -42,7 +42,7 @@ describe('a majority quorum', () => {
 });
 
 describe('a joint quorum', () => {
-  it('commits what both majorities hold, whichever is incoming', () => {
+  it('commits the highest index that both majorities have', () => {
     fc.assert(
       fc.property(voters, voters, indexes, (incoming, outgoing, acked) => {
         const held = (id: number): number | undefined => acked.get(id);
@@ -53,7 +53,7 @@ describe('a joint quorum', () => {
     );
   });
 
-  it('is won by both majorities, and lost with one of them', () => {
+  it('wins if both majorities win, and loses if one of them loses', () => {
     fc.assert(
       fc.property(voters, voters, votes, (incoming, outgoing, cast) => {
         const results = [majorityVoteResult(incoming, cast), majorityVoteResult(outgoing, cast)];

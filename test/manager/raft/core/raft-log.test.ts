@@ -33,13 +33,13 @@ function entry(term: number, index: number, bytes = 0): Entry {
   return { term, index, type: 'EntryNormal', data: bytes === 0 ? NO_DATA : new Uint8Array(bytes) };
 }
 
-function filled(terms: readonly number[]): { log: RaftLog; storage: MemoryStorage } {
+function createFilledLog(terms: readonly number[]): { log: RaftLog; storage: MemoryStorage } {
   const storage = createMemoryStorage();
   storage.append(terms.map((term, place) => entry(term, place + 1)));
   return { log: createRaftLog(storage, UNLIMITED), storage };
 }
 
-/** A log as a plain list of terms, with a compacted start. */
+/** The expected content of a log, as a list of terms with a compacted beginning. */
 interface Model {
   terms: number[];
   compacted: number;
@@ -70,7 +70,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** A new leader writes over what is not committed, from `back` entries before the end on. */
+/** Appends entries of a new leader, which replace uncommitted ones from `back` entries before the end. */
 function overwrite(log: RaftLog, model: Model, term: number, change: Step & { kind: 'leader' }): void {
   const previous = Math.max(model.terms.length - change.back, model.committed);
   const entries = Array.from({ length: change.count }, (_, place) => entry(term, previous + 1 + place));
@@ -94,7 +94,7 @@ function applyStep(log: RaftLog, storage: MemoryStorage, model: Model, term: num
       return;
     }
     case 'stable': {
-      // What was written may have been replaced since: then it must not count.
+      // If the written entries were replaced meanwhile, they must not be considered stable.
       const written = storage.lastIndex();
       stableTo(log.unstable, { term: storage.term(written) ?? 0, index: written });
       if (log.unstable.isSnapshotInProgress)
@@ -122,11 +122,11 @@ function applyStep(log: RaftLog, storage: MemoryStorage, model: Model, term: num
   }
 }
 
-describe('the log', () => {
-  it('is what a plain list would be, through leaders, writes, compaction and snapshots', () => {
+describe('the log of a member', () => {
+  it('has the same content as a simple list after any sequence of operations', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const { log, storage } = filled([]);
+        const { log, storage } = createFilledLog([]);
         const model: Model = { terms: [], compacted: 0, committed: 0 };
         for (const [place, change] of steps.entries()) {
           applyStep(log, storage, model, place + 1, change);
@@ -148,8 +148,8 @@ describe('the log', () => {
     );
   });
 
-  it('does not take entries for written that were replaced while they were being written', () => {
-    const { log, storage } = filled([1]);
+  it('does not consider entries stable that were replaced while they were written', () => {
+    const { log, storage } = createFilledLog([1]);
     maybeAppend(log, { previous: { term: 1, index: 1 }, entries: [entry(1, 2)] }, 0);
     acceptUnstable(log.unstable);
     maybeAppend(log, { previous: { term: 1, index: 1 }, entries: [entry(2, 2)] }, 0);
@@ -161,37 +161,37 @@ describe('the log', () => {
   });
 
   it('refuses to replace a committed entry', () => {
-    const { log } = filled([1, 1]);
+    const { log } = createFilledLog([1, 1]);
     commitTo(log, 2);
     const slice = { previous: { term: 1, index: 1 }, entries: [entry(2, 2)] };
     assert.throws(() => maybeAppend(log, slice, 0), /contradicts a committed entry/);
     assert.throws(() => commitTo(log, 3), /within the log/);
   });
 
-  it('takes nothing over after an entry that it does not have', () => {
-    const { log } = filled([1, 1]);
+  it('accepts entries only if it has the previous one', () => {
+    const { log } = createFilledLog([1, 1]);
     assert.equal(maybeAppend(log, { previous: { term: 2, index: 2 }, entries: [entry(2, 3)] }, 3), undefined);
     assert.equal(maybeAppend(log, { previous: { term: 1, index: 3 }, entries: [] }, 3), undefined);
     assert.equal(log.committed, 0);
   });
 
-  it('says from where on two logs cannot agree', () => {
-    const { log } = filled([1, 1, 4, 5, 5, 7]);
+  it('finds the last entry that two logs can have in common', () => {
+    const { log } = createFilledLog([1, 1, 4, 5, 5, 7]);
     assert.deepEqual(findConflictByTerm(log, 6, 5), { index: 5, term: 5 });
     assert.deepEqual(findConflictByTerm(log, 6, 3), { index: 2, term: 1 });
     assert.deepEqual(findConflictByTerm(log, 6, 9), { index: 6, term: 7 });
     assert.deepEqual(findConflictByTerm(log, 9, 1), { index: 9, term: 0 });
   });
 
-  it('counts a log as up to date by its last term first, then by its length', () => {
-    const { log } = filled([1, 2, 2]);
+  it('compares logs by their last term, and then by their length', () => {
+    const { log } = createFilledLog([1, 2, 2]);
     assert.equal(isUpToDate(log, { term: 3, index: 1 }), true);
     assert.equal(isUpToDate(log, { term: 2, index: 3 }), true);
     assert.equal(isUpToDate(log, { term: 2, index: 2 }), false);
     assert.equal(isUpToDate(log, { term: 1, index: 9 }), false);
   });
 
-  it('gives entries within a limit in bytes, but never none', () => {
+  it('returns entries up to a limit in bytes, and at least one', () => {
     fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 50 }), { minLength: 1, maxLength: 12 }),
@@ -210,7 +210,7 @@ describe('the log', () => {
     );
   });
 
-  it('hands out committed entries once and in order, within the limit on what is not applied', () => {
+  it('returns committed entries once and in order, within the limit for unapplied ones', () => {
     const storage = createMemoryStorage();
     storage.append([1, 2, 3, 4].map((index) => entry(1, index, 100)));
     const log = createRaftLog(storage, 250);
@@ -229,8 +229,8 @@ describe('the log', () => {
     );
   });
 
-  it('hands out what is not on disk only where that is allowed', () => {
-    const { log } = filled([1]);
+  it('returns unstable entries only if this is allowed', () => {
+    const { log } = createFilledLog([1]);
     maybeAppend(log, { previous: { term: 1, index: 1 }, entries: [entry(1, 2)] }, 2);
     assert.deepEqual(
       nextCommitted(log, true).map(({ index }) => index),
@@ -243,9 +243,9 @@ describe('the log', () => {
   });
 });
 
-describe('the storage in memory', () => {
-  it('keeps the term of the last compacted entry, and no compacted entry', () => {
-    const { storage } = filled([1, 2, 3]);
+describe('the memory storage', () => {
+  it('keeps the term of the last compacted entry, but no compacted entries', () => {
+    const { storage } = createFilledLog([1, 2, 3]);
     storage.compact(2);
     assert.equal(storage.firstIndex(), 3);
     assert.equal(storage.term(2), 2);
@@ -254,8 +254,8 @@ describe('the storage in memory', () => {
     assert.throws(() => storage.compact(2), /already compacted/);
   });
 
-  it('ignores an older snapshot, and entries that are compacted', () => {
-    const { storage } = filled([1, 1]);
+  it('ignores older snapshots and compacted entries', () => {
+    const { storage } = createFilledLog([1, 1]);
     const snapshot = { index: 5, term: 2, confState: EMPTY_CONF_STATE, data: NO_DATA };
     assert.equal(storage.applySnapshot(snapshot), true);
     assert.equal(storage.applySnapshot({ ...snapshot, index: 4 }), false);

@@ -17,7 +17,7 @@ function hasEvent({ events }: LabMember, kind: string): boolean {
 }
 
 describe('a proposal', () => {
-  it('is applied by every member, also when a follower or learner takes it', () => {
+  it('is applied by every member, also if a follower or learner receives it', () => {
     const lab = createLab({ learners: [4] });
     lab.elect(1);
     assert.equal(lab.member(2).raft.propose(text('a')), 'accepted');
@@ -28,7 +28,7 @@ describe('a proposal', () => {
       assert.deepEqual(member.applied, ['a', 'b', 'c'], `member ${member.id}`);
   });
 
-  it('is refused with the reason where nobody can take it', () => {
+  it('is refused with the reason if it cannot reach a leader', () => {
     const lab = createLab({ disableProposalForwarding: true });
     assert.equal(lab.member(1).raft.propose(text('a')), 'no-leader');
     lab.elect(1);
@@ -37,7 +37,7 @@ describe('a proposal', () => {
     assert.equal(lab.member(3).raft.propose(text('a')), 'no-leader');
   });
 
-  it('is refused while too much is not committed, but a first one of any size is taken', () => {
+  it('is refused while too much data is uncommitted, except for a single large proposal', () => {
     const lab = createLab({ maxUncommittedBytes: 10 });
     lab.elect(1);
     lab.arrives = () => false;
@@ -67,7 +67,7 @@ describe('a proposal', () => {
 });
 
 describe('a leader', () => {
-  it('does not commit an entry of an earlier term by counting who holds it', () => {
+  it('does not commit an entry of an earlier term only because a majority has it', () => {
     const lab = createLab();
     lab.elect(1);
     const { raft } = lab.member(1);
@@ -84,7 +84,7 @@ describe('a leader', () => {
     assert.equal(raft.status().commit, committed + 2);
   });
 
-  it('counts itself only once its entries are on disk', () => {
+  it('counts itself only after its entries are stored', () => {
     const lab = createLab({ voters: [1] });
     lab.elect(1);
     const { raft } = lab.member(1);
@@ -98,7 +98,7 @@ describe('a leader', () => {
 });
 
 describe('an election', () => {
-  it('counts on votes that are on disk, also one in a term that was known before', () => {
+  it('stores each vote before it is sent, also in a term that was already known', () => {
     const { raft } = createLab().member(1);
     raft.step(makeMessage({ type: 'MsgHeartbeatResp', from: 2, to: 1, term: 7 }));
     assert.equal(raft.ready().mustSync, true);
@@ -115,7 +115,18 @@ describe('an election', () => {
     assert.equal(raft.ready().messages[0]?.reject, true);
   });
 
-  it('is not begun while a committed configuration change waits to be applied', () => {
+  it('is not won before the vote of the candidate for itself is stored', () => {
+    const lab = createLab({ asyncStorageWrites: true, preVote: false });
+    const { raft } = lab.member(1);
+    raft.campaign();
+    const own = raft.ready().messages.flatMap(({ responses }) => responses);
+    for (const from of [2, 3]) raft.step(makeMessage({ type: 'MsgVoteResp', from, to: 1, term: 2 }));
+    assert.equal(raft.status().role, 'StateCandidate');
+    for (const message of own) raft.step(message);
+    assert.equal(raft.status().role, 'StateLeader');
+  });
+
+  it('does not start while a committed configuration change is not applied', () => {
     const lab = createLab();
     const member = lab.member(1);
     const entries = [{ term: 2, index: 2, type: 'EntryConfChangeV2' as const, data: NO_DATA }];
@@ -126,7 +137,7 @@ describe('an election', () => {
     assert.ok(hasEvent(member, 'election-refused'));
   });
 
-  it('does not disturb a leader that its members hear, nor raise the term', () => {
+  it('does not replace a leader that is reachable, or increase the term', () => {
     const lab = createLab({ preVote: true, checkQuorum: true });
     lab.elect(1);
     lab.tick(3, 12);
@@ -137,7 +148,7 @@ describe('an election', () => {
     );
   });
 
-  it('begins when the leader is silent for the drawn timeout', () => {
+  it('starts when the leader is silent for the random timeout', () => {
     const lab = createLab({ random: () => 0.55 });
     lab.elect(1);
     lab.tick(2, 14);
@@ -147,7 +158,7 @@ describe('an election', () => {
     assert.equal(lab.member(1).raft.status().lead, 2);
   });
 
-  it('is not begun by a learner, nor by a member that is not in the configuration', () => {
+  it('is not started by learners or members outside of the configuration', () => {
     const lab = createLab({ learners: [4] });
     lab.tick(4, 40);
     assert.equal(lab.member(4).raft.status().role, 'StateFollower');
@@ -155,7 +166,7 @@ describe('an election', () => {
     assert.ok(hasEvent(lab.member(4), 'election-refused'));
   });
 
-  it('ends the term of a leader that lost its quorum', () => {
+  it('can start after a leader without a quorum has stepped down', () => {
     const lab = createLab({ checkQuorum: true });
     lab.elect(1);
     lab.arrives = () => false;
@@ -164,12 +175,12 @@ describe('an election', () => {
     assert.ok(hasEvent(lab.member(1), 'quorum-lost'));
   });
 
-  it('does not wait for ever for a demoted member with a longer log, once that one says what is committed', () => {
+  it('succeeds without a demoted member that has a longer log, after it reports what is committed', () => {
     const lab = createLab();
     lab.elect(2);
     const demote: MemberChange = { kind: 'add-learner', memberId: 2 };
     lab.member(2).raft.proposeConfChange({ ...changeOf(demote), transition: 'joint-implicit' });
-    // The others have the entry that leaves the joint configuration, but never hear that it is committed.
+    // The others have the entry that leaves the joint configuration, but do not know that it is committed.
     let leaveIndex = 0;
     lab.arrives = ({ type, from, commit, entries }) => {
       const leave = entries.find((entry) => entry.type !== 'EntryNormal' && entry.data.byteLength === 0);
@@ -190,7 +201,7 @@ describe('an election', () => {
 });
 
 describe('a linearizable read', () => {
-  it('is answered with the commit index, wherever it is asked', () => {
+  it('returns the commit index on every member', () => {
     const lab = createLab();
     lab.elect(1);
     lab.member(1).raft.propose(text('a'));
@@ -203,7 +214,7 @@ describe('a linearizable read', () => {
     assert.deepEqual(lab.member(3).reads, [{ index, context: 'there' }]);
   });
 
-  it('is not answered by a leader that cannot reach a quorum', () => {
+  it('waits while the leader has no quorum', () => {
     const lab = createLab();
     lab.elect(1);
     lab.arrives = () => false;
@@ -216,7 +227,7 @@ describe('a linearizable read', () => {
     assert.equal(lab.member(1).reads.length, 1);
   });
 
-  it('waits for the first commit of the term, also where one member decides alone', () => {
+  it('waits for the first commit of the term, also with a single member', () => {
     const lab = createLab({ voters: [1] });
     const [member] = lab.members;
     assert.ok(member !== undefined);
@@ -228,7 +239,7 @@ describe('a linearizable read', () => {
     assert.deepEqual(member.reads, [{ index: 2, context: 'r' }]);
   });
 
-  it('is not answered by a leader that is no voter any more, though one voter decides alone', () => {
+  it('gets no response from a leader that is no longer a voter', () => {
     const lab = createLab({ voters: [1, 2] });
     lab.elect(1);
     lab.member(1).raft.proposeConfChange(changeOf({ kind: 'remove', memberId: 1 }));
@@ -241,7 +252,7 @@ describe('a linearizable read', () => {
     assert.deepEqual(lab.member(1).reads, []);
   });
 
-  it('is refused once too many wait', () => {
+  it('is refused if too many reads are waiting', () => {
     const lab = createLab();
     lab.elect(1);
     const { raft } = lab.member(1);
@@ -252,7 +263,7 @@ describe('a linearizable read', () => {
 });
 
 describe('a leadership transfer', () => {
-  it('makes the chosen voter leader at once, asked for anywhere', () => {
+  it('makes the specified voter the leader, regardless of the member that receives the request', () => {
     const lab = createLab({ preVote: true, checkQuorum: true });
     lab.elect(1);
     lab.member(1).raft.propose(text('a'));
@@ -262,7 +273,7 @@ describe('a leadership transfer', () => {
     assert.deepEqual(lab.member(3).applied, ['a']);
   });
 
-  it('first brings the chosen voter up to the end of the log, and refuses proposals meanwhile', () => {
+  it('first completes the log of the specified voter, and refuses proposals meanwhile', () => {
     const lab = createLab();
     lab.elect(1);
     lab.arrives = ({ to }) => to !== 3;
@@ -275,7 +286,7 @@ describe('a leadership transfer', () => {
     assert.equal(lab.member(3).raft.status().role, 'StateLeader');
   });
 
-  it('is given up after an election timeout, and never goes to a learner', () => {
+  it('is cancelled after an election timeout, and ignores learners', () => {
     const lab = createLab({ learners: [4] });
     lab.elect(1);
     const { raft } = lab.member(1);
@@ -299,7 +310,7 @@ describe('a configuration change', () => {
     for (const { raft } of lab.members) assert.deepEqual(raft.status().confState.voters, [1, 2]);
   });
 
-  it('of several members passes through a joint configuration by itself', () => {
+  it('of several members uses a joint configuration automatically', () => {
     const lab = createLab({ learners: [4, 5] });
     lab.elect(1);
     const change = changeOf(
@@ -314,7 +325,7 @@ describe('a configuration change', () => {
     assert.deepEqual([confState.voters, confState.votersOutgoing], [[1, 4, 5], []]);
   });
 
-  it('is ignored while another is not applied, and when it does not fit', () => {
+  it('is ignored if it is invalid, or while another one is not applied', () => {
     const lab = createLab({ voters: [1], learners: [2, 3] });
     lab.elect(1);
     const { raft } = lab.member(1);
@@ -326,7 +337,7 @@ describe('a configuration change', () => {
     assert.deepEqual(raft.status().confState.voters, [1, 2]);
   });
 
-  it('that removes the leader ends its leadership where that is wished', () => {
+  it('that removes the leader ends its leadership if this is configured', () => {
     const lab = createLab({ stepDownOnRemoval: true });
     lab.elect(1);
     lab.member(1).raft.proposeConfChange(changeOf({ kind: 'remove', memberId: 1 }));
@@ -336,8 +347,8 @@ describe('a configuration change', () => {
   });
 });
 
-describe('a member behind the compacted log', () => {
-  it('gets a snapshot, then the entries after it', () => {
+describe('a member that is behind the compacted log', () => {
+  it('receives a snapshot and the following entries', () => {
     const lab = createLab();
     lab.elect(1);
     lab.arrives = ({ to }) => to !== 3;
@@ -355,7 +366,7 @@ describe('a member behind the compacted log', () => {
     assert.equal(lab.member(1).raft.status().progress.get(3)?.state, 'StateReplicate');
   });
 
-  it('gets none from before it joined: a newer one is asked for', () => {
+  it('causes a new snapshot if the last one does not contain the member', () => {
     const lab = createLab({ voters: [1], learners: [] });
     lab.elect(1);
     const { storage, raft } = lab.member(1);
@@ -373,14 +384,14 @@ describe('a member behind the compacted log', () => {
 });
 
 describe('a raw node', () => {
-  it('refuses messages that only it may send itself, and answers of strangers', () => {
+  it('refuses local messages of other members, and responses of unknown members', () => {
     const { raft } = createLab().member(1);
     assert.equal(raft.step(makeMessage({ type: 'MsgHup', from: 2 })), 'local-message');
     assert.equal(raft.step(makeMessage({ type: 'MsgAppResp', from: 9, term: 5 })), 'peer-not-found');
     assert.equal(raft.status().term, 1);
   });
 
-  it('goes on from a snapshot that is ahead of the stored commit index', () => {
+  it('accepts a snapshot that is newer than the stored commit index', () => {
     const storage = createMemoryStorage();
     storage.applySnapshot({
       index: 7,
@@ -393,10 +404,10 @@ describe('a raw node', () => {
     assert.equal(rawNodeOf(createRaft(options)).status().commit, 7);
   });
 
-  it('does not start with options that contradict each other', () => {
+  it('does not start with invalid options', () => {
     const storage = createMemoryStorage();
-    const good = { id: 1, storage, random: () => 0, electionTicks: 10, heartbeatTicks: 1 };
-    const bad = [
+    const valid = { id: 1, storage, random: () => 0, electionTicks: 10, heartbeatTicks: 1 };
+    const invalid = [
       { id: 0 },
       { heartbeatTicks: 0 },
       { electionTicks: 1 },
@@ -406,12 +417,12 @@ describe('a raw node', () => {
       { maxCommittedBytesPerReady: 0 },
       { readOnly: 'lease-based' as const },
     ];
-    rawNodeOf(createRaft(good));
-    for (const one of bad)
-      assert.throws(() => rawNodeOf(createRaft({ ...good, ...one })), /cannot start/, JSON.stringify(one));
+    rawNodeOf(createRaft(valid));
+    for (const one of invalid)
+      assert.throws(() => rawNodeOf(createRaft({ ...valid, ...one })), /cannot start/, JSON.stringify(one));
   });
 
-  it('wants each Ready done before the next', () => {
+  it('refuses to return a Ready before the previous one is complete', () => {
     const { raft } = createLab().member(1);
     raft.campaign();
     raft.ready();

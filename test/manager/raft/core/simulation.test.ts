@@ -21,19 +21,19 @@ function simulateMany(memberCount: number): SimulationCounts {
 
 describe('a simulated cluster', () => {
   for (const memberCount of [3, 5]) {
-    it(`of ${memberCount} members keeps every promise through faults, and serves again after them`, (t) => {
+    it(`of ${memberCount} members has no errors during faults, and recovers afterwards`, (t) => {
       const counts = simulateMany(memberCount);
       t.diagnostic(JSON.stringify(counts));
-      for (const [name, count] of Object.entries(counts)) assert.ok(count > 0, `there were some ${name}`);
+      for (const [name, count] of Object.entries(counts)) assert.ok(count > 0, `no ${name} in any run`);
     });
   }
 
-  it('is the same again under the same seed', () => {
+  it('has the same result with the same seed', () => {
     const options = { seed: 7, memberCount: 3, steps: STEPS };
     assert.deepEqual(simulate(options), simulate(options));
   });
 
-  it('shows a disk that does not keep what it synced', () => {
+  it('detects disks that lose synced data', () => {
     const isFound = (seed: number): boolean => {
       try {
         simulate({ seed, memberCount: 3, steps: STEPS, hasCarelessDisks: true });
@@ -42,6 +42,6 @@ describe('a simulated cluster', () => {
         return true;
       }
     };
-    assert.ok([1, 2, 3, 4, 5, 6, 7, 8].some(isFound), 'one of a few seeds shows it');
+    assert.ok([1, 2, 3, 4, 5, 6, 7, 8].some(isFound), 'no seed detects it');
   });
 });

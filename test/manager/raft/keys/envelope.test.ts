@@ -21,7 +21,7 @@ const anyEnvelope: fc.Arbitrary<Envelope> = fc.record({
   unlockKeyVersion: fc.nat(),
 });
 
-/** With its keys as texts, whatever kind of array they are in. */
+/** Returns the envelope with its keys as text, for comparisons. */
 function plain({ dataKeys, identityKey, unlockKeyVersion }: Envelope) {
   const text = (key: Uint8Array) => Buffer.from(key).toString('hex');
   return { dataKeys: dataKeys.map(text), identityKey: text(identityKey), unlockKeyVersion };
@@ -35,8 +35,8 @@ function flipped(bytes: Uint8Array, place: number, bit: number): Uint8Array {
 
 const UNLOCK_KEY = new Uint8Array(32).fill(3);
 
-describe('the keys of a manager as a file', () => {
-  it('come back as they were, open or locked', () => {
+describe('the key file of a manager', () => {
+  it('is decoded without a change, with or without an unlock key', () => {
     fc.assert(
       fc.property(anyEnvelope, fc.option(anyKey), (envelope, unlockKey) => {
         const content = decodeEnvelope('f', encodeEnvelope(envelope, unlockKey), unlockKey);
@@ -47,7 +47,7 @@ describe('the keys of a manager as a file', () => {
     );
   });
 
-  it('when locked say so without the unlock key, and nothing else', () => {
+  it('only reveals that it is locked without the unlock key', () => {
     const envelope = newEnvelope();
     const bytes = Buffer.from(encodeEnvelope(envelope, UNLOCK_KEY));
     assert.deepEqual(decodeEnvelope('f', bytes, null), { kind: 'locked' });
@@ -57,7 +57,7 @@ describe('the keys of a manager as a file', () => {
     }
   });
 
-  it('are refused under another unlock key', () => {
+  it('is refused with another unlock key', () => {
     const bytes = encodeEnvelope(newEnvelope(), UNLOCK_KEY);
     assert.throws(
       () => decodeEnvelope('f', bytes, new Uint8Array(32)),
@@ -65,7 +65,7 @@ describe('the keys of a manager as a file', () => {
     );
   });
 
-  it('are refused with any bit flipped, or cut anywhere', () => {
+  it('is refused after any change of a bit, or if it is truncated', () => {
     for (const unlockKey of [null, UNLOCK_KEY]) {
       const bytes = encodeEnvelope(newEnvelope(), unlockKey);
       for (let place = 0; place < bytes.byteLength; place++) {
@@ -77,7 +77,7 @@ describe('the keys of a manager as a file', () => {
     }
   });
 
-  it('of a newer version of Skep are not taken for damaged', () => {
+  it('of a newer version is distinguished from a damaged one', () => {
     const text = Buffer.from(encodeEnvelope(newEnvelope(), null)).toString().split('\n')[0] ?? '';
     const newer = text.replace('keys-1', 'keys-2');
     const old = encodeEnvelope(newEnvelope(), null);
@@ -86,7 +86,7 @@ describe('the keys of a manager as a file', () => {
     assert.equal(decodeEnvelope('f', old, null).kind, 'open');
   });
 
-  it('cannot be given the version of another change of the unlock key', () => {
+  it('is refused if its version of the unlock key was modified', () => {
     const text = Buffer.from(encodeEnvelope(newEnvelope(), UNLOCK_KEY)).toString().split('\n')[0] ?? '';
     const forged = text.replace('"unlockKeyVersion":0', '"unlockKeyVersion":9');
     assert.notEqual(forged, text);

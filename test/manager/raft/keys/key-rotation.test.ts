@@ -5,16 +5,23 @@ import path from 'node:path';
 import { describe, it } from 'node:test';
 import { EMPTY_CONF_STATE } from '../../../../manager/raft/core/message.ts';
 import { type DiskLog, openDiskLog } from '../../../../manager/raft/disk-log.ts';
-import { filesUnderOtherKeys } from '../../../../manager/raft/keys/files-under-keys.ts';
-import type { FileKey } from '../../../../manager/raft/keys/key-ring.ts';
-import { createKeyRing, type KeyRing, whileWriting } from '../../../../manager/raft/keys/key-ring.ts';
+import {
+  createKeyRing,
+  type KeyOrRing,
+  type KeyRing,
+  whileWriting,
+} from '../../../../manager/raft/keys/key-ring.ts';
 import {
   createManagerKeys,
   type ManagerKeys,
   openManagerKeys,
   rotateDataKey,
 } from '../../../../manager/raft/keys/manager-keys.ts';
-import { createKeyRotation, type KeyRotation } from '../../../../manager/raft/member/key-rotation.ts';
+import {
+  createKeyRotation,
+  filesWithOtherKeys,
+  type KeyRotation,
+} from '../../../../manager/raft/member/key-rotation.ts';
 import { openNewestSnapshot, writeSnapshot } from '../../../../manager/raft/snapshot-file.ts';
 import { withFolder } from '../../../harness/folder.ts';
 import { refusal } from '../../../harness/refusal.ts';
@@ -25,13 +32,13 @@ const NEW = new Uint8Array(32).fill(2);
 const UNLOCK_KEY = new Uint8Array(32).fill(3);
 
 /** Writes a snapshot with one part. */
-function saveSnapshot(folder: string, key: FileKey, index: number, text: string): Promise<void> {
+function saveSnapshot(folder: string, key: KeyOrRing, index: number, text: string): Promise<void> {
   const description = { confState: EMPTY_CONF_STATE, addresses: {}, hasState: true };
   return writeSnapshot(folder, key, { index, term: 1, origin: 'own', description }, [Buffer.from(text)]);
 }
 
-/** The newest snapshot, read to its end. */
-async function readSnapshot(folder: string, key: FileKey): Promise<{ index: number; text: string }> {
+/** Returns index and text of the newest snapshot. */
+async function readSnapshot(folder: string, key: KeyOrRing): Promise<{ index: number; text: string }> {
   const reader = await openNewestSnapshot(folder, key);
   if (reader === undefined) return { index: 0, text: '[]' };
   try {
@@ -43,7 +50,7 @@ async function readSnapshot(folder: string, key: FileKey): Promise<{ index: numb
   }
 }
 
-/** The texts of all entries that a copy of the folder holds, opened with what its key file holds. */
+/** Returns the texts of all entries in a copy of the folder, which is opened with its key file. */
 async function textsAfterCrash(root: string): Promise<string[]> {
   const copy = await mkdtemp(path.join(os.tmpdir(), 'skep-rotation-test-'));
   try {
@@ -75,12 +82,12 @@ interface Running {
   readonly texts: string[];
   append(text: string): Promise<void>;
   snapshot(): Promise<void>;
-  /** Compares a copy with what was appended; how often is counted. */
+  /** Checks that a copy of the files contains all entries, and counts these checks. */
   crash(): Promise<void>;
   crashes(): number;
 }
 
-async function running(root: string): Promise<Running> {
+async function startLog(root: string): Promise<Running> {
   const keys = await createManagerKeys(path.join(root, 'log.key'), null);
   const keyRing = createKeyRing(keys.current().dataKeys);
   const folder = path.join(root, 'raft');
@@ -113,82 +120,82 @@ async function running(root: string): Promise<Running> {
   };
 }
 
-/** Turns the wheel of a rotation until `isOver` says so. */
+/** Runs the rotation until `isOver` returns true. */
 async function tickUntil(rotation: KeyRotation, isOver: () => boolean): Promise<void> {
   for (let count = 0; !isOver(); count++) {
-    assert.ok(count < 30_000, 'it does not come to an end');
+    assert.ok(count < 30_000, 'the rotation does not end');
     rotation.tick();
-    // The disk has its own pace: turns alone would be over before it has done anything.
+    // The disk needs some time between the ticks.
     await new Promise((resolve) => setTimeout(resolve, 1));
   }
 }
 
-describe('a new key for the data of a running manager', () => {
-  it('loses nothing by a crash between any two steps, and leaves no file under the old key', () =>
+describe('the rotation of the encryption key of a running manager', () => {
+  it('loses no entries in a crash between any two steps, and leaves no file with the old key', () =>
     withFolder(async (root) => {
-      const one = await running(root);
+      const manager = await startLog(root);
       const folder = path.join(root, 'raft');
-      for (const text of ['one', 'two', 'three']) await one.append(text);
-      await one.snapshot();
-      await one.diskLog.startSegment();
-      await one.append('four');
-      const [oldKey] = one.keys.current().dataKeys;
+      for (const text of ['one', 'two', 'three']) await manager.append(text);
+      await manager.snapshot();
+      await manager.diskLog.startSegment();
+      await manager.append('four');
+      const [oldKey] = manager.keys.current().dataKeys;
       let isDone: () => void = () => undefined;
       let steps: Promise<void> = Promise.resolve();
       let stepsLeft = 0;
       const step = (work: () => Promise<void>): void => {
         stepsLeft++;
         steps = steps
-          .then(one.crash)
+          .then(manager.crash)
           .then(work)
-          .then(one.crash)
+          .then(manager.crash)
           .finally(() => stepsLeft--);
       };
       const rotation = createKeyRotation({
         folder,
-        keyRing: one.keyRing,
+        keyRing: manager.keyRing,
         log: () => undefined,
-        startSegment: () => step(one.diskLog.startSegment),
-        wantSnapshot: () =>
+        startSegment: () => step(manager.diskLog.startSegment),
+        requestSnapshot: () =>
           step(async () => {
-            await one.append('on the way');
-            await one.snapshot();
+            await manager.append('on the way');
+            await manager.snapshot();
           }),
         removeCovered: async () => {
-          await one.crash();
-          await one.diskLog.removeThrough(stepsLeft > 0 ? 0 : one.texts.length - 1);
-          await one.crash();
+          await manager.crash();
+          await manager.diskLog.removeThrough(stepsLeft > 0 ? 0 : manager.texts.length - 1);
+          await manager.crash();
         },
         onDone: () => isDone(),
       });
-      await one.keys.follow({ unlockKey: UNLOCK_KEY, version: 1 });
-      await one.crash();
+      await manager.keys.follow({ unlockKey: UNLOCK_KEY, version: 1 });
+      await manager.crash();
       let isOver = false;
-      const rotating = rotateDataKey(one.keys, {
+      const rotating = rotateDataKey(manager.keys, {
         rotateDataKey: async (key) => {
-          await one.crash();
+          await manager.crash();
           await new Promise<void>((resolve) => {
             isDone = resolve;
             rotation.begin(1, key);
           });
-          await one.crash();
+          await manager.crash();
         },
       }).finally(() => {
         isOver = true;
       });
       await tickUntil(rotation, () => isOver);
       await Promise.all([rotating, steps]);
-      await one.crash();
+      await manager.crash();
       await rotation.stop();
-      const { dataKeys } = one.keys.current();
+      const { dataKeys } = manager.keys.current();
       assert.equal(dataKeys.length, 1);
       assert.notDeepEqual(dataKeys[0], oldKey);
-      assert.deepEqual(await filesUnderOtherKeys(folder, dataKeys[0]), []);
-      assert.ok(one.texts.length > 4 && one.crashes() > 8, `${one.crashes()} crashes`);
-      await one.diskLog.close();
+      assert.deepEqual(await filesWithOtherKeys(folder, dataKeys[0]), []);
+      assert.ok(manager.texts.length > 4 && manager.crashes() > 8, `${manager.crashes()} crashes`);
+      await manager.diskLog.close();
     }));
 
-  it('begins a new segment even when the present one is empty', () =>
+  it('starts a new segment even if the current one is empty', () =>
     withFolder(async (folder) => {
       const key = createKeyRing([OLD]);
       const options = { folder, afterIndex: 0, log: () => undefined, replay: () => undefined };
@@ -198,13 +205,13 @@ describe('a new key for the data of a running manager', () => {
       await diskLog.removeThrough(0);
       await diskLog.append(entriesOf(1, ['one']));
       await diskLog.close();
-      assert.deepEqual(await filesUnderOtherKeys(folder, NEW), []);
+      assert.deepEqual(await filesWithOtherKeys(folder, NEW), []);
       const { diskLog: again, replayed } = await openLog(folder, { key: NEW });
       assert.deepEqual(textsOf(replayed), ['one']);
       await again.close();
     }));
 
-  it('is not done while a file is being begun under an older one', () =>
+  it('is not complete while a file is written with the old key', () =>
     withFolder(async (folder) => {
       const keyRing = createKeyRing([OLD]);
       let finish: () => void = () => undefined;
@@ -216,20 +223,20 @@ describe('a new key for the data of a running manager', () => {
           }),
       );
       const done: number[] = [];
-      let wanted = 0;
+      let requests = 0;
       const rotation = createKeyRotation({
         folder,
         keyRing,
         log: () => undefined,
         startSegment: () => undefined,
-        wantSnapshot: () => {
-          wanted++;
+        requestSnapshot: () => {
+          requests++;
         },
         removeCovered: () => Promise.resolve(),
         onDone: (requestId) => done.push(requestId),
       });
       rotation.begin(7, NEW);
-      await tickUntil(rotation, () => wanted > 1);
+      await tickUntil(rotation, () => requests > 1);
       assert.deepEqual(done, []);
       finish();
       await writing;
@@ -238,44 +245,44 @@ describe('a new key for the data of a running manager', () => {
       assert.deepEqual(keyRing.all(), [NEW]);
     }));
 
-  it('asks for snapshots less and less often while they do not help', () =>
+  it('requests snapshots less often while they have no effect', () =>
     withFolder(async (folder) => {
       await saveSnapshot(folder, OLD, 1, 'x');
-      const wanted: number[] = [];
-      let looks = 0;
+      const requests: number[] = [];
+      let checks = 0;
       const rotation = createKeyRotation({
         folder,
         keyRing: createKeyRing([OLD]),
         log: () => undefined,
         startSegment: () => undefined,
-        wantSnapshot: () => wanted.push(looks),
+        requestSnapshot: () => requests.push(checks),
         removeCovered: async () => {
-          looks++;
+          checks++;
         },
-        onDone: () => assert.fail('nothing was done'),
+        onDone: () => assert.fail('the rotation cannot be complete'),
       });
       rotation.begin(1, NEW);
-      await tickUntil(rotation, () => wanted.length === 4);
-      const gaps = wanted.slice(1).map((at, place) => at - (wanted[place] ?? 0));
+      await tickUntil(rotation, () => requests.length === 4);
+      const gaps = requests.slice(1).map((at, place) => at - (requests[place] ?? 0));
       assert.deepEqual(gaps, [2, 4, 8]);
     }));
 });
 
-describe('the files that are not under a key', () => {
-  it('are segments and snapshots under others, and those that do not tell yet', () =>
+describe('files with different encryption keys', () => {
+  it('are listed by filesWithOtherKeys, including those with an unknown key', () =>
     withFolder(async (folder) => {
       await saveSnapshot(folder, OLD, 1, 'x');
-      const under = 'snapshot-0000000000000001.skep';
+      const snapshotName = 'snapshot-0000000000000001.skep';
       await writeFile(path.join(folder, 'snapshot-0000000000000002.skep.tmp'), 'SKEP');
-      await writeFile(path.join(folder, 'notes.txt'), 'of somebody');
-      assert.deepEqual((await filesUnderOtherKeys(folder, NEW)).sort(), [
-        under,
-        `${under.replace('01.', '02.')}.tmp`,
+      await writeFile(path.join(folder, 'notes.txt'), 'another file');
+      assert.deepEqual((await filesWithOtherKeys(folder, NEW)).sort(), [
+        snapshotName,
+        `${snapshotName.replace('01.', '02.')}.tmp`,
       ]);
-      assert.deepEqual(await filesUnderOtherKeys(folder, OLD), [`${under.replace('01.', '02.')}.tmp`]);
+      assert.deepEqual(await filesWithOtherKeys(folder, OLD), [`${snapshotName.replace('01.', '02.')}.tmp`]);
     }));
 
-  it('open under any key of a ring, and under none that is not in it', () =>
+  it('can be opened with any key of a ring', () =>
     withFolder(async (folder) => {
       await saveSnapshot(folder, OLD, 1, 'x');
       const bytes = await readFile(path.join(folder, 'snapshot-0000000000000001.skep'));

@@ -5,13 +5,13 @@ import { lockChange } from '../../../../manager/raft/keys/manager-keys.ts';
 const ONE = new Uint8Array(32).fill(1);
 const OTHER = new Uint8Array(32).fill(2);
 
-describe('what a change of the unlock key does to the key file', () => {
+describe('lockChange', () => {
   const table: [string, Uint8Array | null, Uint8Array | null, string][] = [
-    ['no key before or after: nothing', null, null, 'none'],
-    ['the first key locks', null, ONE, 'lock'],
-    ['another key is put in its place', ONE, OTHER, 'change-key'],
-    ['the same key in a newer version: nothing', ONE, new Uint8Array(ONE), 'none'],
-    ['no key any more opens', ONE, null, 'unlock'],
+    ['returns "none" without a key before or after', null, null, 'none'],
+    ['returns "lock" for the first key', null, ONE, 'lock'],
+    ['returns "change-key" for another key', ONE, OTHER, 'change-key'],
+    ['returns "none" for a new version of the same key', ONE, new Uint8Array(ONE), 'none'],
+    ['returns "unlock" if the key is removed', ONE, null, 'unlock'],
   ];
   for (const [title, before, after, expected] of table) {
     it(title, () => {
@@ -20,7 +20,7 @@ describe('what a change of the unlock key does to the key file', () => {
     });
   }
 
-  it('an older version, replayed from the log, does nothing', () => {
+  it('ignores an earlier version from the log', () => {
     for (const unlockKey of [null, OTHER]) {
       assert.equal(lockChange({ unlockKey: ONE, version: 7 }, { unlockKey, version: 7 }), 'none');
       assert.equal(lockChange({ unlockKey: ONE, version: 7 }, { unlockKey, version: 3 }), 'none');

@@ -17,7 +17,7 @@ import { filesOf } from '../raft-samples.ts';
 const ONE = new Uint8Array(32).fill(1);
 const OTHER = new Uint8Array(32).fill(2);
 
-/** Opens a file that must open with that key. */
+/** Opens the file and asserts that this key unlocks it. */
 async function reopened(file: string, unlockKey: Uint8Array | null): Promise<ManagerKeys> {
   const opened = await openManagerKeys(file, unlockKey);
   assert.ok(opened?.kind === 'open');
@@ -29,7 +29,7 @@ function withKeyFile(body: (file: string) => Promise<void>): Promise<void> {
 }
 
 describe('the key file of a manager', () => {
-  it('is not there before it is made, and is for its owner only', () =>
+  it('does not exist before it is created, and only its owner can read it', () =>
     withKeyFile(async (file) => {
       assert.equal(await openManagerKeys(file, null), undefined);
       const keys = await createManagerKeys(file, null);
@@ -38,7 +38,7 @@ describe('the key file of a manager', () => {
       assert.deepEqual((await reopened(file, null)).current(), keys.current());
     }));
 
-  it('that others may read is refused', () =>
+  it('is refused if other users can read it', () =>
     withKeyFile(async (file) => {
       await createManagerKeys(file, null);
       await chmod(file, 0o640);
@@ -48,7 +48,7 @@ describe('the key file of a manager', () => {
       );
     }));
 
-  it('of the wrong length is refused, not replaced', () =>
+  it('is refused if it has the wrong length, and is not replaced', () =>
     withFolder(async (folder) => {
       const file = path.join(folder, 'log.key');
       for (const text of ['', 'short', 'x'.repeat(100_000)]) {
@@ -58,7 +58,7 @@ describe('the key file of a manager', () => {
       }
     }));
 
-  it('forgets what a crash left beside it', () =>
+  it('replaces a temporary file that remained after a crash', () =>
     withKeyFile(async (file) => {
       await createManagerKeys(file, null);
       await writeFile(`${file}.tmp`, 'keys that are locked by now');
@@ -67,8 +67,8 @@ describe('the key file of a manager', () => {
     }));
 });
 
-describe('a manager whose cluster is locked', () => {
-  it('opens with the unlock key, with no other, and not without', () =>
+describe('the key file of a manager with autolock', () => {
+  it('can only be opened with the unlock key', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, null);
       assert.equal(await keys.follow({ unlockKey: ONE, version: 5 }), true);
@@ -78,7 +78,7 @@ describe('a manager whose cluster is locked', () => {
       assert.deepEqual((await reopened(file, ONE)).current(), keys.current());
     }));
 
-  it('has new keys, and keeps the old data key until the data are under the new one', () =>
+  it('gets new keys, and keeps the old data key until all data use the new one', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, null);
       const before = keys.current();
@@ -89,7 +89,7 @@ describe('a manager whose cluster is locked', () => {
       assert.notDeepEqual(after.identityKey, before.identityKey);
     }));
 
-  it('that was down while the unlock key was changed takes the old one once', () =>
+  it('of a manager that was down during a key rotation can be opened once more with the old key', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, ONE);
       const again = await reopened(file, ONE);
@@ -97,11 +97,11 @@ describe('a manager whose cluster is locked', () => {
       assert.deepEqual(again.current().dataKeys, keys.current().dataKeys);
       await assert.rejects(openManagerKeys(file, ONE), refusal('PERMISSION_DENIED'));
       const last = await reopened(file, OTHER);
-      assert.equal(await last.follow({ unlockKey: ONE, version: 8 }), false, 'replayed from the log');
+      assert.equal(await last.follow({ unlockKey: ONE, version: 8 }), false, 'an earlier version');
       assert.equal(last.isLocked(), true);
     }));
 
-  it('opens without a key once the cluster is unlocked', () =>
+  it('can be opened without a key after autolock is disabled', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, ONE);
       await keys.follow({ unlockKey: null, version: 3 });
@@ -111,7 +111,7 @@ describe('a manager whose cluster is locked', () => {
 });
 
 describe('the data keys of a manager', () => {
-  it('are both there while the data go over to the new one, and the old one is gone afterwards', () =>
+  it('are both stored during a rotation, after which the old one is removed', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, ONE);
       const [first] = keys.current().dataKeys;
@@ -127,7 +127,7 @@ describe('the data keys of a manager', () => {
       await finishDataKeyRotation(keys, { rotateDataKey: () => Promise.reject(new Error('nothing to do')) });
     }));
 
-  it('stay where the data could not be brought under the new one, or a newer key came meanwhile', () =>
+  it('are kept if a rotation fails, or if another one starts meanwhile', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, null);
       await assert.rejects(
@@ -149,7 +149,7 @@ describe('the data keys of a manager', () => {
       assert.equal((await reopened(file, null)).current().dataKeys.length, MAX_DATA_KEYS);
     }));
 
-  it('changed from several sides at once are all there', () =>
+  it('are all stored after simultaneous changes', () =>
     withKeyFile(async (file) => {
       const keys = await createManagerKeys(file, null);
       await Promise.all([keys.addDataKey(), keys.follow({ unlockKey: ONE, version: 4 }), keys.addDataKey()]);

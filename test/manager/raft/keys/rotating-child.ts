@@ -1,5 +1,4 @@
-// Proposes ascending numbers and changes its keys and its lock, over and over until it is killed. Prints each number
-// that was acknowledged, and "rotated" for each key that all data are under.
+// Repeatedly proposes numbers and rotates its keys until it is killed. Prints each acknowledged number, and "rotated".
 import { writeSync } from 'node:fs';
 import path from 'node:path';
 import {
@@ -18,9 +17,9 @@ const file = path.join(root, 'log.key');
 const opened = await openManagerKeys(file, UNLOCK_KEY);
 const keys = opened?.kind === 'open' ? opened.keys : await createManagerKeys(file, null);
 let numbers: number[] = [];
-let lead: () => void = () => undefined;
+let resolveLeading: () => void = () => undefined;
 const leading = new Promise<void>((resolve) => {
-  lead = resolve;
+  resolveLeading = resolve;
 });
 const member = await startMember({
   folder: path.join(root, 'raft'),
@@ -46,7 +45,7 @@ const member = await startMember({
     };
   },
   onLeadership: ({ isLeader }) => {
-    if (isLeader) lead();
+    if (isLeader) resolveLeading();
   },
   log: (level, message, fields) => process.stderr.write(`${level} ${message} ${JSON.stringify(fields)}\n`),
 });
@@ -55,7 +54,7 @@ await leading;
 if (untilText === 'read') {
   await member.readIndex();
   await finishDataKeyRotation(keys, member);
-  // With nothing new in the log, a snapshot takes the place of one of the same index.
+  // If the log has no new entries, the new snapshot replaces one with the same index.
   await rotateDataKey(keys, member);
   await rotateDataKey(keys, member);
   writeSync(1, `${JSON.stringify({ numbers, dataKeys: keys.current().dataKeys.length })}\n`);
@@ -76,7 +75,7 @@ async function rotateForEver(): Promise<void> {
   for (let version = keys.current().unlockKeyVersion + 1; ; version++) {
     await finishDataKeyRotation(keys, member);
     writeSync(1, 'rotated\n');
-    // Locking brings a new key with it; without a change of the lock one is asked for.
+    // Enabling autolock also rotates the data key. Otherwise, it is rotated explicitly.
     await keys.follow({ unlockKey: version % 2 === 0 ? null : UNLOCK_KEY, version });
     if (version % 2 === 0) await rotateDataKey(keys, member);
   }

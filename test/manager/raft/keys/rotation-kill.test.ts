@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { describe, it } from 'node:test';
-import { filesUnderOtherKeys } from '../../../../manager/raft/keys/files-under-keys.ts';
 import { openManagerKeys } from '../../../../manager/raft/keys/manager-keys.ts';
+import { filesWithOtherKeys } from '../../../../manager/raft/member/key-rotation.ts';
 import { withFolder } from '../../../harness/folder.ts';
 import { SKIP_REASON } from '../member/number-cluster.ts';
 
@@ -13,7 +13,7 @@ const LONGEST_MS = 600;
 const CHILD = path.join(import.meta.dirname, `rotating-child${path.extname(import.meta.url)}`);
 const UNLOCK_KEY = new Uint8Array(32).fill(5);
 
-/** Runs the child, kills it some time after its first line unless it ends by itself, and returns its whole lines. */
+/** Returns the complete lines of the child process. With "killed", ends it at a random time after its first line. */
 async function runChild(root: string, first: number, until: 'killed' | 'read'): Promise<string[]> {
   const child = spawn(process.execPath, [CHILD, root, String(first), until], {
     stdio: ['ignore', 'pipe', process.env.SKEP_TEST_SHOW === undefined ? 'ignore' : 'inherit'],
@@ -37,14 +37,14 @@ async function runChild(root: string, first: number, until: 'killed' | 'read'): 
   }
 }
 
-describe('a member whose keys and lock change all the time', { skip: SKIP_REASON }, () => {
-  it('has every acknowledged entry after each kill -9, and in the end one key', () =>
+describe('a member that constantly rotates its keys', { skip: SKIP_REASON }, () => {
+  it('has every acknowledged entry after several kills, and finally one key', () =>
     withFolder(async (root) => {
       const acknowledged: number[] = [];
       let rotations = 0;
       for (let round = 0; round < ROUNDS; round++) {
         const lines = await runChild(root, round * 100_000 + 1, 'killed');
-        assert.notEqual(lines.length, 0, 'the child came up');
+        assert.notEqual(lines.length, 0, 'the process has started');
         rotations += lines.filter((line) => line === 'rotated').length;
         acknowledged.push(...lines.filter((line) => line !== 'rotated').map(Number));
         const opened = await openManagerKeys(path.join(root, 'log.key'), UNLOCK_KEY);
@@ -52,10 +52,10 @@ describe('a member whose keys and lock change all the time', { skip: SKIP_REASON
       }
       const [line = ''] = await runChild(root, 0, 'read');
       const { numbers, dataKeys } = JSON.parse(line) as { numbers: number[]; dataKeys: number };
-      const there = new Set(numbers);
-      assert.equal(there.size, numbers.length, 'nothing is there twice');
+      const found = new Set(numbers);
+      assert.equal(found.size, numbers.length, 'no entry is repeated');
       assert.deepEqual(
-        acknowledged.filter((value) => !there.has(value)),
+        acknowledged.filter((value) => !found.has(value)),
         [],
       );
       assert.equal(dataKeys, 1);
@@ -63,6 +63,6 @@ describe('a member whose keys and lock change all the time', { skip: SKIP_REASON
       const opened = await openManagerKeys(path.join(root, 'log.key'), UNLOCK_KEY);
       assert.ok(opened?.kind === 'open');
       const [newest] = opened.keys.current().dataKeys;
-      assert.deepEqual(await filesUnderOtherKeys(path.join(root, 'raft'), newest), []);
+      assert.deepEqual(await filesWithOtherKeys(path.join(root, 'raft'), newest), []);
     }));
 });

@@ -3,7 +3,7 @@ import { describe, it, mock } from 'node:test';
 import { createAppliedReports } from '../../../../manager/raft/member/member.ts';
 import type { ToConsensus } from '../../../../manager/raft/member/thread-messages.ts';
 
-function withTime(body: (posted: ToConsensus[]) => void): void {
+function withMockTimers(body: (posted: ToConsensus[]) => void): void {
   mock.timers.enable({ apis: ['setTimeout'] });
   try {
     body([]);
@@ -12,9 +12,9 @@ function withTime(body: (posted: ToConsensus[]) => void): void {
   }
 }
 
-describe('what was applied', () => {
-  it('is reported together after a moment, and not again', () =>
-    withTime((posted) => {
+describe('reports of applied batches', () => {
+  it('are combined and sent once after a delay', () =>
+    withMockTimers((posted) => {
       const reports = createAppliedReports((message) => posted.push(message));
       reports.add(100);
       reports.add(100);
@@ -28,8 +28,8 @@ describe('what was applied', () => {
       assert.deepEqual(posted[1], { kind: 'applied', batches: 1 });
     }));
 
-  it('is reported at once when it is much, and then not by the clock', () =>
-    withTime((posted) => {
+  it('are sent immediately after many bytes', () =>
+    withMockTimers((posted) => {
       const reports = createAppliedReports((message) => posted.push(message));
       reports.add(1);
       reports.add(1024 * 1024);
@@ -38,8 +38,8 @@ describe('what was applied', () => {
       assert.equal(posted.length, 1);
     }));
 
-  it('is reported no more after the end', () =>
-    withTime((posted) => {
+  it('are not sent after a stop', () =>
+    withMockTimers((posted) => {
       const reports = createAppliedReports((message) => posted.push(message));
       reports.add(1);
       reports.stop();

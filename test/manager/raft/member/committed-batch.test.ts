@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { packProposals, unpackProposals } from '../../../../manager/raft/member/core/committed-batch.ts';
 
-describe('proposals as one message', () => {
-  it('come out as they went in, empty ones too', () => {
+describe('several proposals in one message', () => {
+  it('are unpacked without a change, including empty ones', () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 20 })), (datas) => {
         const batch = packProposals(datas, 5);
@@ -17,7 +17,7 @@ describe('proposals as one message', () => {
     );
   });
 
-  it('are in a buffer of their own, whatever they were cut from', () => {
+  it('have a separate buffer without other data', () => {
     const large = new Uint8Array(1_000).fill(1);
     const { bytes } = packProposals([large.subarray(10, 20), large.subarray(30, 35)], 1);
     assert.equal(bytes.buffer.byteLength, 15);

@@ -6,7 +6,7 @@ import { refusal } from '../../../harness/refusal.ts';
 
 const MAX_BYTES = 300;
 
-/** The bytes in pieces that end at these places. */
+/** Returns the bytes in pieces that end at these positions. */
 function cutAt(bytes: Buffer, places: readonly number[]): readonly Buffer[] {
   const ends = [...places.map((place) => place % (bytes.byteLength + 1)), bytes.byteLength];
   ends.sort((left, right) => left - right);
@@ -14,7 +14,7 @@ function cutAt(bytes: Buffer, places: readonly number[]): readonly Buffer[] {
 }
 
 describe('frames', () => {
-  it('come out as they went in, however they were cut on the way', () => {
+  it('are read without a change, regardless of how the data are divided', () => {
     fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: MAX_BYTES }), { maxLength: 12 }),
@@ -31,7 +31,7 @@ describe('frames', () => {
     );
   });
 
-  it('that are too long are refused by their length, before any of their bytes arrive', () => {
+  it('that exceed the limit are refused after their length is received', () => {
     const read = createFrameReader(MAX_BYTES);
     const tooLong = packFrame(new Uint8Array(MAX_BYTES + 1)).subarray(0, 4);
     assert.throws(() => read(Buffer.from(tooLong)), refusal('RESOURCE_EXHAUSTED', /301 bytes/));

@@ -23,7 +23,7 @@ import {
 const log = (): void => {};
 const ADDRESS = { address: '127.0.0.1:1', commonName: 'node-1' };
 
-/** A folder of member 1 of three, whose log goes further than what it knows to be committed. */
+/** Creates the data of member 1 of three, with uncommitted entries in its log. */
 async function makeFolder(folder: string): Promise<void> {
   const confState = { ...EMPTY_CONF_STATE, voters: [1, 2, 3] };
   const description = { confState, addresses: { 2: { address: 'two:1' } }, hasState: true };
@@ -64,20 +64,20 @@ async function join(cluster: NumberCluster, leader: ChildMember, id: number): Pr
     leader.ask(request).then(
       () => true,
       (error: Error) => {
-        // Right after an election, and while another change is under way.
+        // These errors occur right after an election, and during another change.
         if (!/in progress|no snapshot for|not in time/.test(error.message)) throw error;
         return false;
       },
     );
-  await eventually('it is added', () =>
+  await eventually('the member is added', () =>
     change({ kind: 'add', memberId: id, address: cluster.addressOf(id) }),
   );
-  await eventually('it is promoted', () => change({ kind: 'promote', memberId: id }));
+  await eventually('the member is promoted', () => change({ kind: 'promote', memberId: id }));
   return member;
 }
 
-describe('a member whose quorum is lost for good', () => {
-  it('counts all of its log as committed, under a higher term, and is the only voter', () =>
+describe('forceSingleVoter, for a member without a quorum,', () => {
+  it('makes the member the only voter, and commits its whole log with a higher term', () =>
     withFolder(async (folder) => {
       await makeFolder(folder);
       const before = await contentOf(folder);
@@ -90,7 +90,7 @@ describe('a member whose quorum is lost for good', () => {
       assert.ok(entries.slice(3).every(({ term }) => term === 6));
     }));
 
-  it('is as before when a crash came in the middle, and can be rescued again', () =>
+  it('can be repeated, also after a crash during the first attempt', () =>
     withFolder(async (folder) => {
       await makeFolder(folder);
       const before = await contentOf(folder);
@@ -102,7 +102,7 @@ describe('a member whose quorum is lost for good', () => {
       assert.equal((await contentOf(folder)).hardState.term, 7);
     }));
 
-  it('is not rescued from a folder without data, of another member, or that is damaged', () =>
+  it('is refused without data, with those of another member, or if they are damaged', () =>
     withFolder(async (folder) => {
       const rescue = (id: number, where = folder) =>
         forceSingleVoter({ folder: where, key: KEY, id, ...ADDRESS, log });
@@ -124,15 +124,15 @@ describe('a member whose quorum is lost for good', () => {
     ));
 });
 
-describe('a folder made from a state', () => {
-  it('holds it whole, with one voter, and is not made over other data', () =>
+describe('seedMember', () => {
+  it('creates the data of a single voter from a state, and does not replace existing data', () =>
     withFolder(async (folder) => {
       const seed = { folder, key: KEY, id: 1, ...ADDRESS, index: 70 };
-      const broken = (function* () {
+      const interrupted = (function* () {
         yield* numberParts([1]);
         throw new Error('cut off');
       })();
-      await assert.rejects(seedMember({ ...seed, parts: broken }), /cut off/);
+      await assert.rejects(seedMember({ ...seed, parts: interrupted }), /cut off/);
       assert.deepEqual(await filesOf(folder, ''), []);
       await seedMember({ ...seed, parts: numberParts([1, 2]) });
       const snapshot = await openNewestSnapshot(folder, KEY);
@@ -146,28 +146,28 @@ describe('a folder made from a state', () => {
     }));
 });
 
-describe('a cluster from what is left of another', { skip: SKIP_REASON }, () => {
-  it('has every acknowledged write, and takes new members in', () =>
+describe('a cluster that is restored from one member or a backup', { skip: SKIP_REASON }, () => {
+  it('has every acknowledged write, and accepts new members', () =>
     withCluster(
       [1, 2, 3],
       async (cluster) => {
         for (const id of [1, 2, 3]) await cluster.start(id, { snapshotEveryEntries: 30 });
         await write(cluster, 1, 50);
-        const left = await cluster.follower();
-        const lost = [...cluster.members.values()].filter((member) => member !== left);
+        const remaining = await cluster.follower();
+        const lost = [...cluster.members.values()].filter((member) => member !== remaining);
         await Promise.all(lost.map((member) => member.kill()));
-        await left.kill();
-        const { id, folder } = left;
+        await remaining.kill();
+        const { id, folder } = remaining;
         const rescued = await forceSingleVoter({ folder, key: KEY, id, address: cluster.addressOf(id), log });
         assert.equal(rescued.removed.length, 2);
         const alone = await cluster.start(id);
-        await eventually('it leads', () => alone.isLeader());
+        await eventually('the member is the leader', () => alone.isLeader());
         await hasAll(alone, 50);
         await write(cluster, 51, 55);
         for (const newId of [4, 5]) await hasAll(await join(cluster, alone, newId), 55);
-        // A member that has not heard of the change yet would wait for the one that goes.
+        // A member that does not know the new configuration would wait for the one that stops.
         for (const member of cluster.members.values()) {
-          await eventually(`member ${member.id} knows of all three`, async () => {
+          await eventually(`member ${member.id} knows all three members`, async () => {
             const { confState } = await member.ask<{ confState: { voters: number[] } }>({ kind: 'status' });
             return confState.voters.join() === [id, 4, 5].sort().join();
           });
@@ -178,7 +178,7 @@ describe('a cluster from what is left of another', { skip: SKIP_REASON }, () => 
       [4, 5],
     ));
 
-  it('starts from a backup, goes on behind its index, and takes new members in', () =>
+  it('continues after the index of the backup, and accepts new members', () =>
     withCluster(
       [1],
       async (cluster) => {

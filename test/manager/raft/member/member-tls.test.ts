@@ -9,7 +9,7 @@ import { KEY } from '../raft-samples.ts';
 import { SKIP_REASON } from './number-cluster.ts';
 import { createRoots, type Identity, peersAt, type Roots, tlsOf } from './roots.ts';
 
-/** Two founders, the second with the identity given; true once the first leads, which takes both. */
+/** Starts two founding members, the second with the given identity. Returns whether they elect a leader. */
 async function hasLeader(roots: Roots, second: Identity, hasTime: () => boolean): Promise<boolean> {
   const ports = [await freePort(), await freePort()];
   const peers = peersAt(ports);
@@ -49,13 +49,13 @@ async function hasLeader(roots: Roots, second: Identity, hasTime: () => boolean)
   return result;
 }
 
-describe('members with certificates', { skip: SKIP_REASON }, () => {
-  it('speak to managers of their cluster', async () => {
+describe('members with TLS', { skip: SKIP_REASON }, () => {
+  it('accept managers of the same cluster', async () => {
     const roots = await createRoots();
     assert.equal(await hasLeader(roots, await roots.identity('node-2', 'manager'), () => true), true);
   });
 
-  it('speak to no worker, to no other manager under that id, and to nobody below another root', async () => {
+  it('refuse workers, managers with the name of another member, and other authorities', async () => {
     const roots = await createRoots();
     const elsewhere = await createRoots();
     for (const identity of [
@@ -63,7 +63,7 @@ describe('members with certificates', { skip: SKIP_REASON }, () => {
       await roots.identity('node-3', 'manager'),
       await elsewhere.identity('node-2', 'manager'),
     ]) {
-      // Twenty elections' time; there is nothing to wait for but that nothing happens.
+      // This is the time of twenty elections, in which no leader must be elected.
       const untilMs = Date.now() + 1_000;
       assert.equal(await hasLeader(roots, identity, () => Date.now() < untilMs), false);
     }

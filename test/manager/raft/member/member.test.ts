@@ -18,7 +18,7 @@ async function startAll(cluster: NumberCluster, settings: ChildSettings = {}): P
   await Promise.all(THREE.map((id) => cluster.start(id, settings)));
 }
 
-/** Proposes on whoever leads until it is taken. A number may get in twice when its outcome was unknown. */
+/** Repeats the proposal until a leader accepts it. It can be stored twice if the first result is unknown. */
 async function write(cluster: NumberCluster, value: number): Promise<void> {
   await eventually(`${value} written`, async () => {
     const leader = await cluster.leader();
@@ -26,7 +26,7 @@ async function write(cluster: NumberCluster, value: number): Promise<void> {
   });
 }
 
-/** Asks for a change of the members, again while one is under way or no snapshot is there yet, as a caller has to. */
+/** Repeats a change of the members while another one is in progress, or until a snapshot exists. */
 async function change(leader: ChildMember, request: Parameters<ChildMember['ask']>[0]): Promise<void> {
   await eventually('a change of the members', async () => {
     try {
@@ -54,7 +54,7 @@ async function hasAll(member: ChildMember, last: number): Promise<NumberState> {
 }
 
 describe('three members', { skip: SKIP_REASON }, () => {
-  it('keep every acknowledged write when the leader is killed, and it catches up after its restart', () =>
+  it('keep every acknowledged write when the leader is killed, and update it after its restart', () =>
     withCluster(THREE, async (cluster) => {
       await startAll(cluster);
       await writeRange(cluster, 1, 40);
@@ -66,10 +66,10 @@ describe('three members', { skip: SKIP_REASON }, () => {
       assert.equal(states.length, 3);
       await write(cluster, 61);
       const { numbers } = await back.ask<NumberState>({ kind: 'read' });
-      assert.ok(numbers.includes(61), 'a read sees what was acknowledged before it');
+      assert.ok(numbers.includes(61), 'a read includes all acknowledged writes');
     }));
 
-  it('read on a follower what was just written through the leader', () =>
+  it('return the latest write in a read on a follower', () =>
     withCluster(THREE, async (cluster) => {
       await startAll(cluster);
       await writeRange(cluster, 1, 5);
@@ -81,14 +81,14 @@ describe('three members', { skip: SKIP_REASON }, () => {
       }
     }));
 
-  it('hand leadership over on request, and when the leader stops', () =>
+  it('transfer leadership on request, and when the leader stops', () =>
     withCluster(THREE, async (cluster) => {
       await startAll(cluster);
       await write(cluster, 1);
       const first = await cluster.leader();
       const next = await cluster.follower();
       await first.ask({ kind: 'transfer', memberId: next.id });
-      await eventually('the next leads', () => next.isLeader());
+      await eventually('the next member is the leader', () => next.isLeader());
       await assert.rejects(first.ask({ kind: 'propose', value: 2 }), /is not the leader/);
       await next.ask({ kind: 'close' });
       await write(cluster, 3);
@@ -98,7 +98,7 @@ describe('three members', { skip: SKIP_REASON }, () => {
       );
     }));
 
-  it('bring a follower that is behind the compacted log up by a snapshot', () =>
+  it('send a snapshot to a follower that is behind the compacted log', () =>
     withCluster(THREE, async (cluster) => {
       const limits = { snapshotEveryEntries: 20, retainEntries: 5 };
       await startAll(cluster, limits);
@@ -115,7 +115,7 @@ describe('three members', { skip: SKIP_REASON }, () => {
       await hasAll(again, 110);
     }));
 
-  it('drop from the disk of an old leader what it never committed', () =>
+  it('remove uncommitted entries from the disk of a former leader', () =>
     withCluster(THREE, async (cluster) => {
       await startAll(cluster);
       await writeRange(cluster, 1, 5);
@@ -123,7 +123,7 @@ describe('three members', { skip: SKIP_REASON }, () => {
       const others = [...cluster.members.values()].filter((member) => member !== old);
       await Promise.all(others.map((member) => member.kill()));
       const lost = [901, 902, 903].map((value) =>
-        assert.rejects(old.ask({ kind: 'propose', value }), 'it cannot be acknowledged'),
+        assert.rejects(old.ask({ kind: 'propose', value }), 'the proposal is not committed'),
       );
       await eventually('the entries are in its log', async () => {
         const { lastIndex, commit } = await old.ask<{ lastIndex: number; commit: number }>({
@@ -145,7 +145,7 @@ describe('three members', { skip: SKIP_REASON }, () => {
       assert.equal(expected.numbers.includes(901), false);
     }));
 
-  it('take a learner in, promote it once it has caught up, and let another go', () =>
+  it('accept a learner, promote it when it is up to date, and remove another member', () =>
     withCluster(
       THREE,
       async (cluster) => {
@@ -165,17 +165,17 @@ describe('three members', { skip: SKIP_REASON }, () => {
           [confState.voters.includes(4), confState.voters.includes(leaving.id)],
           [leaving.id !== 4, false],
         );
-        await assert.rejects(leader.ask({ kind: 'promote', memberId: 77 }), /77 is not a member/);
+        await assert.rejects(leader.ask({ kind: 'promote', memberId: 77 }), /has no member 77/);
         await assert.rejects(
           leader.ask({ kind: 'add', memberId: leader.id, address: 'x:1' }),
-          /is already a member/,
+          /already exists/,
         );
       },
       [4],
     ));
 });
 
-/** Member 1 writes so many numbers alone and is killed; gives the newest file of its log. */
+/** Member 1 writes this many numbers alone, and is killed. Returns the latest file of its log. */
 async function killAfter(cluster: NumberCluster, count: number) {
   const first = await cluster.start(1);
   await writeRange(cluster, 1, count);
@@ -185,8 +185,8 @@ async function killAfter(cluster: NumberCluster, count: number) {
   return { file, whole: await readFile(file) };
 }
 
-describe('a member', { skip: SKIP_REASON }, () => {
-  it('alone leads, keeps its entries over a kill, and cuts off a torn tail', () =>
+describe('a single member', { skip: SKIP_REASON }, () => {
+  it('becomes the leader, keeps its entries after a kill, and discards an incomplete last record', () =>
     withCluster([1], async (cluster) => {
       const { file, whole } = await killAfter(cluster, 20);
       await writeFile(file, Buffer.concat([whole, Buffer.from('SR\u0001')]));
@@ -195,7 +195,7 @@ describe('a member', { skip: SKIP_REASON }, () => {
       await write(cluster, 21);
     }));
 
-  it('with a flipped bit in its log does not start, and says where', () =>
+  it('does not start if a bit in its log changed, and reports the position', () =>
     withCluster([1], async (cluster) => {
       const { file, whole: bytes } = await killAfter(cluster, 5);
       const middle = Math.floor(bytes.byteLength / 2);

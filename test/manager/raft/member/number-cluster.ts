@@ -9,10 +9,10 @@ import { freePort } from '../../../harness/free-port.ts';
 import type { NumberRequest } from './number-member.ts';
 
 const START_TIMEOUT_MS = 60_000;
-/** Elections take half as long as they do in production. */
+/** Half of the production value, for faster elections. */
 const TICK_MS = 50;
 
-/** Why these tests do not run from sources: Node 20 loads TypeScript in no thread but the main one. */
+/** The reason why these tests are skipped without a build: Node.js 20 only loads TypeScript in the main thread. */
 export const SKIP_REASON = import.meta.url.endsWith('.ts')
   ? 'threads need the compiled code: npm test'
   : false;
@@ -27,29 +27,29 @@ export interface ChildMember {
   readonly folder: string;
   readonly isLeader: () => boolean;
   ask<Answer>(request: NumberRequest): Promise<Answer>;
-  /** SIGKILL, and gone once it resolves. */
+  /** Ends the process with SIGKILL, and waits for its end. */
   kill(): Promise<void>;
 }
 
 export interface ChildSettings {
   readonly snapshotEveryEntries?: number;
   readonly retainEntries?: number;
-  /** False: the member joins a cluster that is there. */
+  /** False for a member that joins an existing cluster. */
   readonly isFounder?: boolean;
 }
 
-/** A cluster of processes on the loopback, in a folder of its own. */
+/** A cluster of processes on the loopback interface. */
 export interface NumberCluster {
   readonly members: Map<number, ChildMember>;
   addressOf(id: number): string;
   folderOf(id: number): string;
   start(id: number, settings?: ChildSettings): Promise<ChildMember>;
-  /** The member that says it leads. */
+  /** Waits for a leader and returns it. */
   leader(): Promise<ChildMember>;
   follower(): Promise<ChildMember>;
 }
 
-/** Runs `body` with a cluster whose founders are `voters`; all processes and files are gone afterwards. */
+/** Runs `body` with a cluster with the founding members `voters`, and removes its processes and files afterwards. */
 export async function withCluster(
   voters: readonly number[],
   body: (cluster: NumberCluster) => Promise<void>,
@@ -130,11 +130,11 @@ async function runningChild(
   child: ChildProcess,
   onExit: () => void,
 ): Promise<ChildMember> {
-  const asked = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
+  const pending = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
   let isLeader = false;
   let nextId = 1;
   const { stdin, stdout } = child;
-  if (stdin === null || stdout === null) throw new Error('a member is spoken to over pipes');
+  if (stdin === null || stdout === null) throw new Error('the member has no pipes');
   stdin.on('error', () => undefined);
   await new Promise<void>((resolve, reject) => {
     const timer = setTimeout(() => reject(new Error(`member ${id} did not start`)), START_TIMEOUT_MS);
@@ -143,8 +143,8 @@ async function runningChild(
       isLeader = false;
       onExit();
       reject(new Error(`member ${id} ended`));
-      for (const one of asked.values()) one.reject(new Error(`member ${id} ended`));
-      asked.clear();
+      for (const one of pending.values()) one.reject(new Error(`member ${id} ended`));
+      pending.clear();
     });
     createInterface({ input: stdout }).on('line', (text) => {
       const line = JSON.parse(text) as Line;
@@ -154,9 +154,9 @@ async function runningChild(
       }
       if (line.failed !== undefined) reject(new Error(line.failed));
       if (line.leadership !== undefined) isLeader = line.leadership.isLeader;
-      const one = line.requestId === undefined ? undefined : asked.get(line.requestId);
+      const one = line.requestId === undefined ? undefined : pending.get(line.requestId);
       if (one === undefined || line.requestId === undefined) return;
-      asked.delete(line.requestId);
+      pending.delete(line.requestId);
       if (line.error === undefined) one.resolve(line.value);
       else one.reject(new Error(line.error));
     });
@@ -168,7 +168,7 @@ async function runningChild(
     ask: <Answer>(request: NumberRequest) =>
       new Promise<Answer>((resolve, reject) => {
         const requestId = nextId++;
-        asked.set(requestId, { resolve: resolve as (value: unknown) => void, reject });
+        pending.set(requestId, { resolve: resolve as (value: unknown) => void, reject });
         stdin.write(`${JSON.stringify({ requestId, request })}\n`);
       }),
     kill: () => killChild(child),

@@ -1,5 +1,4 @@
-// A member whose state is the list of all numbers that were proposed, as a process of its own: requests come as
-// lines of JSON on standard input, answers go to standard output.
+// A process with a member whose state is a list of numbers. Requests and responses are lines of JSON on its pipes.
 import { createInterface } from 'node:readline';
 import { describeError } from '../../../../lib/errors.ts';
 import { type MemberOptions, startMember } from '../../../../manager/raft/member/member.ts';
@@ -16,7 +15,7 @@ type Plain = Omit<MemberOptions, 'apply' | 'snapshot' | 'restore' | 'log'>;
 const settings = JSON.parse(process.argv[2] ?? '{}') as Plain;
 let numbers: number[] = [];
 let restores = 0;
-const say = (line: object): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+const send = (line: object): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 const member = await startMember({
   ...settings,
   key: new Uint8Array(32).fill(7),
@@ -32,10 +31,10 @@ const member = await startMember({
       },
     };
   },
-  onLeadership: (leadership) => say({ leadership }),
+  onLeadership: (leadership) => send({ leadership }),
   log: (level, message, fields) => process.stderr.write(`${level} ${message} ${JSON.stringify(fields)}\n`),
 }).catch((thrown: unknown) => {
-  say({ failed: describeError(thrown) });
+  send({ failed: describeError(thrown) });
   process.exit(1);
 });
 
@@ -69,10 +68,10 @@ createInterface({ input: process.stdin }).on('line', (line) => {
   const { requestId, request } = JSON.parse(line) as { requestId: number; request: NumberRequest };
   answer(request).then(
     (value) => {
-      say({ requestId, value: value ?? null });
+      send({ requestId, value: value ?? null });
       if (request.kind === 'close') process.exit(0);
     },
-    (thrown: unknown) => say({ requestId, error: describeError(thrown) }),
+    (thrown: unknown) => send({ requestId, error: describeError(thrown) }),
   );
 });
-say({ started: member.port });
+send({ started: member.port });

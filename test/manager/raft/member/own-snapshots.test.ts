@@ -12,8 +12,8 @@ import { filesOf, KEY } from '../raft-samples.ts';
 const LIMITS = { snapshotEveryEntries: 10, snapshotEveryBytes: 1_000, retainEntries: 3 };
 const CONF_STATE = singleVoter(1);
 
-/** Over a log of 100 entries, all applied. */
-function createTaking(folder: string, lowestMatch = Number.POSITIVE_INFINITY) {
+/** Returns the snapshots of a member with a log of 100 applied entries. */
+function createSnapshots(folder: string, lowestMatch = Number.POSITIVE_INFINITY) {
   const storage = createMemoryStorage();
   storage.append(
     Array.from({ length: 100 }, (_, place) => ({
@@ -31,8 +31,8 @@ function createTaking(folder: string, lowestMatch = Number.POSITIVE_INFINITY) {
     diskLog: { removeThrough: async (index) => void removedThrough.push(index) },
     storage,
     log: (_level, message) => lines.push(message),
-    take: () => counts.taken++,
-    more: () => counts.more++,
+    requestState: () => counts.taken++,
+    onPartDone: () => counts.more++,
     startSegment: () => {},
     lowestMatch: () => lowestMatch,
   });
@@ -57,9 +57,9 @@ async function receivedAt(folder: string, index: number) {
 }
 
 describe('the snapshots of a member', () => {
-  it('are due by count and by size, and not while one is on its way', () =>
+  it('are due after a number of entries or bytes, except while one is written', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, counts } = createTaking(folder);
+      const { snapshots, begin, counts } = createSnapshots(folder);
       snapshots.count(9, 0);
       assert.equal(snapshots.isDue(), false);
       snapshots.count(1, 0);
@@ -69,35 +69,35 @@ describe('the snapshots of a member', () => {
       snapshots.count(1, 1_000);
       assert.equal(snapshots.isDue(), false);
       snapshots.end();
-      await eventually('it is written', () => snapshots.isDue());
+      await eventually('the snapshot is written', () => snapshots.isDue());
     }));
 
-  it('hold the parts as they came, and let the log before them go but for a few entries', () =>
+  it('contain all parts in order, and remove most earlier log entries', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, counts, storage, removedThrough } = createTaking(folder);
+      const { snapshots, begin, counts, storage, removedThrough } = createSnapshots(folder);
       snapshots.count(100, 0);
       begin(80);
       for (const text of ['a', 'b']) snapshots.add(Buffer.from(text));
       snapshots.end();
-      await eventually('it is written', () => removedThrough.length === 1);
+      await eventually('the snapshot is written', () => removedThrough.length === 1);
       assert.deepEqual(await newestParts(folder), ['a', 'b']);
       assert.equal(counts.more, 2);
       assert.deepEqual([storage.snapshot()?.index, storage.firstIndex(), removedThrough[0]], [80, 78, 80]);
     }));
 
-  it('leave the log to a member that takes a snapshot meanwhile', () =>
+  it('keep the log entries that another member still needs', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, storage, removedThrough } = createTaking(folder, 30);
+      const { snapshots, begin, storage, removedThrough } = createSnapshots(folder, 30);
       snapshots.count(100, 0);
       begin(80);
       snapshots.end();
-      await eventually('it is written', () => removedThrough.length === 1);
+      await eventually('the snapshot is written', () => removedThrough.length === 1);
       assert.equal(storage.firstIndex(), 31);
     }));
 
-  it('give way to one of the leader that overtakes them', () =>
+  it('are cancelled when the leader sends a newer one', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, counts, storage } = createTaking(folder);
+      const { snapshots, begin, counts, storage } = createSnapshots(folder);
       begin(50);
       snapshots.add(Buffer.from('own'));
       await snapshots.saveReceived(await receivedAt(folder, 90));
@@ -107,25 +107,25 @@ describe('the snapshots of a member', () => {
       assert.deepEqual(await newestParts(folder), ['of the leader']);
       assert.equal((await filesOf(folder, '')).length, 1);
       assert.equal(storage.snapshot()?.index, 0);
-      snapshots.want();
-      await eventually('the next may come', () => snapshots.isDue());
+      snapshots.request();
+      await eventually('the next snapshot is due', () => snapshots.isDue());
     }));
 
-  it('that cannot be written cost no more than a line in the log', () =>
+  it('only log an error if they cannot be written', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, counts, lines, removedThrough } = createTaking(`${folder}\0`);
+      const { snapshots, begin, counts, lines, removedThrough } = createSnapshots(`${folder}\0`);
       begin(50);
       snapshots.add(Buffer.from('a'));
       snapshots.add(Buffer.from('b'));
       snapshots.end();
-      snapshots.want();
-      await eventually('it is given up', () => snapshots.isDue());
+      snapshots.request();
+      await eventually('the snapshot is cancelled', () => snapshots.isDue());
       assert.deepEqual([counts.more, lines.length, removedThrough.length], [2, 1, 0]);
     }));
 
-  it('that are on their way at the end leave nothing behind', () =>
+  it('that are incomplete when the member stops are removed', () =>
     withFolder(async (folder) => {
-      const { snapshots, begin, counts } = createTaking(folder);
+      const { snapshots, begin, counts } = createSnapshots(folder);
       begin(50);
       snapshots.add(Buffer.from('a'));
       await eventually('a part is written', () => counts.more === 1);

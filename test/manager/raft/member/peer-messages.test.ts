@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
-import { connect as connectTcp } from 'node:net';
+import { once } from 'node:events';
+import { type AddressInfo, connect as connectTcp, createServer } from 'node:net';
 import { describe, it } from 'node:test';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { makeMessage } from '../../../../manager/raft/core/message.ts';
@@ -35,7 +36,7 @@ interface Received {
   readonly lines: string[];
 }
 
-/** Member 2, which knows member 1 by the name node-1. */
+/** Starts member 2, which expects member 1 with the name node-1. */
 async function openReceiver(transport: Transport): Promise<Received> {
   const indexes: number[] = [];
   const lines: string[] = [];
@@ -54,25 +55,29 @@ async function openReceiver(transport: Transport): Promise<Received> {
 interface Sender {
   readonly outbox: Outbox;
   readonly unreachable: number[];
+  /** Members that refuse connections. */
+  readonly ended: number[];
   readonly lines: string[];
 }
 
-/** Member 1, with one other member at that port. */
+/** Starts member 1, which sends to member 2 at this port. */
 function createSender(transport: Transport, port: number): Sender {
   const unreachable: number[] = [];
+  const ended: number[] = [];
   const lines: string[] = [];
   const outbox = createOutbox({
     id: 1,
     transport,
     log: (_level, _message, fields) => void lines.push(String(fields?.error)),
     onUnreachable: (id) => unreachable.push(id),
+    onEnded: (id) => ended.push(id),
   });
   outbox.setAddresses(new Map([[2, { address: `127.0.0.1:${port}`, commonName: 'node-2' }]]));
-  return { outbox, unreachable, lines };
+  return { outbox, unreachable, ended, lines };
 }
 
-/** Sixty messages, with a new certificate after half of them. */
-async function sendOverRenewal(
+/** Sends sixty messages and renews the certificate after half of them. */
+async function sendDuringRenewal(
   { outbox }: Sender,
   seen: () => readonly number[],
   renew: () => void,
@@ -81,16 +86,16 @@ async function sendOverRenewal(
   for (const index of indexes) {
     outbox.send(heartbeat(index));
     outbox.flush();
-    if (index === 20) await eventually('the first have arrived', () => seen().length === 20);
+    if (index === 20) await eventually('the first messages have arrived', () => seen().length === 20);
     if (index === 30) renew();
     if (index % 4 === 0) await new Promise((resolve) => setTimeout(resolve, 2));
   }
-  await eventually('all have arrived', () => seen().length === 60);
+  await eventually('all messages have arrived', () => seen().length === 60);
   assert.deepEqual(seen(), indexes);
 }
 
-describe('messages to a member', () => {
-  it('arrive in order and whole, also over a renewal', async () => {
+describe('messages between members', () => {
+  it('arrive in order and completely, including during a renewal of the certificate', async () => {
     const roots = await createRoots();
     const transport = createTransport({ listen: '', tls: await managerTls(roots, 1) });
     const receiver = await openReceiver(
@@ -99,7 +104,7 @@ describe('messages to a member', () => {
     const sender = createSender(transport, receiver.inbox.port);
     const renewed = await managerTls(roots, 1);
     try {
-      await sendOverRenewal(
+      await sendDuringRenewal(
         sender,
         () => receiver.indexes,
         () => transport.renew(renewed),
@@ -111,7 +116,25 @@ describe('messages to a member', () => {
     }
   });
 
-  it('go by gRPC to one of the first version, over a renewal too, with the certificate that holds', async () => {
+  it('report a member that refuses connections, but not one that closes them', async () => {
+    const transport = createTransport({ listen: ANY_PORT });
+    const closing = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    await once(closing, 'listening');
+    const { port } = closing.address() as AddressInfo;
+    const sender = createSender(transport, port);
+    try {
+      await eventually('the connection breaks', () => sender.unreachable.length > 2);
+      assert.deepEqual(sender.ended, []);
+      closing.close();
+      await eventually('connections are refused', () => sender.ended.length > 0);
+      assert.deepEqual(sender.ended[0], 2);
+    } finally {
+      sender.outbox.close();
+      closing.close();
+    }
+  });
+
+  it('are sent through gRPC to an earlier version, with the current certificate', async () => {
     const roots = await createRoots();
     const seen: { readonly serial: string; readonly index: number }[] = [];
     const server = new Server();
@@ -140,7 +163,7 @@ describe('messages to a member', () => {
     const transport = createTransport({ listen: '', tls: first });
     const sender = createSender(transport, port);
     try {
-      await sendOverRenewal(
+      await sendDuringRenewal(
         sender,
         () => seen.map(({ index }) => index),
         () => transport.renew(second),
@@ -154,7 +177,7 @@ describe('messages to a member', () => {
     }
   });
 
-  it('are taken by gRPC from one of the first version, whose certificate is looked at as well', async () => {
+  it('are accepted through gRPC from an earlier version, after a check of its certificate', async () => {
     const roots = await createRoots();
     const receiver = await openReceiver(
       createTransport({ listen: ANY_PORT, tls: await managerTls(roots, 2) }),
@@ -182,7 +205,7 @@ describe('messages to a member', () => {
     }
   });
 
-  it('reach nobody with a certificate that is not that of the member, and both ends say why', async () => {
+  it('are refused with the wrong certificate, and both members log the reason', async () => {
     const roots = await createRoots();
     const elsewhere = await createRoots();
     const tls = await managerTls(roots, 1);
@@ -210,9 +233,9 @@ describe('messages to a member', () => {
         sender.outbox.flush();
         const line = await eventually('a refusal', () => sender.lines[0]);
         assert.match(line, why);
-        await eventually('it is told', () => sender.unreachable.length > 1);
+        await eventually('the failure is reported', () => sender.unreachable.length > 1);
         assert.deepEqual(receiver.indexes, []);
-        assert.ok(receiver.lines.length <= 1, 'it comes again and again, and is one line');
+        assert.ok(receiver.lines.length <= 1, 'repeated errors are logged once');
       } finally {
         sender.outbox.close();
         receiver.inbox.close();
@@ -220,7 +243,7 @@ describe('messages to a member', () => {
     }
   });
 
-  it('go on when the member is back', async () => {
+  it('continue when the member is available again', async () => {
     const transport = createTransport({ listen: ANY_PORT });
     const first = await openReceiver(transport);
     const { port } = first.inbox;
@@ -234,7 +257,7 @@ describe('messages to a member', () => {
     try {
       await sendUntilSeen(first);
       first.inbox.close();
-      await eventually('the loss is told', () => sender.unreachable.length > 0);
+      await eventually('the failure is reported', () => sender.unreachable.length > 0);
       const second = await openReceiver(createTransport({ listen: `127.0.0.1:${port}` }));
       await sendUntilSeen(second).finally(second.inbox.close);
     } finally {
@@ -243,20 +266,20 @@ describe('messages to a member', () => {
   });
 });
 
-describe('a member that is sent nonsense', () => {
+describe('a member that receives invalid data', () => {
   const hello = packFrame(raftHelloCodec.encode({ from: 1, to: 2 }));
   const cases = [
     { what: 'a frame that is too long', bytes: Buffer.from([255, 255, 255, 127]), why: /exceeds the limit/ },
-    { what: 'no greeting', bytes: packFrame(Buffer.from([255, 255])), why: /./ },
+    { what: 'an invalid greeting', bytes: packFrame(Buffer.from([255, 255])), why: /./ },
     {
       what: 'a greeting for another member',
       bytes: packFrame(raftHelloCodec.encode({ from: 1, to: 3 })),
       why: /this is member 2, not 3/,
     },
-    { what: 'no messages', bytes: Buffer.concat([hello, packFrame(Buffer.from([10, 200, 1]))]), why: /./ },
+    { what: 'wrong data', bytes: Buffer.concat([hello, packFrame(Buffer.from([10, 200, 1]))]), why: /./ },
   ];
   for (const { what, bytes, why } of cases) {
-    it(`ends the connection at ${what}, with one line`, async () => {
+    it(`closes the connection after ${what}, and logs one line`, async () => {
       const receiver = await openReceiver(createTransport({ listen: ANY_PORT }));
       try {
         const socket = connectTcp(receiver.inbox.port, '127.0.0.1');

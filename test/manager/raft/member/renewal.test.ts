@@ -15,8 +15,8 @@ import { createRoots, peersAt, type Roots, tlsOf } from './roots.ts';
 
 const log = (): void => {};
 
-/** What a listener shows to a new connection, and the protocol; the message of the error when there is none. */
-function seenAt(port: number, client: MemberTls, maxVersion: 'TLSv1.2' | 'TLSv1.3' = 'TLSv1.3') {
+/** Connects to a member, and returns the protocol and the serial number of its certificate. */
+function connectTo(port: number, client: MemberTls, maxVersion: 'TLSv1.2' | 'TLSv1.3' = 'TLSv1.3') {
   return new Promise<{ readonly protocol: string; readonly serial: string }>((resolve, reject) => {
     const socket = tlsConnect({
       host: '127.0.0.1',
@@ -70,8 +70,8 @@ async function startThree(roots: Roots, root: string, onTerm: (term: number) => 
   return members;
 }
 
-describe('a renewed certificate', { skip: SKIP_REASON }, () => {
-  it('is shown by the running member, which speaks TLS 1.3 only; nobody is elected and every write passes', () =>
+describe('the renewal of a certificate', { skip: SKIP_REASON }, () => {
+  it('replaces the certificate of a running member without an election or a failed write, with TLS 1.3 only', () =>
     withFolder(async (root) => {
       const roots = await createRoots();
       const terms = new Set<number>();
@@ -90,23 +90,23 @@ describe('a renewed certificate', { skip: SKIP_REASON }, () => {
           );
           await member.renew(renewed);
           await Promise.all(writes);
-          assert.deepEqual(await seenAt(member.port, old), {
+          assert.deepEqual(await connectTo(member.port, old), {
             protocol: 'TLSv1.3',
             serial: serialOf(renewed),
           });
-          await assert.rejects(seenAt(member.port, old, 'TLSv1.2'), /alert protocol version|ECONNRESET/);
+          await assert.rejects(connectTo(member.port, old, 'TLSv1.2'), /alert protocol version|ECONNRESET/);
         }
         const { progress } = await leader.status();
         assert.equal(progress.size, 3);
-        assert.ok(leader.isLeader() && Math.max(...terms) === term, 'nobody took over');
-        const broken = { ...(await managerTls(roots, 1)), keyPem: (await managerTls(roots, 1)).keyPem };
-        await assert.rejects(leader.renew(broken), refusal('INVALID_ARGUMENT', /cannot use/));
+        assert.ok(leader.isLeader() && Math.max(...terms) === term, 'the leader has not changed');
+        const mismatched = { ...(await managerTls(roots, 1)), keyPem: (await managerTls(roots, 1)).keyPem };
+        await assert.rejects(leader.renew(mismatched), refusal('INVALID_ARGUMENT', /cannot use/));
       } finally {
         await Promise.all(members.map((member) => member.close()));
       }
     }));
 
-  it('may be by another root, once all members believe that: nobody is elected and every write passes', () =>
+  it('can change the authority without an election or a failed write, if all members trust both', () =>
     withFolder(async (root) => {
       const [old, next] = [await createRoots(), await createRoots()];
       const terms = new Set<number>();
@@ -128,10 +128,10 @@ describe('a renewed certificate', { skip: SKIP_REASON }, () => {
             await leader.propose(Buffer.from('x'));
           }
         }
-        // By gRPC too: whoever has the old root alone is refused, and does not believe the listener.
-        await assert.rejects(seenAt(leader.port, await managerTls(old, 1)), /certificate/);
-        assert.equal((await seenAt(leader.port, ofNext)).protocol, 'TLSv1.3');
-        assert.ok(leader.isLeader() && Math.max(...terms) === term, 'nobody took over');
+        // Clients that only trust the old authority are refused, and refuse the member, also through gRPC.
+        await assert.rejects(connectTo(leader.port, await managerTls(old, 1)), /certificate/);
+        assert.equal((await connectTo(leader.port, ofNext)).protocol, 'TLSv1.3');
+        assert.ok(leader.isLeader() && Math.max(...terms) === term, 'the leader has not changed');
       } finally {
         await Promise.all(members.map((member) => member.close()));
       }

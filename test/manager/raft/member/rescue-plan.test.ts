@@ -17,7 +17,7 @@ function entryOf(change: ConfChange, index: number): Entry {
   return { index, term: 1, type: 'EntryConfChangeV2', data: encodeConfChange(change) };
 }
 
-/** A member of the real core that applies changes; false for one that does not fit there. */
+/** Returns a member with the real core. Its `apply` returns false for an invalid change. */
 function applyingMember(confState: ConfState) {
   const storage = createMemoryStorage();
   storage.applySnapshot({ index: 1, term: 1, confState, data: NO_DATA });
@@ -60,8 +60,8 @@ const anyChange: fc.Arbitrary<ConfChange> = fc.record({
   context: fc.constant(NO_DATA),
 });
 
-describe('the changes that leave one voter', () => {
-  it('lead there from every history, each of them applicable in its turn', () => {
+describe('planSingleVoter', () => {
+  it('returns valid changes that result in a single voter, after any sequence of changes', () => {
     fc.assert(
       fc.property(fc.array(anyChange, { maxLength: 8 }), fc.constantFrom(1, 2, 4), (history, id) => {
         const member = applyingMember(START);
@@ -81,7 +81,7 @@ describe('the changes that leave one voter', () => {
     );
   });
 
-  it('are refused to a member that never was one', () => {
+  it('refuses a member that does not exist', () => {
     assert.throws(
       () => planSingleVoter({ confState: START, entries: [], id: 9 }),
       refusal('FAILED_PRECONDITION', /does not belong to member 9/),

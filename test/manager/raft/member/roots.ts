@@ -17,7 +17,6 @@ export interface Roots {
   identity(nodeId: string, role: NodeRole): Promise<Identity>;
 }
 
-/** A fresh one. */
 export async function createRoots(): Promise<Roots> {
   const nowMs = Date.now();
   const authority = await createRootAuthority({ nowMs, random });
@@ -27,7 +26,7 @@ export async function createRoots(): Promise<Roots> {
   };
 }
 
-/** The settings of a manager with that identity. */
+/** Returns the TLS settings of a manager with this identity. */
 export function tlsOf(roots: Roots, identity: Identity): MemberTls {
   return {
     ...identity,
@@ -37,7 +36,7 @@ export function tlsOf(roots: Roots, identity: Identity): MemberTls {
   };
 }
 
-/** Members 1, 2, … at these ports, each known by the name in its certificate. */
+/** Returns members 1, 2, … at these ports, with the names in their certificates. */
 export function peersAt(ports: readonly number[]) {
   return Object.fromEntries(
     ports.map((port, place) => [

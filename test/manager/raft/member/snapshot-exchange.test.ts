@@ -22,7 +22,7 @@ function createExchange(snapshot: () => Iterable<Uint8Array>) {
 }
 
 describe('the state of the application', () => {
-  it('leaves in parts, never more at once than a few that are not written yet', async () => {
+  it('is sent in parts, with a limit on those that are not written yet', async () => {
     let read = 0;
     const { exchange, posted, partsPosted } = createExchange(() =>
       (function* () {
@@ -30,7 +30,7 @@ describe('the state of the application', () => {
       })(),
     );
     exchange.receive({ kind: 'take-snapshot' });
-    assert.equal(read, 0, 'others have their turn first');
+    assert.equal(read, 0, 'other work runs first');
     await eventually('the first parts', () => partsPosted() === 8);
     await new Promise((resolve) => setTimeout(resolve, 20));
     assert.equal(partsPosted(), 8);
@@ -41,7 +41,7 @@ describe('the state of the application', () => {
     assert.equal(partsPosted(), 20);
   });
 
-  it('that cannot be given is told', async () => {
+  it('causes an error if it cannot be read', async () => {
     const { exchange, failures } = createExchange(() =>
       (function* () {
         yield new Uint8Array(1);
@@ -52,7 +52,7 @@ describe('the state of the application', () => {
     await eventually('the failure', () => failures.length === 1);
   });
 
-  it('comes in parts, each acknowledged, and is complete at the end only', async () => {
+  it('is restored in parts, each of which is acknowledged, and is complete after the last one', async () => {
     const { exchange, posted, restored } = createExchange(() => []);
     exchange.receive({ kind: 'restore-begin', index: 7, hasState: true });
     exchange.receive({ kind: 'restore-part', part: Buffer.from('a') });
@@ -63,10 +63,10 @@ describe('the state of the application', () => {
     assert.deepEqual(restored, ['a', 'b', 'finished at 7']);
     exchange.receive({ kind: 'restore-begin', index: 8, hasState: false });
     exchange.receive({ kind: 'restore-end', index: 8 });
-    assert.equal(restored.length, 3, 'a snapshot without a state replaces nothing');
+    assert.equal(restored.length, 3, 'a snapshot without a state does not replace the state');
   });
 
-  it('changes hands only where a buffer holds nothing else', () => {
+  it('is only transferred without a copy if its buffer contains nothing else', () => {
     const alone = new Uint8Array(4);
     assert.equal(ownedBytes(alone).buffer, alone.buffer);
     const shared = new Uint8Array([1, 2, 3]).subarray(1);

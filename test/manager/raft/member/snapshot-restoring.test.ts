@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { EMPTY_CONF_STATE } from '../../../../manager/raft/core/message.ts';
-import { createRestoring } from '../../../../manager/raft/member/snapshots.ts';
+import { createApplicationChannel } from '../../../../manager/raft/member/snapshots.ts';
 import type { SnapshotReader } from '../../../../manager/raft/snapshot-file.ts';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('the way of a state to the application', () => {
-  it('is given up once every snapshot is closed, the one under way and those that wait', async () => {
+describe('the restoration of a state', () => {
+  it('stops after all snapshots are closed, the current one and waiting ones', async () => {
     const closing: (() => void)[] = [];
     const snapshot = {
       index: 1,
@@ -18,15 +18,15 @@ describe('the way of a state to the application', () => {
       },
       close: () => new Promise<void>((resolve) => void closing.push(resolve)),
     } as Partial<SnapshotReader> as SnapshotReader;
-    const restoring = createRestoring(
+    const channel = createApplicationChannel(
       () => undefined,
       (thrown) => assert.fail(String(thrown)),
     );
-    restoring.begin(snapshot);
-    restoring.begin(snapshot);
+    channel.restore(snapshot);
+    channel.restore(snapshot);
     await turn();
     let isStopped = false;
-    const stopping = restoring.stop().then(() => {
+    const stopping = channel.stop().then(() => {
       isStopped = true;
     });
     await turn();

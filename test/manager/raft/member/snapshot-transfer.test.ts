@@ -35,7 +35,7 @@ const MESSAGE = makeMessage({
   snapshot: { index: 12, term: 3, confState: CONF_STATE, data: new Uint8Array(0) },
 }) as RaftMessage;
 
-/** A snapshot on the disk of one member, open to be sent. */
+/** Writes a snapshot, and runs `body` with it and another folder. */
 async function withSnapshot(
   parts: Iterable<Uint8Array>,
   body: (snapshot: SnapshotReader, folder: string) => Promise<void>,
@@ -67,8 +67,8 @@ function receive(chunks: AsyncIterable<RaftSnapshotChunk>, folder: string): Prom
 const isRefusal = (error: unknown): boolean =>
   error instanceof SkepError && ['INVALID_ARGUMENT', 'DATA_LOSS'].includes(error.code);
 
-describe('a snapshot on its way to another member', () => {
-  it('arrives part by part, under the key of that member', () =>
+describe('a snapshot that is sent to another member', () => {
+  it('arrives in parts, and is encrypted with the key of that member', () =>
     withSnapshot(PARTS, async (snapshot, target) => {
       const { message, staged } = await receive(sendChunks(MESSAGE, snapshot), target);
       assert.deepEqual(message, MESSAGE);
@@ -80,12 +80,12 @@ describe('a snapshot on its way to another member', () => {
       await arrived.close();
     }));
 
-  it('leaves nothing behind when it is cut, doubled or out of order', () =>
+  it('leaves no files if parts are missing, repeated or out of order', () =>
     withSnapshot(PARTS, async (snapshot, target) => {
       const chunks = await collect(sendChunks(MESSAGE, snapshot));
       const [head, one, two, three, end] = chunks;
       assert.ok(head && one && two && three && end && chunks.length === 5);
-      const broken = [
+      const invalid = [
         ...chunks.map((_, length) => chunks.slice(0, length)),
         [head, one, three, end],
         [head, one, two, two, three, end],
@@ -95,13 +95,13 @@ describe('a snapshot on its way to another member', () => {
         [{ ...head, data: Buffer.from('no description') }, one, two, three, end],
         [{ ...head, message: { ...MESSAGE, type: 'MsgApp' as const } }, one, two, three, end],
       ];
-      for (const wrong of broken) {
-        await assert.rejects(receive(streamOf(wrong), target), isRefusal);
+      for (const sequence of invalid) {
+        await assert.rejects(receive(streamOf(sequence), target), isRefusal);
         assert.deepEqual(await filesOf(target, ''), []);
       }
     }));
 
-  it('leaves nothing behind when the disk of the sender or the connection fails on the way', () =>
+  it('leaves no files if the connection or the disk of the sender fails', () =>
     withSnapshot(PARTS, async (snapshot, target) => {
       const failing = (async function* () {
         let count = 0;
@@ -114,16 +114,16 @@ describe('a snapshot on its way to another member', () => {
       assert.deepEqual(await filesOf(target, ''), []);
     }));
 
-  it('goes from outbox to inbox only as fast as it is taken, and is gone when the sender goes', () => {
+  it('is sent as fast as it is written, and removed if the sender closes', () => {
     const part = Buffer.alloc(512 * 1024, 1);
     let read = 0;
     const parts = (function* () {
       for (let count = 0; count < 80; count++) yield part;
     })();
     return withSnapshot(parts, async (snapshot, target) => {
-      let go = (): void => {};
-      const opened = new Promise<void>((resolve) => {
-        go = resolve;
+      let resume = (): void => {};
+      const resumed = new Promise<void>((resolve) => {
+        resume = resolve;
       });
       const arrived: ReceivedSnapshot[] = [];
       const transport = createTransport({ listen: '127.0.0.1:0' });
@@ -134,12 +134,18 @@ describe('a snapshot on its way to another member', () => {
         onMessages: () => {},
         openSnapshot: async (head) => {
           const writer = await createSnapshot(target, OTHER_KEY, head);
-          return { ...writer, add: (bytes) => opened.then(() => writer.add(bytes)) };
+          return { ...writer, add: (bytes) => resumed.then(() => writer.add(bytes)) };
         },
         onSnapshot: (received) => void arrived.push(received),
         log: () => {},
       });
-      const outbox = createOutbox({ id: 1, transport, log: () => {}, onUnreachable: () => {} });
+      const outbox = createOutbox({
+        id: 1,
+        transport,
+        log: () => {},
+        onUnreachable: () => {},
+        onEnded: () => {},
+      });
       outbox.setAddresses(new Map([[2, { address: `127.0.0.1:${inbox.port}` }]]));
       const counted: SnapshotReader = {
         ...snapshot,
@@ -152,16 +158,16 @@ describe('a snapshot on its way to another member', () => {
       };
       try {
         const sent = outbox.sendSnapshot(MESSAGE, counted);
-        await eventually('it is on its way', async () => (await filesOf(target, '')).length === 1);
+        await eventually('the transfer has started', async () => (await filesOf(target, '')).length === 1);
         let before = -1;
-        await eventually('it waits for the member', async () => {
+        await eventually('the sender waits for the member', async () => {
           const isStill = read === before && read > 0;
           before = read;
           await new Promise((resolve) => setTimeout(resolve, 100));
           return isStill;
         });
         assert.ok(read < 60, `${read} of 80 parts were read ahead of the member`);
-        go();
+        resume();
         await sent;
         assert.equal(read, 80);
         assert.equal(arrived.length, 1);
@@ -170,7 +176,7 @@ describe('a snapshot on its way to another member', () => {
         outbox.close();
         inbox.close();
       }
-      await eventually('nothing is left', async () => (await filesOf(target, '')).length === 0);
+      await eventually('no files remain', async () => (await filesOf(target, '')).length === 0);
     });
   });
 });

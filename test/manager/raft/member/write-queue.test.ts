@@ -8,7 +8,7 @@ import { createWriteQueue } from '../../../../manager/raft/member/write-queue.ts
 import { withFolder } from '../../../harness/folder.ts';
 import { openLog } from '../raft-samples.ts';
 
-/** One entry to be written, with the hard state of that moment. */
+/** Returns a request to write one entry, with the current hard state. */
 function work(index: number, commit: number, type: EntryType = 'EntryNormal', vote = 1): Message {
   const entries = [{ index, term: 1, type, data: new Uint8Array(1) }];
   return makeMessage(
@@ -17,7 +17,7 @@ function work(index: number, commit: number, type: EntryType = 'EntryNormal', vo
   );
 }
 
-/** Runs `body` with `write`, which resolves with the commit index on disk once its work is durable. */
+/** Runs `body` with `write`, which returns the commit index on disk when its requests are stored. */
 async function withQueue(
   body: (write: (...jobs: Message[]) => Promise<number | undefined>, diskLog: DiskLog) => Promise<void>,
 ): Promise<void> {
@@ -42,8 +42,8 @@ async function withQueue(
   });
 }
 
-describe('the queue of writes', () => {
-  it('lets the commit index on disk be a little behind, not far', () =>
+describe('the write queue', () => {
+  it('stores a commit index that is not far behind', () =>
     withQueue(async (write) => {
       assert.equal(await write(work(1, 0)), 0);
       assert.equal(await write(work(2, 1)), 0);
@@ -53,14 +53,14 @@ describe('the queue of writes', () => {
       }
     }));
 
-  it('writes a new vote at once', () =>
+  it('stores a new vote immediately', () =>
     withQueue(async (write, diskLog) => {
       await write(work(1, 0));
       await write(work(2, 1, 'EntryNormal', 2));
       assert.deepEqual(diskLog.hardState(), { term: 1, vote: 2, commit: 1 });
     }));
 
-  it('writes the commit index at once when it covers a change of the members', () =>
+  it('stores the commit index immediately if it includes a change of the members', () =>
     withQueue(async (write) => {
       await write(work(1, 0));
       await write(work(2, 1, 'EntryConfChangeV2'));
@@ -68,7 +68,7 @@ describe('the queue of writes', () => {
       assert.equal(await write(work(4, 3)), 2);
     }));
 
-  it('writes all that waits, in order', () =>
+  it('writes all waiting requests in order', () =>
     withQueue(async (write, diskLog) => {
       await write(work(1, 0), work(2, 0), work(3, 0));
       assert.equal(diskLog.lastIndex(), 3);

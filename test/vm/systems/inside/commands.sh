@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs what the other end of the emulator's port asks for, one command at a time. A line has a number and a script in
-# base64; the answer is a line with the number, the exit code, and in base64 what the script wrote.
+# Runs scripts that the test sends through a port of the emulator, one at a time. A request is a line with a number and a
+# script in base64. The response is a line with the number, the exit code, and the output in base64.
 port=/dev/virtio-ports/skep.commands
 work=/run/skep-test
 mkdir -p "$work"
@@ -8,9 +8,9 @@ until [ -e "$port" ]; do sleep 0.2; done
 exec 3<>"$port"
 read -r boot </proc/sys/kernel/random/boot_id
 while :; do
-  # Nothing is read while nobody is at the other end.
+  # Reading fails while no test is connected.
   read -r number script <&3 || { sleep 0.2; continue; }
-  # Many of them wait when the machine was slow to start: no program may be started for one.
+  # After a slow boot, many of these requests are queued. Starting a program for each would take too long.
   if [ "$number" = hello ]; then
     echo "ready $boot" >&3
     continue

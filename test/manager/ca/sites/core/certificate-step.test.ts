@@ -56,7 +56,7 @@ const issuedBy = (server: string, acme = ACME): SiteCertificate =>
   withIssued({ ...SIGNED_BY_CLUSTER, order: orderAt(server) }, ISSUED, acme, NOW);
 
 describe('the next step for a certificate', () => {
-  it('is a signature of the cluster until an authority has signed, and after a change of the root', () => {
+  it('is a signature of the cluster until an authority has signed, and after a rotation of the root', () => {
     assert.deepEqual(stepOf(EMPTY), { kind: 'sign' });
     assert.deepEqual(stepOf(SIGNED_BY_CLUSTER), { kind: 'order', server: LIVE });
     const local = { ...SIGNED_BY_CLUSTER, source: 'local' } as const;
@@ -66,13 +66,13 @@ describe('the next step for a certificate', () => {
     assert.deepEqual(stepOf({ ...local, chainPem: 'ours, of the former one\n' }), { kind: 'sign' });
   });
 
-  it('is nothing for certificates of users and unused ones', () => {
+  it('is to wait for certificates of users and unused ones', () => {
     const idle = { kind: 'wait', untilMs: Number.POSITIVE_INFINITY };
     assert.deepEqual(stepOf({ ...EMPTY, source: 'own' }), idle);
     assert.deepEqual(stepOf({ ...issuedBy(LIVE), unusedSinceMs: NOW }, NOW + 80 * DAY_MS), idle);
   });
 
-  it('ends orders that nobody needs, and continues all others', () => {
+  it('cancels orders that are no longer needed, and continues others', () => {
     const ordered = { ...SIGNED_BY_CLUSTER, order: orderAt(LIVE) };
     assert.deepEqual(stepOf(ordered), { kind: 'continue' });
     assert.deepEqual(stepOf({ ...ordered, unusedSinceMs: NOW }), { kind: 'abandon' });
@@ -81,7 +81,7 @@ describe('the next step for a certificate', () => {
     assert.deepEqual(stepOf({ ...ordered, source: 'local' }), { kind: 'abandon' });
   });
 
-  it('is a renewal with a third of the life left, or half of a short one, but never within an hour', () => {
+  it('is a renewal after two thirds of the lifetime, or half of a short one, but never within an hour', () => {
     const renewalOf = (lifeMs: number) => {
       const notAfterMs = NOW + lifeMs;
       const certificate = withIssued(
@@ -98,34 +98,34 @@ describe('the next step for a certificate', () => {
     assert.equal(renewalOf(90 * DAY_MS), 60 * DAY_MS);
     assert.equal(renewalOf(45 * DAY_MS), 30 * DAY_MS);
     assert.equal(renewalOf(6 * DAY_MS), 3 * DAY_MS);
-    const hasty = { ...issuedBy(LIVE), renewAtMs: NOW - DAY_MS };
-    assert.notEqual(stepOf(hasty, NOW + HOUR_MS - 1).kind, 'order');
-    assert.equal(stepOf(hasty, NOW + HOUR_MS).kind, 'order');
+    const renewedEarly = { ...issuedBy(LIVE), renewAtMs: NOW - DAY_MS };
+    assert.notEqual(stepOf(renewedEarly, NOW + HOUR_MS - 1).kind, 'order');
+    assert.equal(stepOf(renewedEarly, NOW + HOUR_MS).kind, 'order');
   });
 
-  it('is an order at once when another authority is set', () => {
+  it('is an immediate order if another authority is configured', () => {
     assert.deepEqual(stepOf(issuedBy(STAGING, { ...ACME, server: STAGING })), {
       kind: 'order',
       server: LIVE,
     });
   });
 
-  it('asks the authority when to renew, and chooses one moment of its window', () => {
+  it('is to ask the authority for a renewal window, in which it selects a random time', () => {
     const certificate = issuedBy(LIVE);
     assert.deepEqual(stepOf(certificate, NOW, ACME, NOW), { kind: 'ask' });
     const window = { startMs: NOW + DAY_MS, endMs: NOW + 3 * DAY_MS };
     const renewAtMs = renewalIn(certificate, window, 0.25);
     assert.equal(renewAtMs, NOW + 1.5 * DAY_MS);
     assert.equal(renewalIn({ ...certificate, renewAtMs }, window, 0.9), renewAtMs);
-    // The authority wants it back early.
+    // The authority requests an early renewal.
     const past = { startMs: NOW - 2 * DAY_MS, endMs: NOW - DAY_MS };
     assert.ok(renewalIn({ ...certificate, renewAtMs }, past, 0.9) < NOW);
   });
 });
 
-describe('failed orders', () => {
-  /** The authorities that are asked while all orders fail, and when. */
-  function attempts(acme: AcmeSpec, count: number, isRehearsalFine: boolean) {
+describe('failed certificate orders', () => {
+  /** Returns the authorities that receive orders while all orders fail, with the times. */
+  function attempts(acme: AcmeSpec, count: number, doesStagingSucceed: boolean) {
     let certificate: SiteCertificate = SIGNED_BY_CLUSTER;
     let nowMs = NOW;
     const asked: { server: string; afterMs: number }[] = [];
@@ -140,7 +140,7 @@ describe('failed orders', () => {
         const ordered = { ...certificate, order: orderAt(step.server) };
         const failure = { message: 'no', retryAfterMs: 0 };
         certificate =
-          step.server === STAGING && isRehearsalFine
+          step.server === STAGING && doesStagingSucceed
             ? withIssued(ordered, ISSUED, acme, nowMs)
             : withFailure(ordered, failure, nowMs, 0);
       }
@@ -148,23 +148,23 @@ describe('failed orders', () => {
     return asked;
   }
 
-  it('are tried at the authority for tests first, and then at the second authority', () => {
-    const servers = (rehearsal: boolean) =>
-      attempts({ ...ACME, secondServer: OTHER }, 7, rehearsal).map(({ server }) => server);
+  it('are repeated first at the staging authority, and then at the second authority', () => {
+    const servers = (doesStagingSucceed: boolean) =>
+      attempts({ ...ACME, secondServer: OTHER }, 7, doesStagingSucceed).map(({ server }) => server);
     assert.deepEqual(servers(false), [LIVE, STAGING, STAGING, OTHER, OTHER, OTHER, STAGING]);
     assert.deepEqual(servers(true), [LIVE, STAGING, LIVE, STAGING, LIVE, OTHER, OTHER]);
   });
 
-  it('are repeated at most five times in the first hour, and then every six hours', () => {
+  it('are repeated at most five times in the first hour, and later every six hours', () => {
     const times = attempts({ ...ACME, server: OTHER }, 20, false).map(({ afterMs }) => afterMs);
     assert.ok(times.filter((afterMs) => afterMs <= HOUR_MS).length <= 5);
     assert.equal((times[19] ?? 0) - (times[18] ?? 0), 6 * HOUR_MS);
   });
 
-  it('respect the time that the authority asks for', () => {
+  it('are repeated after the time that the authority specifies', () => {
     const failed = withFailure(SIGNED_BY_CLUSTER, { message: 'limit', retryAfterMs: 2 * DAY_MS }, NOW, 0.5);
     assert.deepEqual(stepOf(failed), { kind: 'wait', untilMs: NOW + 2 * DAY_MS });
-    // The certificate stays.
+    // The current certificate is kept.
     assert.equal(failed.chainPem, SIGNED.chainPem);
   });
 });

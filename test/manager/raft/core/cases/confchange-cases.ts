@@ -10,10 +10,10 @@ import { type Directive, singleValueOf } from './datadriven.ts';
 import { describeConfig, describeProgressMap } from './describe.ts';
 import { parseChanges } from './describe-changes.ts';
 
-/** The commands of confchange files. */
+/** The commands in files for configuration changes. */
 export const CONFCHANGE_COMMANDS: ReadonlySet<string> = new Set(['simple', 'enter-joint', 'leave-joint']);
 
-/** Runs the commands of one file on one tracker; the log grows by an entry with each. */
+/** Returns a function that runs the commands of one file on a tracker. Each command adds one log entry. */
 export function createConfChangeRunner(): (directive: Directive) => string {
   const tracker = createTracker(10, 0);
   let lastIndex = 0;

@@ -1,7 +1,7 @@
-/** One command of a case file, and what is expected of it. */
+/** One command of a case file, with its expected output. */
 export interface Directive {
   readonly file: string;
-  /** Of the command, from 1. */
+  /** The line of the command, from 1. */
   readonly line: number;
   readonly command: string;
   readonly args: readonly Argument[];
@@ -9,7 +9,7 @@ export interface Directive {
   readonly expected: string;
 }
 
-/** `key`, `key=value` or `key=(value,value)`. */
+/** An argument in the form `key`, `key=value` or `key=(value,value)`. */
 export interface Argument {
   readonly key: string;
   readonly values: readonly string[];
@@ -18,8 +18,8 @@ export interface Argument {
 const SEPARATOR = '----';
 
 /**
- * Reads a file of directives: a command line, an optional body, a line of four dashes, the expected output up to a
- * blank line. Output that has blank lines itself stands between two doubled separators.
+ * Parses a file of directives: a command line, an optional body, a line of four dashes, and the expected output up to a
+ * blank line. Output that contains blank lines is enclosed in doubled separators.
  */
 export function parseCases(file: string, text: string): readonly Directive[] {
   const lines = text.split('\n');
@@ -60,7 +60,7 @@ function readOutput(lines: readonly string[], from: number): { text: string; nex
   return { text: lines.slice(from + 1, end).join('\n'), next: end + 2 };
 }
 
-/** Words are parted by blanks, but not within parentheses. */
+/** Splits a line at spaces outside of parentheses. */
 function parseCommand(line: string): { command: string; args: readonly Argument[] } {
   const words = line.match(/[^\s(]+(?:\([^)]*\))?/g) ?? [];
   const [command = '', ...rest] = words;
@@ -77,17 +77,17 @@ function parseArgument(word: string): Argument {
   return { key, values: inside === '' ? [] : inside.split(',').map((one) => one.trim()) };
 }
 
-/** The values of an argument; undefined when it is not there. */
+/** Returns the values of an argument, or undefined if it is missing. */
 export function valuesOf(directive: Directive, key: string): readonly string[] | undefined {
   return directive.args.find((argument) => argument.key === key)?.values;
 }
 
-/** The one value of an argument; undefined when it is not there. */
+/** Returns the only value of an argument, or undefined if it is missing. */
 export function singleValueOf(directive: Directive, key: string): string | undefined {
   return valuesOf(directive, key)?.[0];
 }
 
-/** The arguments that are plain numbers, as `1 2 3` in `stabilize 1 2 3`. */
+/** Returns the arguments that are numbers, such as `1 2 3` in `stabilize 1 2 3`. */
 export function numbersOf(directive: Directive): readonly number[] {
   return directive.args
     .filter(({ key, values }) => values.length === 0 && /^\d+$/.test(key))
@@ -97,8 +97,8 @@ export function numbersOf(directive: Directive): readonly number[] {
 const LOG_LINE = /^\s*(?:INFO|DEBUG)\b/;
 
 /**
- * Output as it is compared: without log lines of the two lower levels, which belong to the implementation, and `ok`
- * where nothing else is left.
+ * Returns the lines that are compared: INFO and DEBUG lines are removed, because they depend on the implementation, and
+ * empty output becomes `ok`.
  */
 export function comparableLines(output: string): readonly string[] {
   const lines = output.split('\n').filter((line) => !LOG_LINE.test(line));
@@ -106,7 +106,7 @@ export function comparableLines(output: string): readonly string[] {
   return lines.length === 0 ? ['ok'] : lines;
 }
 
-/** A line-by-line difference with a few equal lines around it; empty when both are the same. */
+/** Returns a line-by-line difference, or an empty list if both are equal. */
 export function diffLines(expected: readonly string[], actual: readonly string[]): readonly string[] {
   const table = commonLengths(expected, actual);
   const diff: string[] = [];
@@ -130,7 +130,7 @@ export function diffLines(expected: readonly string[], actual: readonly string[]
   return diff.some((line) => !line.startsWith(' ')) ? diff : [];
 }
 
-/** Length of the longest common subsequence from each pair of places on. */
+/** Returns the lengths of the longest common subsequences that start at each pair of positions. */
 function commonLengths(one: readonly string[], other: readonly string[]): readonly (readonly number[])[] {
   const table: number[][] = Array.from({ length: one.length + 1 }, () =>
     new Array<number>(other.length + 1).fill(0),

@@ -7,7 +7,7 @@ const KIND_OF_LETTER: Readonly<Record<string, ChangeKind>> = {
   u: 'update',
 };
 
-/** `v1 l2 r3 u4`: add a voter, add a learner, remove, update. */
+/** Parses changes such as `v1 l2 r3 u4`: add a voter, add a learner, remove, update. */
 export function parseChanges(text: string): readonly MemberChange[] {
   const words = text.split(/\s+/).filter((word) => word !== '');
   return words.map((word) => {
@@ -18,7 +18,7 @@ export function parseChanges(text: string): readonly MemberChange[] {
   });
 }
 
-/** The inverse of `parseChanges`. */
+/** Formats changes for `parseChanges`. */
 export function describeChanges(changes: readonly MemberChange[]): string {
   const letterOf = ({ kind }: MemberChange): string =>
     Object.entries(KIND_OF_LETTER).find(([, other]) => other === kind)?.[0] ?? '?';

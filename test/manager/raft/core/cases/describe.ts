@@ -14,13 +14,13 @@ import type { ProgressStatus } from '../../../../../manager/raft/core/status.ts'
 import type { TrackerConfig } from '../../../../../manager/raft/core/tracker.ts';
 import { describeChanges } from './describe-changes.ts';
 
-/* The textual forms of the case files. */
+/* These functions return the text that the case files expect. */
 
 function list(ids: Iterable<MemberId>): string {
   return [...ids].sort((one, other) => one - other).join(' ');
 }
 
-/** `voters=(1 2)&&(1) learners=(3)`. */
+/** Formats a configuration such as `voters=(1 2)&&(1) learners=(3)`. */
 export function describeConfig(config: TrackerConfig): string {
   const { incoming, outgoing } = config.voters;
   const parts = [`voters=(${list(incoming)})${outgoing.size > 0 ? `&&(${list(outgoing)})` : ''}`];
@@ -30,7 +30,7 @@ export function describeConfig(config: TrackerConfig): string {
   return parts.join(' ');
 }
 
-/** One line per member. */
+/** Formats one line for each member. */
 export function describeProgressMap(progress: ReadonlyMap<MemberId, ProgressStatus>): string {
   return [...progress].map(([id, one]) => `${id}: ${describeProgress(one)}\n`).join('');
 }
@@ -47,7 +47,7 @@ function describeProgress(one: ProgressStatus): string {
   return parts.join(' ');
 }
 
-/** `1/4 EntryNormal "foo"`. */
+/** Formats an entry such as `1/4 EntryNormal "foo"`. */
 export function describeEntry(entry: Entry): string {
   const data =
     entry.type === 'EntryNormal'
@@ -73,7 +73,7 @@ function describeSnapshot(snapshot: Snapshot): string {
   return `Index:${snapshot.index} Term:${snapshot.term} ConfState:${describeConfState(snapshot.confState)}`;
 }
 
-/** One message, on several lines where it carries a lot. */
+/** Formats a message, with several lines for several entries. */
 export function describeMessage(message: Message, indent = ''): string {
   const { entries, snapshot, responses } = message;
   const route = `${describeTarget(message.from)}->${describeTarget(message.to)}`;
@@ -100,7 +100,7 @@ function describeHardState(state: HardState): string {
   return `Term:${state.term}${state.vote === 0 ? '' : ` Vote:${state.vote}`} Commit:${state.commit}`;
 }
 
-/** Everything in a Ready that is not empty. */
+/** Formats the fields of a Ready that are not empty. */
 export function describeReady(ready: Ready): string {
   const lines: string[] = [];
   const { softState, hardState, readStates, entries, snapshot, committedEntries, messages } = ready;
@@ -117,7 +117,7 @@ export function describeReady(ready: Ready): string {
   return lines.length === 0 ? '<empty Ready>' : `Ready MustSync=${ready.mustSync}:\n${lines.join('\n')}`;
 }
 
-/** Events that the case files show as a line, with the level of that line. */
+/** Returns the line for an event and its log level, or undefined for events that the case files do not contain. */
 export function describeEvent(
   id: MemberId,
   event: RaftEvent,

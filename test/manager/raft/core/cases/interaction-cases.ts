@@ -72,7 +72,7 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
 };
 
-/** Runs the commands of one file on one cluster. */
+/** Returns a function that runs the commands of one file on one cluster. */
 export function createInteractionRunner(): (directive: Directive) => string {
   const environment = createEnvironment();
   return (directive) => {
@@ -89,7 +89,7 @@ export function createInteractionRunner(): (directive: Directive) => string {
   };
 }
 
-/** A refusal that belongs to the output, unlike a fault of the case or the core. */
+/** An error that is part of the expected output, unlike an error of the test case or the core. */
 class RefusedCommand extends Error {}
 
 function refuse(reason: string | undefined): void {
@@ -100,7 +100,7 @@ function onlyNode(environment: Environment, directive: Directive): CaseNode {
   return environment.node(numbersOf(directive)[0] ?? 0);
 }
 
-/** The members that a command names; all of them when it names none. */
+/** Returns the members that a command specifies, or all. */
 function chosenNodes(environment: Environment, directive: Directive): readonly CaseNode[] {
   const ids = numbersOf(directive);
   return ids.length === 0 ? environment.nodes : ids.map((id) => environment.node(id));

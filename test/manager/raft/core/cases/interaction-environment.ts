@@ -23,20 +23,20 @@ const LEVELS = ['DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL', 'NONE'] as const;
 export const ELECTION_TICKS = 3;
 export const HEARTBEAT_TICKS = 1;
 
-/** One member, with its disk and an application that appends all data it is given. */
+/** One member with its storage, and an application that concatenates the data of all entries. */
 export interface CaseNode {
   readonly id: number;
   readonly raft: RawNode;
   readonly state: RaftState;
   readonly storage: MemoryStorage;
   readonly isAsync: boolean;
-  /** The application's state after every entry that it applied. */
+  /** The state of the application after each applied entry. */
   readonly history: Snapshot[];
   readonly appendWork: Message[];
   readonly applyWork: Message[];
 }
 
-/** The settings of a member that a case may choose. */
+/** The settings of a member that a case can change. */
 export type CaseOptions = Partial<Omit<RaftOptions, 'id' | 'storage' | 'random' | 'trace'>>;
 
 export interface Recipient {
@@ -44,7 +44,7 @@ export interface Recipient {
   readonly isDropped: boolean;
 }
 
-/** A cluster in which nothing moves unless a command says so; what happens is written to an output. */
+/** A cluster that only changes through commands, whose effects are written to an output. */
 export interface Environment {
   readonly nodes: CaseNode[];
   messages: Message[];
@@ -55,7 +55,7 @@ export interface Environment {
   processApplyThread(node: CaseNode): void;
   deliver(recipient: Recipient, type?: string): number;
   stabilize(nodes: readonly CaseNode[]): void;
-  /** Writes lines, indented as the inputs are, unless the level is NONE. */
+  /** Writes indented lines, unless the log level is NONE. */
   write(text: string): void;
   indented(action: () => void): void;
   level(): string;
@@ -63,7 +63,7 @@ export interface Environment {
   takeOutput(): string;
 }
 
-/** An environment without members. */
+/** Returns an environment without members. */
 export function createEnvironment(): Environment {
   const nodes: CaseNode[] = [];
   let level: number = LEVELS.indexOf('DEBUG');
@@ -130,12 +130,12 @@ function createNode(
   const history: Snapshot[] = [snapshot ?? EMPTY_SNAPSHOT];
   const memory = createMemoryStorage();
   if (snapshot !== undefined) memory.applySnapshot(snapshot);
-  // Whoever is behind the log gets the application's present state, not that of the last compaction.
+  // Members that are behind the log get the current state of the application, not that of the last compaction.
   const storage = { ...memory, snapshot: () => history.at(-1) };
   const state = createRaft({
     id,
     storage,
-    // The longest timeout: nobody campaigns by chance.
+    // The longest timeout, so that elections only start through commands.
     random: () => 0.999,
     electionTicks: ELECTION_TICKS,
     heartbeatTicks: HEARTBEAT_TICKS,
@@ -239,7 +239,7 @@ function answerWork(environment: Environment, work: Message): void {
   }
 }
 
-/** Messages that a member sends itself, or that its storage answers, never get lost. */
+/** Messages of a member to itself or its storage are never lost. */
 function isLocal(message: Message): boolean {
   return message.from === message.to || isStorageThread(message.from) || isStorageThread(message.to);
 }
@@ -260,7 +260,7 @@ function deliver(environment: Environment, recipient: Recipient, type?: string):
   return chosen.length;
 }
 
-/** What a refused step is called in the case files; undefined where it says nothing. */
+/** Returns the text for a refused message in the case files, or undefined if they contain none. */
 export function describeOutcome(type: string, outcome: StepOutcome): string | undefined {
   switch (outcome) {
     case 'peer-not-found':
@@ -275,7 +275,7 @@ export function describeOutcome(type: string, outcome: StepOutcome): string | un
   }
 }
 
-/** Lets the chosen members work until none of them has anything left to do. */
+/** Processes the messages of these members until none are left. */
 function stabilize(environment: Environment, nodes: readonly CaseNode[]): void {
   const forEach = (
     title: string,
@@ -294,7 +294,7 @@ function stabilize(environment: Environment, nodes: readonly CaseNode[]): void {
   const drain = (queue: readonly Message[], step: () => void): void => {
     while (queue.length > 0) step();
   };
-  // A cluster that has not come to rest by then never will.
+  // A cluster that is still busy after these rounds will never finish.
   for (let round = 0; round < 10_000; round++) {
     const busy = [
       forEach('handling Ready', (node) => node.raft.hasReady(), environment.processReady),
@@ -316,7 +316,7 @@ function stabilize(environment: Environment, nodes: readonly CaseNode[]): void {
     ];
     if (!busy.includes(true)) return;
   }
-  throw new Error('the cluster does not come to rest');
+  throw new Error('the cluster does not finish its work');
 }
 
 /** The entries that a member has on disk. */

@@ -9,16 +9,16 @@ import {
 } from '../../../../../manager/raft/core/quorum.ts';
 import { type Directive, valuesOf } from './datadriven.ts';
 
-/** The commands of quorum files. */
+/** The commands in files for quorums. */
 export const QUORUM_COMMANDS: ReadonlySet<string> = new Set(['committed', 'vote']);
 
-/** What a quorum says to the directive's indexes or votes. */
+/** Returns the result of a quorum for the indexes or votes of the directive. */
 export function runQuorumCase(directive: Directive): string {
   const isJoint = valuesOf(directive, 'cfgj') !== undefined;
   const incoming = new Set(idsOf(directive, 'cfg'));
   const outgoing = new Set(idsOf(directive, 'cfgj'));
   const quorum = { incoming, outgoing };
-  // Values are given for the members in the order in which they are first named.
+  // The values have the order in which the members are first listed.
   const members = [...new Set([...incoming, ...outgoing])];
   if (directive.command === 'committed') {
     const indexes = new Map<number, number>();
@@ -52,7 +52,7 @@ function committedOutput(quorum: JointQuorum, isJoint: boolean, acked: AckedInde
   return `${picture}${index === Number.POSITIVE_INFINITY ? '∞' : index}`;
 }
 
-/** A line per voter, with a bar as long as the number of voters that are behind it. */
+/** Draws one line for each voter, with a bar whose length is the number of voters behind it. */
 function drawQuorum(voters: readonly number[], acked: AckedIndex): string {
   if (voters.length === 0) return '<empty majority quorum>';
   const width = voters.length;

@@ -6,14 +6,14 @@ import { createInteractionRunner } from './interaction-cases.ts';
 import { QUORUM_COMMANDS, runQuorumCase } from './quorum-cases.ts';
 
 export interface CaseFileResult {
-  /** Relative to the folder that was given. */
+  /** Relative to the specified folder. */
   readonly file: string;
   readonly passed: number;
-  /** One text for each directive whose output is another than expected. */
+  /** One text for each directive with unexpected output. */
   readonly failures: readonly string[];
 }
 
-/** Runs every case file of a folder, and of the folders in it; a single file also does. */
+/** Runs every case file of a folder and its subfolders, or a single file. */
 export function runCaseFolder(folder: string): readonly CaseFileResult[] {
   const isFile = statSync(folder).isFile();
   const files = isFile ? [''] : readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort();
@@ -25,7 +25,7 @@ export function runCaseFolder(folder: string): readonly CaseFileResult[] {
     });
 }
 
-/** Runs the directives of one file, one after the other, also after a failure. */
+/** Runs all directives of a file, also after a failure. */
 export function runCaseFile(file: string, text: string): CaseFileResult {
   const directives = parseCases(file, text);
   const run = chooseRunner(directives);
@@ -37,7 +37,7 @@ export function runCaseFile(file: string, text: string): CaseFileResult {
   return { file, passed: directives.length - failures.length, failures };
 }
 
-/** The kind of a file shows in its first command. */
+/** Selects the runner by the first command of the file. */
 function chooseRunner(directives: readonly Directive[]): (directive: Directive) => string {
   const command = directives[0]?.command ?? '';
   if (QUORUM_COMMANDS.has(command)) return runQuorumCase;

@@ -1,5 +1,4 @@
-// Runs case files against the Raft core: `run.js FOLDER…`. A line that begins with `-` was expected, one with `+`
-// came instead. The last line counts directives.
+// Runs case files with the Raft core: `run.js FOLDER…`. Expected lines begin with `-`, and actual lines with `+`.
 import { runCaseFolder } from './run-cases.ts';
 
 const folders = process.argv.slice(2);

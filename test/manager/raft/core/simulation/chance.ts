@@ -1,16 +1,16 @@
-/** Chance under a seed: the same seed draws the same. */
+/** A random number generator with a seed, so that its results can be repeated. */
 export interface Chance {
-  /** In [0, 1). */
+  /** Returns a number from 0 to below 1. */
   fraction(): number;
-  /** An integer from 0 up to and without `limit`. */
+  /** Returns an integer from 0 to below `limit`. */
   below(limit: number): number;
-  /** True with that probability. */
+  /** Returns true with this probability. */
   happens(probability: number): boolean;
-  /** One of several; throws when there is none. */
+  /** Returns a random item, and throws if there is none. */
   pick<T>(items: readonly T[]): T;
 }
 
-/** Draws from a 32-bit state that is stepped and mixed (the "mulberry32" generator). */
+/** Creates a mulberry32 generator. */
 export function createChance(seed: number): Chance {
   let state = seed >>> 0;
   const fraction = (): number => {
@@ -26,7 +26,7 @@ export function createChance(seed: number): Chance {
     happens: (probability) => fraction() < probability,
     pick: (items) => {
       const item = items[below(items.length)];
-      if (item === undefined) throw new Error('there is nothing to pick from');
+      if (item === undefined) throw new Error('cannot pick from an empty list');
       return item;
     },
   };

@@ -1,29 +1,28 @@
 import assert from 'node:assert/strict';
 import type { Entry } from '../../../../../manager/raft/core/entry.ts';
 
-/** What can be seen of a member from outside. */
+/** The state of a member that the checker reads. */
 export interface Observed {
   readonly id: number;
   view(): { role: string; term: number; commit: number; lastIndex: number; applied: number };
   entryAt(index: number): Entry | 'compacted' | undefined;
 }
 
-/** Watches all members from above, and throws as soon as a promise of Raft is broken (Raft paper, figure 3). */
+/** Checks all members, and throws if a guarantee of Raft is broken (Raft paper, figure 3). */
 export interface Checker {
-  /** After each step of a member. */
+  /** Called after each step of a member. */
   observe(member: Observed): void;
-  /** After an entry, or a snapshot up to that index, was applied. */
+  /** Called after an entry, or a snapshot up to this index, was applied. */
   noteApplied(member: Observed, index: number, stateHash: number): void;
-  /** Compares all logs with each other. */
+  /** Compares the logs of all members. */
   compareLogs(members: readonly Observed[]): void;
   highestCommit(): number;
   leaderCount(): number;
 }
 
-/** A checker that has seen nothing. */
 export function createChecker(): Checker {
   const leaderOfTerm = new Map<number, number>();
-  /** What was committed at each index, by whichever member first said so, and in a log of which term. */
+  /** For each index, the entry that was first reported as committed, and the term at that time. */
   const chosen = new Map<number, { name: string; term: number }>();
   const stateAt = new Map<number, number>();
   const commitSeen = new Map<number, number>();
@@ -33,7 +32,7 @@ export function createChecker(): Checker {
     const known = leaderOfTerm.get(term);
     assert.ok(
       known === undefined || known === member.id,
-      `members ${known} and ${member.id} both lead in ${term}`,
+      `members ${known} and ${member.id} are both the leader in term ${term}`,
     );
     if (known !== undefined) return;
     leaderOfTerm.set(term, member.id);
@@ -71,7 +70,7 @@ export function createChecker(): Checker {
     noteApplied: (member, index, stateHash) => {
       const known = stateAt.get(index);
       if (known === undefined) stateAt.set(index, stateHash);
-      assert.equal(stateHash, known ?? stateHash, `member ${member.id} has another state at ${index}`);
+      assert.equal(stateHash, known ?? stateHash, `member ${member.id} has a different state at ${index}`);
     },
     compareLogs: (members) => {
       for (const [place, one] of members.entries()) {
@@ -83,7 +82,7 @@ export function createChecker(): Checker {
   };
 }
 
-/** From the last common entry down, two logs are the same. */
+/** Asserts that two logs are equal up to their last common entry. */
 function compareTwo(one: Observed, other: Observed): void {
   const last = Math.min(one.view().lastIndex, other.view().lastIndex);
   let isCommon = false;
@@ -96,7 +95,7 @@ function compareTwo(one: Observed, other: Observed): void {
       assert.equal(
         nameOf(left),
         nameOf(right),
-        `logs of ${one.id} and ${other.id} part below a common entry`,
+        `logs of ${one.id} and ${other.id} differ before a common entry`,
       );
     }
   }

@@ -9,12 +9,12 @@ import { createMember, type Member, type MemberOptions } from './member.ts';
 export interface SimulationOptions {
   readonly seed: number;
   readonly memberCount: number;
-  /** Random things that happen before everything is healed. */
+  /** The number of random events before the cluster recovers. */
   readonly steps: number;
   readonly hasCarelessDisks?: boolean;
 }
 
-/** What happened, to show that something did. */
+/** The numbers of events, which show that each kind occurred. */
 export interface SimulationCounts {
   leaders: number;
   committed: number;
@@ -28,46 +28,46 @@ export interface SimulationCounts {
   reads: number;
 }
 
-interface World {
+interface Cluster {
   readonly chance: Chance;
   readonly checker: Checker;
   readonly members: readonly Member[];
   readonly counts: SimulationCounts;
-  /** `from>to` of links that lose everything. */
+  /** Links without a connection, as `from>to`. */
   readonly cut: Set<string>;
   network: Message[];
-  /** Messages that got stuck somewhere, to arrive when nobody expects them any more. */
+  /** Delayed messages, which arrive much later. */
   readonly late: Message[];
   proposals: number;
-  isHealed: boolean;
-  /** The highest commit index anywhere when each read was asked for. */
+  isRecovering: boolean;
+  /** The highest commit index of all members at the start of each read. */
   readonly readFloors: Map<string, number>;
 }
 
-/** Messages on their way; beyond that the oldest are lost. */
+/** The maximum number of messages in the network. Later ones are lost. */
 const MAX_NETWORK = 400;
 const MAX_LATE = 100;
-/** More than enough for a healed cluster to elect a leader and to bring everyone up to date. */
+/** Enough rounds for a cluster without faults to elect a leader and update all members. */
 const LIVENESS_ROUNDS = 600;
 
 /**
- * Runs a cluster under a seed: first random faults, with safety checked at each step, then a healed cluster, which
- * must come to serve. Throws an AssertionError as soon as something is wrong.
+ * Runs a cluster with random faults and checks its safety at each step. Then all faults end, and the cluster has to
+ * recover. Throws an AssertionError if a check fails.
  */
 export function simulate(options: SimulationOptions): SimulationCounts {
-  const world = createWorld(options);
+  const cluster = createCluster(options);
   for (let step = 0; step < options.steps; step++) {
-    doSomething(world);
-    if (step % 50 === 0) world.checker.compareLogs(world.members.filter((member) => member.isUp()));
+    runRandomAction(cluster);
+    if (step % 50 === 0) cluster.checker.compareLogs(cluster.members.filter((member) => member.isUp()));
   }
-  heal(world);
-  world.checker.compareLogs(world.members);
-  world.counts.leaders = world.checker.leaderCount();
-  world.counts.committed = world.checker.highestCommit();
-  return world.counts;
+  recover(cluster);
+  cluster.checker.compareLogs(cluster.members);
+  cluster.counts.leaders = cluster.checker.leaderCount();
+  cluster.counts.committed = cluster.checker.highestCommit();
+  return cluster.counts;
 }
 
-function createWorld(options: SimulationOptions): World {
+function createCluster(options: SimulationOptions): Cluster {
   const chance = createChance(options.seed);
   const ids = Array.from({ length: options.memberCount }, (_, place) => place + 1);
   const first: Snapshot = {
@@ -77,7 +77,7 @@ function createWorld(options: SimulationOptions): World {
     data: new Uint8Array(4),
   };
   const members: Member[] = [];
-  const world: World = {
+  const cluster: Cluster = {
     chance,
     checker: createChecker(),
     members,
@@ -97,7 +97,7 @@ function createWorld(options: SimulationOptions): World {
     network: [],
     late: [],
     proposals: 0,
-    isHealed: false,
+    isRecovering: false,
     readFloors: new Map(),
   };
   const memberOptions = drawOptions(chance, options.hasCarelessDisks === true);
@@ -105,13 +105,13 @@ function createWorld(options: SimulationOptions): World {
     members.push(
       createMember(id, first, memberOptions, {
         chance,
-        checker: world.checker,
-        send: (message) => post(world, message),
-        onRead: (context, index) => checkRead(world, context, index),
+        checker: cluster.checker,
+        send: (message) => post(cluster, message),
+        onRead: (context, index) => checkRead(cluster, context, index),
       }),
     );
   }
-  return world;
+  return cluster;
 }
 
 function drawOptions(chance: Chance, hasCarelessDisk: boolean): MemberOptions {
@@ -120,7 +120,7 @@ function drawOptions(chance: Chance, hasCarelessDisk: boolean): MemberOptions {
     electionTicks: 10,
     heartbeatTicks: 2,
     asyncStorageWrites: chance.happens(0.5),
-    // Without both, a learner of a later term is never brought back, by design.
+    // If both are off, a learner with a later term cannot return, which is intended.
     ...chance.pick([
       { preVote: true, checkQuorum: true },
       { preVote: true, checkQuorum: false },
@@ -134,64 +134,64 @@ function drawOptions(chance: Chance, hasCarelessDisk: boolean): MemberOptions {
   };
 }
 
-function post(world: World, message: Message): void {
-  const { chance, counts } = world;
-  if (!world.isHealed && (chance.happens(0.05) || world.network.length >= MAX_NETWORK)) {
-    lose(world, message);
+function post(cluster: Cluster, message: Message): void {
+  const { chance, counts } = cluster;
+  if (!cluster.isRecovering && (chance.happens(0.05) || cluster.network.length >= MAX_NETWORK)) {
+    lose(cluster, message);
     return;
   }
-  if (!world.isHealed && chance.happens(0.08)) {
-    // Some arrive late, some twice.
+  if (!cluster.isRecovering && chance.happens(0.08)) {
+    // Some messages are delayed, others are duplicated.
     const isTwice = chance.happens(0.6);
     if (isTwice) counts.duplicated++;
-    if (world.late.length < MAX_LATE) world.late.push(message);
+    if (cluster.late.length < MAX_LATE) cluster.late.push(message);
     if (!isTwice) return;
   }
-  world.network.push(message);
+  cluster.network.push(message);
 }
 
-function lose(world: World, message: Message): void {
-  world.counts.dropped++;
-  const sender = memberOf(world, message.from);
+function lose(cluster: Cluster, message: Message): void {
+  cluster.counts.dropped++;
+  const sender = memberOf(cluster, message.from);
   if (!sender.isUp()) return;
-  // The sender's connection notices a lost snapshot always, other losses only now and then.
+  // The sender always notices a lost snapshot, and sometimes other losses.
   if (message.type === 'MsgSnap') sender.raft().reportSnapshot(message.to, false);
-  else if (world.chance.happens(0.3)) sender.raft().reportUnreachable(message.to);
+  else if (cluster.chance.happens(0.3)) sender.raft().reportUnreachable(message.to);
 }
 
-function memberOf(world: World, id: number): Member {
-  const member = world.members[id - 1];
-  assert.ok(member !== undefined, `there is a member ${id}`);
+function memberOf(cluster: Cluster, id: number): Member {
+  const member = cluster.members[id - 1];
+  assert.ok(member !== undefined, `no member ${id}`);
   return member;
 }
 
-function deliver(world: World, message: Message): void {
-  const target = memberOf(world, message.to);
-  if (!target.isUp() || world.cut.has(`${message.from}>${message.to}`)) {
-    lose(world, message);
+function deliver(cluster: Cluster, message: Message): void {
+  const target = memberOf(cluster, message.to);
+  if (!target.isUp() || cluster.cut.has(`${message.from}>${message.to}`)) {
+    lose(cluster, message);
     return;
   }
   target.raft().step(message);
-  world.checker.observe(target);
+  cluster.checker.observe(target);
   if (message.type !== 'MsgSnap') return;
-  world.counts.snapshots++;
-  const sender = memberOf(world, message.from);
+  cluster.counts.snapshots++;
+  const sender = memberOf(cluster, message.from);
   if (sender.isUp()) sender.raft().reportSnapshot(message.to, true);
 }
 
-function checkRead(world: World, context: string, index: number): void {
-  const floor = world.readFloors.get(context);
-  assert.ok(floor !== undefined, `read ${context} was asked for`);
-  assert.ok(index >= floor, `read ${context} is answered at ${index}, though ${floor} was committed before`);
-  world.counts.reads++;
+function checkRead(cluster: Cluster, context: string, index: number): void {
+  const floor = cluster.readFloors.get(context);
+  assert.ok(floor !== undefined, `read ${context} was requested`);
+  assert.ok(index >= floor, `read ${context} returned ${index}, but ${floor} was committed before`);
+  cluster.counts.reads++;
 }
 
-type Action = (world: World, member: Member) => void;
+type Action = (cluster: Cluster, member: Member) => void;
 
-/** What can happen to a member that is up, and how often in comparison. */
+/** The events for a running member, with their relative frequencies. */
 const ACTIONS: readonly (readonly [number, Action])[] = [
   [240, (_, member) => member.raft().tick()],
-  [450, (world) => deliverAny(world)],
+  [450, (cluster) => deliverAny(cluster)],
   [20, deliverLate],
   [450, (_, member) => member.work(0.004)],
   [50, propose],
@@ -199,9 +199,9 @@ const ACTIONS: readonly (readonly [number, Action])[] = [
   [12, read],
   [
     3,
-    (world, member) => {
-      world.counts.transfers++;
-      member.raft().transferLeader(world.chance.pick(world.members).id);
+    (cluster, member) => {
+      cluster.counts.transfers++;
+      member.raft().transferLeader(cluster.chance.pick(cluster.members).id);
     },
   ],
   [5, (_, member) => member.raft().campaign()],
@@ -209,16 +209,16 @@ const ACTIONS: readonly (readonly [number, Action])[] = [
   [8, (_, member) => member.takeSnapshot()],
   [3, (_, member) => member.crash()],
   [6, partition],
-  [6, (world) => world.cut.clear()],
+  [6, (cluster) => cluster.cut.clear()],
 ];
 const TOTAL_WEIGHT = ACTIONS.reduce((sum, [weight]) => sum + weight, 0);
 
-function doSomething(world: World): void {
-  const { chance, members } = world;
+function runRandomAction(cluster: Cluster): void {
+  const { chance, members } = cluster;
   const member = chance.pick(members);
   if (!member.isUp()) {
     if (chance.happens(0.02)) {
-      world.counts.crashes++;
+      cluster.counts.crashes++;
       member.restart();
     }
     return;
@@ -227,111 +227,111 @@ function doSomething(world: World): void {
   for (const [weight, action] of ACTIONS) {
     draw -= weight;
     if (draw >= 0) continue;
-    action(world, member);
+    action(cluster, member);
     break;
   }
-  if (member.isUp()) world.checker.observe(member);
+  if (member.isUp()) cluster.checker.observe(member);
 }
 
-function deliverAny(world: World): void {
-  if (world.network.length === 0) return;
-  // Mostly in about the order of sending, now and then any message at all.
-  const range = world.chance.happens(0.1) ? world.network.length : Math.min(4, world.network.length);
-  const [message] = world.network.splice(world.chance.below(range), 1);
-  if (message !== undefined) deliver(world, message);
+function deliverAny(cluster: Cluster): void {
+  if (cluster.network.length === 0) return;
+  // Messages mostly arrive approximately in order.
+  const range = cluster.chance.happens(0.1) ? cluster.network.length : Math.min(4, cluster.network.length);
+  const [message] = cluster.network.splice(cluster.chance.below(range), 1);
+  if (message !== undefined) deliver(cluster, message);
 }
 
-function deliverLate(world: World): void {
-  if (world.late.length === 0) return;
-  const [message] = world.late.splice(world.chance.below(world.late.length), 1);
-  if (message !== undefined) deliver(world, message);
+function deliverLate(cluster: Cluster): void {
+  if (cluster.late.length === 0) return;
+  const [message] = cluster.late.splice(cluster.chance.below(cluster.late.length), 1);
+  if (message !== undefined) deliver(cluster, message);
 }
 
-function read(world: World, member: Member): void {
-  const context = `read ${world.readFloors.size}`;
-  world.readFloors.set(context, world.checker.highestCommit());
+function read(cluster: Cluster, member: Member): void {
+  const context = `read ${cluster.readFloors.size}`;
+  cluster.readFloors.set(context, cluster.checker.highestCommit());
   member.raft().readIndex(context);
 }
 
-function propose(world: World, member: Member): void {
-  world.proposals++;
-  member.raft().propose(new TextEncoder().encode(`v${world.proposals}`));
+function propose(cluster: Cluster, member: Member): void {
+  cluster.proposals++;
+  member.raft().propose(new TextEncoder().encode(`v${cluster.proposals}`));
 }
 
 const KINDS: readonly ChangeKind[] = ['add-voter', 'add-voter', 'add-learner', 'remove'];
 const TRANSITIONS: readonly ChangeTransition[] = ['auto', 'auto', 'joint-implicit', 'joint-explicit'];
 
-function changeMembers(world: World, member: Member): void {
-  const { chance, members, counts } = world;
+function changeMembers(cluster: Cluster, member: Member): void {
+  const { chance, members, counts } = cluster;
   const count = chance.below(4);
   const changes = Array.from({ length: count }, () => ({
     kind: chance.pick(KINDS),
     memberId: chance.pick(members).id,
   }));
-  // Without changes it is a wish to leave a joint configuration, which only the plain transition says.
+  // A change without members leaves a joint configuration, for which the transition must be `auto`.
   const transition = count === 0 ? 'auto' : chance.pick(TRANSITIONS);
   const outcome = member.raft().proposeConfChange({ transition, changes, context: NO_DATA });
   if (outcome === 'accepted') counts.changes++;
 }
 
-/** Cuts some members off, in one direction or both. */
-function partition(world: World): void {
-  const { chance, members } = world;
-  world.counts.partitions++;
+/** Disconnects some members in one or both directions. */
+function partition(cluster: Cluster): void {
+  const { chance, members } = cluster;
+  cluster.counts.partitions++;
   const isOneWay = chance.happens(0.3);
   const side = new Set(members.filter(() => chance.happens(0.4)).map(({ id }) => id));
   for (const from of members) {
     for (const to of members) {
       const isCrossing = side.has(from.id) !== side.has(to.id);
-      if (isCrossing && (!isOneWay || side.has(from.id))) world.cut.add(`${from.id}>${to.id}`);
+      if (isCrossing && (!isOneWay || side.has(from.id))) cluster.cut.add(`${from.id}>${to.id}`);
     }
   }
 }
 
-/** No more faults: there must be a leader soon, new proposals commit, and all members of its configuration have them. */
-function heal(world: World): void {
-  world.isHealed = true;
-  world.cut.clear();
-  // A leader waits for word of each snapshot that it sent, so none may stay stuck.
-  world.network.push(...world.late.splice(0));
-  for (const member of world.members) {
+/** Ends all faults. A leader must then be elected, and all members must receive new entries. */
+function recover(cluster: Cluster): void {
+  cluster.isRecovering = true;
+  cluster.cut.clear();
+  // A leader waits for the result of each snapshot, so that none may be lost now.
+  cluster.network.push(...cluster.late.splice(0));
+  for (const member of cluster.members) {
     if (!member.isUp()) member.restart();
   }
   let target = 0;
   for (let round = 0; round < LIVENESS_ROUNDS; round++) {
-    playRound(world);
-    const leader = findLeader(world);
+    playRound(cluster);
+    const leader = findLeader(cluster);
     if (leader === undefined) continue;
-    if (round % 100 === 99) propose(world, leader);
+    if (round % 100 === 99) propose(cluster, leader);
     if (round < LIVENESS_ROUNDS / 2) target = leader.view().lastIndex;
-    if (round > LIVENESS_ROUNDS / 2 && target > 0 && areUpToDate(world, leader, target)) return;
+    if (round > LIVENESS_ROUNDS / 2 && target > 0 && areUpToDate(cluster, leader, target)) return;
   }
-  const views = world.members
+  const views = cluster.members
     .map((member) => {
       const { confState, progress } = member.raft().status();
       return JSON.stringify({ ...member.view(), confState, progress: [...progress] });
     })
     .join('\n');
-  assert.fail(`the healed cluster does not serve\n${views}`);
+  assert.fail(`the cluster does not recover\n${views}`);
 }
 
-function playRound(world: World): void {
-  for (const member of world.members) {
+function playRound(cluster: Cluster): void {
+  for (const member of cluster.members) {
     member.raft().tick();
     for (let turn = 0; turn < 100 && member.work(0); turn++);
   }
-  const messages = world.network;
-  world.network = [];
-  for (const message of messages) deliver(world, message);
+  const messages = cluster.network;
+  cluster.network = [];
+  for (const message of messages) deliver(cluster, message);
 }
 
-function findLeader(world: World): Member | undefined {
-  return world.members
+function findLeader(cluster: Cluster): Member | undefined {
+  return cluster.members
     .filter((member) => member.view().role === 'StateLeader')
     .sort((one, other) => other.view().term - one.view().term)[0];
 }
 
-function areUpToDate(world: World, leader: Member, target: number): boolean {
+function areUpToDate(cluster: Cluster, leader: Member, target: number): boolean {
   const { voters, learners } = leader.raft().status().confState;
-  return [...voters, ...learners].every((id) => memberOf(world, id).view().applied >= target);
+  return [...voters, ...learners].every((id) => memberOf(cluster, id).view().applied >= target);
 }

@@ -6,25 +6,25 @@ import {
 import type { HardState, Snapshot } from '../../../../../manager/raft/core/message.ts';
 import type { Chance } from './chance.ts';
 
-/** What one Ready, or one storage message, asks to be written. */
+/** The data that one Ready, or one storage message, writes. */
 export interface DiskWrite {
   readonly hardState: HardState | undefined;
   readonly entries: readonly Entry[];
   readonly snapshot: Snapshot | undefined;
-  /** Set for a snapshot of the own state: the log goes on after it. */
+  /** Set for a snapshot that this member created, which does not replace the log after it. */
   readonly isOwnSnapshot?: boolean;
 }
 
-/** A disk that keeps what was synced; of later writes a crash leaves the first few, or none. */
+/** A disk that keeps synced data. After a crash, it has only some of the later writes. */
 export interface Disk {
   write(work: DiskWrite): void;
   sync(): void;
   crash(chance: Chance): void;
-  /** A storage as a process finds it that starts on what the disk holds. */
+  /** Returns the storage that a process finds after a restart. */
   load(): MemoryStorage;
 }
 
-/** A disk with a first snapshot. One that is `careless` says that it synced and does not. */
+/** Creates a disk with a first snapshot. A `careless` disk does not keep synced data. */
 export function createDisk(first: Snapshot, careless: boolean): Disk {
   const hardState = { term: first.term, vote: 0, commit: first.index };
   let done: DiskWrite[] = [{ hardState, entries: [], snapshot: first }];
@@ -37,7 +37,7 @@ export function createDisk(first: Snapshot, careless: boolean): Disk {
       if (careless) return;
       done.push(...pending);
       pending = [];
-      if (done.length > 200) done = [flatten(done)];
+      if (done.length > 200) done = [combine(done)];
     },
     crash: (chance) => {
       done.push(...pending.slice(0, chance.below(pending.length + 1)));
@@ -53,7 +53,7 @@ function replay(writes: readonly DiskWrite[]): MemoryStorage {
   return storage;
 }
 
-/** Carries out a write on a storage. */
+/** Applies a write to a storage. */
 export function writeTo(storage: MemoryStorage, work: DiskWrite): void {
   const { hardState, entries, snapshot, isOwnSnapshot } = work;
   if (hardState !== undefined) storage.setHardState(hardState);
@@ -68,8 +68,8 @@ export function writeTo(storage: MemoryStorage, work: DiskWrite): void {
   storage.append(entries);
 }
 
-/** One write that leaves the same behind. */
-function flatten(writes: readonly DiskWrite[]): DiskWrite {
+/** Combines several writes into one. */
+function combine(writes: readonly DiskWrite[]): DiskWrite {
   const storage = replay(writes);
   return {
     hardState: storage.initialState().hardState,

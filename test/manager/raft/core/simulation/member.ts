@@ -24,16 +24,16 @@ export interface MemberInputs {
 }
 
 export type MemberOptions = Omit<RaftOptions, 'id' | 'storage' | 'random'> & {
-  /** The disk forgets what it said was synced. */
+  /** The disk loses synced data in a crash. */
   readonly hasCarelessDisk: boolean;
 };
 
-/** One manager of the simulation: core, disk, and an application whose state is a hash over all entries. */
+/** A member of the simulation: core, disk, and an application whose state is a hash of all entries. */
 export interface Member extends Observed {
   isUp(): boolean;
-  /** Only while up. */
+  /** Throws if the member is not running. */
   raft(): RawNode;
-  /** Does one piece of work, if there is any; may crash on the way with the given probability. */
+  /** Runs one task, if there is any. The member can crash during it with this probability. */
   work(crashProbability: number): boolean;
   takeSnapshot(): void;
   crash(): void;
@@ -49,10 +49,10 @@ interface Running {
   readonly application: { index: number; hash: number; confState: ConfState };
 }
 
-/** Thrown where a member crashes, to leave whatever it was doing. */
+/** Thrown to interrupt a member when it crashes. */
 class Crash extends Error {}
 
-/** A member that is up, on a disk with a first snapshot. */
+/** Returns a running member, whose disk contains a first snapshot. */
 export function createMember(
   id: number,
   first: Snapshot,
@@ -85,7 +85,7 @@ export function createMember(
   };
 
   const up = (): Running => {
-    assert.ok(running !== undefined, `member ${id} is up`);
+    assert.ok(running !== undefined, `member ${id} is not running`);
     return running;
   };
 
@@ -113,9 +113,9 @@ export function createMember(
   const applyEntries = (entries: readonly Entry[]): void => {
     const { application, raft } = up();
     for (const entry of entries) {
-      // A snapshot may have overtaken entries that waited to be applied.
+      // A snapshot can contain entries that were waiting to be applied.
       if (entry.index <= application.index) continue;
-      assert.equal(entry.index, application.index + 1, `member ${id} applies in order`);
+      assert.equal(entry.index, application.index + 1, `member ${id} applies entries in order`);
       application.index = entry.index;
       application.hash = hashBytes(hashBytes(application.hash, [entry.term & 0xff]), entry.data);
       if (entry.type !== 'EntryNormal') {

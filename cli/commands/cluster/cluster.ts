@@ -1,0 +1,198 @@
+import { SkepError } from '../../../lib/errors.ts';
+import { tryPorts } from '../../../platform/try-ports.ts';
+import type { Context } from '../../context.ts';
+import { countFlag, type Flags, textFlag } from '../../flag-values.ts';
+import { formatList } from '../../format/list.ts';
+import { readSavedClusters, type SavedCluster, writeSavedClusters } from '../../remote/saved-clusters.ts';
+import { parseSshTarget } from '../../remote/ssh.ts';
+import { type SkepCommand, UsageError } from '../../usage.ts';
+import { forEachReference } from '../each.ts';
+import { addListCommand, addListOption, type ListOptions } from '../options.ts';
+import { isPrivateAddress } from './core/server-facts.ts';
+import { type ClusterUp, setUpServers } from './up.ts';
+
+const DEFAULT_NAME = 'main';
+/** Selects the daemon of this machine. */
+const LOCAL_NAME = 'local';
+const NAME_PATTERN = /^[a-z0-9][a-z0-9_.-]*$/i;
+/** The ports that only nodes need: docs/install.md#ports. */
+const NODE_PORTS = [2377, 2378, 7946];
+
+function requireName(name: string): string {
+  if (name !== LOCAL_NAME && NAME_PATTERN.test(name)) return name;
+  throw new UsageError(
+    `invalid name "${name}" for a cluster`,
+    'use letters, digits, dots and hyphens, but not "local"',
+  );
+}
+
+/** Returns a saved cluster, by default the current one. Throws NOT_FOUND with the names of the others. */
+export function requireCluster(
+  { terminal }: Context,
+  requestedName?: string,
+): { readonly name: string; readonly cluster: SavedCluster } {
+  const { current, clusters } = readSavedClusters(terminal.environment);
+  const name = requestedName ?? current ?? DEFAULT_NAME;
+  const cluster = clusters[name];
+  if (cluster !== undefined) return { name, cluster };
+  const names = Object.keys(clusters);
+  throw new SkepError('NOT_FOUND', `cluster ${name} not found`, {
+    help:
+      names.length === 0
+        ? 'set one up with skep cluster up USER@HOST…'
+        : `available clusters: ${names.join(', ')}`,
+  });
+}
+
+export async function saveCluster({ terminal }: Context, name: string, cluster: SavedCluster): Promise<void> {
+  const saved = readSavedClusters(terminal.environment);
+  await writeSavedClusters(terminal.environment, {
+    current: name,
+    clusters: { ...saved.clusters, [name]: cluster },
+  });
+}
+
+/** Lists the ports that only nodes need, but that this machine reaches at a public address. */
+async function warnOfOpenPorts({ terminal }: Context, { servers }: ClusterUp): Promise<void> {
+  const addresses = servers.flatMap(({ name, facts }) =>
+    facts.addresses.filter((address) => !isPrivateAddress(address)).map((address) => ({ name, address })),
+  );
+  const openPorts = await Promise.all(
+    addresses.map(async ({ name, address }) => {
+      const open = (await tryPorts(address, NODE_PORTS)).filter(({ reached }) => reached);
+      return open.length === 0 ? '' : `    ${name}: ${open.map(({ port }) => port).join(', ')}\n`;
+    }),
+  );
+  const lines = openPorts.join('');
+  if (lines === '') return;
+  terminal.writeOut(
+    `These ports are open to this machine, and perhaps to the internet. Only the servers need them:\n${lines}`,
+  );
+}
+
+export async function upAndSave(
+  context: Context,
+  name: string,
+  targets: readonly string[],
+  flags: Flags,
+): Promise<ClusterUp> {
+  const { terminal } = context;
+  const saved = readSavedClusters(terminal.environment).clusters[name];
+  const managers = countFlag(flags, 'managers') ?? saved?.managers;
+  const servers = [...new Set(targets.map((text) => parseSshTarget(text).text))];
+  const result = await setUpServers(context, servers, {
+    ...flags,
+    ...(managers === undefined ? {} : { managers: String(managers) }),
+  });
+  const nodeIds = { ...saved?.nodeIds, ...result.nodeIds };
+  await saveCluster(context, name, {
+    servers,
+    nodeIds,
+    ...(managers === undefined ? {} : { managers }),
+  });
+  const count = `${result.servers.length} of ${servers.length} servers`;
+  if (result.isChanged) await warnOfOpenPorts(context, result);
+  terminal.writeOut(`Cluster ${name} has ${count}\n`);
+  if (!result.isNew) return result;
+  terminal.writeOut(
+    'skep on this machine controls it now. To run the application in the current folder:\n\n' +
+      '    skep deploy --domain shop.example.com\n\n',
+  );
+  return result;
+}
+
+async function up(context: Context, servers: readonly string[], flags: Flags): Promise<void> {
+  const name = requireName(textFlag(flags, 'name') ?? DEFAULT_NAME);
+  const saved = readSavedClusters(context.terminal.environment).clusters[name]?.servers ?? [];
+  if (servers.length === 0) requireCluster(context, name);
+  const requested = servers.map((text) => parseSshTarget(text).text);
+  if (requested.length > 0 && saved.length > 0 && !requested.some((text) => saved.includes(text))) {
+    throw new SkepError('ALREADY_EXISTS', `cluster ${name} has other servers: ${saved.join(', ')}`, {
+      help: 'choose another name with --name, or add servers with skep machine add',
+    });
+  }
+  await upAndSave(context, name, [...saved, ...requested], flags);
+}
+
+function list({ terminal }: Context, options: ListOptions): void {
+  const { current, clusters } = readSavedClusters(terminal.environment);
+  const rows = [
+    { name: LOCAL_NAME, isCurrent: current === undefined, servers: ['this machine'] },
+    ...Object.entries(clusters).map(([name, { servers }]) => ({
+      name,
+      isCurrent: name === current,
+      servers,
+    })),
+  ];
+  const columns = [
+    { title: 'NAME', field: 'Name', cell: (row: (typeof rows)[0]) => row.name },
+    { title: 'CURRENT', field: 'Current', cell: (row: (typeof rows)[0]) => (row.isCurrent ? '*' : '') },
+    { title: 'SERVERS', field: 'Servers', cell: (row: (typeof rows)[0]) => row.servers.join(', ') },
+  ];
+  terminal.writeOut(formatList(columns, rows, options, ({ name }) => name));
+}
+
+async function use(context: Context, name: string): Promise<void> {
+  const { terminal } = context;
+  const { clusters } = readSavedClusters(terminal.environment);
+  if (name === LOCAL_NAME) await writeSavedClusters(terminal.environment, { clusters });
+  else await saveCluster(context, name, requireCluster(context, name).cluster);
+  terminal.writeOut(`${name}\n`);
+}
+
+async function remove(context: Context, names: readonly string[]): Promise<void> {
+  const { terminal } = context;
+  await forEachReference(context, names, async (name) => {
+    requireCluster(context, name);
+    const { current, clusters } = readSavedClusters(terminal.environment);
+    const { [name]: _, ...others } = clusters;
+    const kept = current === undefined || current === name ? {} : { current };
+    await writeSavedClusters(terminal.environment, { ...kept, clusters: others });
+    terminal.writeOut(`${name}\n`);
+  });
+}
+
+export function addInstallOptions(command: SkepCommand): void {
+  addListOption(command, '--package <file>', 'Debian package to install (default: this version of Skep)');
+  command.option('--sudo-password-stdin', 'Read the password for sudo from standard input');
+}
+
+export function addSetUpOptions(command: SkepCommand): void {
+  addInstallOptions(command);
+  command.option('--open-firewall', 'Open the port of managers in ufw between the servers');
+}
+
+const EXAMPLES = `
+Examples:
+  skep cluster up root@a.example.com root@b.example.com root@c.example.com
+  skep cluster up --name staging admin@192.0.2.10
+  skep cluster up          repeats the setup of the same servers
+`;
+
+export function addCluster(program: SkepCommand, context: Context): void {
+  const parent = program
+    .command('cluster')
+    .description('Set up servers over SSH, and control their swarm from here');
+  const upCommand = parent.command('up').description('Install Skep on servers, and make them one swarm');
+  upCommand
+    .argument('[user@host...]', 'servers, as for ssh')
+    .option('--name <name>', `Name of the cluster on this machine (default ${DEFAULT_NAME})`)
+    .option('--managers <number>', 'Number of managers (default 3, or 1 with fewer than three servers)');
+  addSetUpOptions(upCommand);
+  upCommand.addHelpText('after', EXAMPLES);
+  upCommand.action((servers: string[], flags: Flags) => up(context, servers, flags));
+  addListCommand(parent, 'List the clusters that this machine can control', (options) =>
+    list(context, options),
+  );
+  parent
+    .command('use')
+    .description('Select the cluster for all commands')
+    .argument('<name>', `a cluster, or ${LOCAL_NAME} for the daemon of this machine`)
+    .action((name: string) => use(context, name));
+  parent
+    .command('rm')
+    .alias('remove')
+    .description('Remove a cluster from the list on this machine; its servers are not changed')
+    .argument('<name...>')
+    .action((names: string[]) => remove(context, names));
+}

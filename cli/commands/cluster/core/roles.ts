@@ -1,0 +1,75 @@
+import type { NodeInfo } from '../../../../proto/messages.ts';
+import type { Refusal } from './server-facts.ts';
+
+const DEFAULT_MANAGERS = 3;
+
+/** The default is never two, because a quorum would need both. */
+export function managerCount(servers: number, requested?: number): number {
+  return Math.min(requested ?? (servers < DEFAULT_MANAGERS ? 1 : DEFAULT_MANAGERS), servers);
+}
+
+export interface Member {
+  readonly name: string;
+  readonly info: Pick<NodeInfo, 'swarmState' | 'clusterId' | 'role' | 'error'>;
+}
+
+export interface SetUpPlan<Server extends Member> {
+  /** A manager of the swarm that exists already. */
+  readonly manager: Server | undefined;
+  /** The server that starts a new swarm, if there is none. */
+  readonly first: Server | undefined;
+  readonly joining: readonly { readonly server: Server; readonly role: 'manager' | 'worker' }[];
+  /** Workers that become managers. */
+  readonly promoted: readonly Server[];
+  readonly refused: readonly { readonly server: Server; readonly refusal: Refusal }[];
+}
+
+function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefined {
+  const leave = `let it leave: ssh ${name} skep swarm leave --force`;
+  switch (info.swarmState) {
+    case 'inactive':
+      return undefined;
+    case 'active':
+      return info.clusterId === clusterId
+        ? undefined
+        : { reason: 'it is a node of another swarm', help: leave };
+    case 'locked':
+      return { reason: 'its manager is locked after a restart', help: 'unlock it with skep swarm unlock' };
+    case 'pending':
+      return { reason: 'it is a node of a swarm whose managers do not answer', help: leave };
+    default:
+      return { reason: info.error === '' ? 'its daemon reports an error' : info.error, help: leave };
+  }
+}
+
+/** Decides how servers become one swarm. Existing nodes of the swarm stay, and may be promoted. */
+export function planSetUp<Server extends Member>(
+  servers: readonly Server[],
+  requestedManagers?: number,
+): SetUpPlan<Server> {
+  const isManager = ({ info }: Server) => info.swarmState === 'active' && info.role === 'manager';
+  const manager = servers.find(isManager);
+  const clusterId = manager?.info.clusterId ?? '';
+  const refused = servers.flatMap((server) => {
+    const refusal = refusalOf(server, clusterId);
+    return refusal === undefined ? [] : [{ server, refusal }];
+  });
+  const usable = servers.filter((server) => refused.every((each) => each.server !== server));
+  const newServers = usable.filter(({ info }) => info.swarmState === 'inactive');
+  const first = manager === undefined ? newServers[0] : undefined;
+  const missing =
+    managerCount(usable.length, requestedManagers) -
+    usable.filter(isManager).length -
+    (first === undefined ? 0 : 1);
+  const others = newServers.filter((server) => server !== first);
+  const workers = usable.filter((server) => server.info.swarmState === 'active' && !isManager(server));
+  const promoted = workers.slice(0, Math.max(missing, 0));
+  const newManagers = Math.max(missing, 0) - promoted.length;
+  return {
+    manager,
+    first,
+    joining: others.map((server, index) => ({ server, role: index < newManagers ? 'manager' : 'worker' })),
+    promoted,
+    refused,
+  };
+}

@@ -1,0 +1,181 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { quorumOf } from '../../../lib/cluster/nodes.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { type Context, createContext, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
+import { clientVersion } from '../../project.ts';
+import { addressOfCluster, type SavedCluster } from '../../remote/saved-clusters.ts';
+import { parseSshTarget } from '../../remote/ssh.ts';
+import type { SkepCommand } from '../../usage.ts';
+import { awaitEmptyNode, changeNode } from '../node/node.ts';
+import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndSave } from './cluster.ts';
+import { openServers, readPasswords, type Server } from './servers.ts';
+import { awaitDaemon, installOn } from './up.ts';
+
+async function add(context: Context, texts: readonly string[], flags: Flags): Promise<void> {
+  const { name, cluster } = requireCluster(context, textFlag(flags, 'cluster'));
+  const added = texts.map((text) => parseSshTarget(text).text);
+  const { servers } = await upAndSave(context, name, [...cluster.servers, ...added], flags);
+  // A problem of another server is no failure of this command.
+  if (added.every((text) => servers.some((server) => server.name === text))) context.exitWith(0);
+}
+
+/** Returns a context that calls the cluster through one of its other servers. */
+function contextWithout(context: Context, { servers }: SavedCluster, removed: string): Context {
+  const others = servers.filter((text) => text !== removed);
+  if (others.length === 0) {
+    throw new SkepError('FAILED_PRECONDITION', `${removed} is the only server of the cluster`, {
+      help: `to end the swarm: ssh ${removed} skep swarm leave --force`,
+    });
+  }
+  const host = addressOfCluster({ servers: others });
+  return createContext(context.terminal, () => host, context.exitWith);
+}
+
+async function requireSpareManager(cluster: Context, nodeId: string): Promise<void> {
+  const managers = (await cluster.control().listNodes({})).nodes.filter(
+    ({ manager }) => manager !== undefined,
+  );
+  const left = managers.filter(({ id, manager }) => id !== nodeId && manager?.reachability === 'reachable');
+  const isManager = managers.some(({ id }) => id === nodeId);
+  if (!isManager || left.length >= quorumOf(managers.length - 1)) return;
+  throw new SkepError('FAILED_PRECONDITION', 'without this server, the managers would lose the quorum', {
+    help: 'first promote another node: skep node promote NODE',
+  });
+}
+
+async function remove(context: Context, text: string, flags: Flags): Promise<void> {
+  const { terminal } = context;
+  const { name, cluster: saved } = requireCluster(context, textFlag(flags, 'cluster'));
+  const removed = parseSshTarget(text).text;
+  if (!saved.servers.includes(removed)) {
+    throw new SkepError('NOT_FOUND', `${removed} is not a server of cluster ${name}`, {
+      help: `its servers are ${saved.servers.join(', ')}`,
+    });
+  }
+  const cluster = contextWithout(context, saved, removed);
+  const server = createContext(terminal, () => `ssh://${removed}`, context.exitWith);
+  const force = booleanFlag(flags, 'force') === true;
+  const info = await server
+    .local()
+    .info({})
+    .catch((thrown: unknown) => {
+      if (force) return undefined;
+      throw new SkepError('UNAVAILABLE', `${removed} does not answer`, {
+        cause: thrown,
+        help: 'to remove a server that is lost, add --force',
+      });
+    });
+  const nodeId = info?.nodeId || saved.nodeIds?.[removed];
+  const isMember =
+    nodeId !== undefined && (await cluster.control().listNodes({})).nodes.some(({ id }) => id === nodeId);
+  if (isMember) {
+    await requireSpareManager(cluster, nodeId);
+    if (info !== undefined) {
+      await changeNode(cluster, nodeId, (spec) => ({ ...spec, availability: 'drain' }));
+      await awaitEmptyNode(cluster, nodeId);
+    }
+    await changeNode(cluster, nodeId, (spec) =>
+      spec.role === 'worker' ? spec : { ...spec, role: 'worker' },
+    );
+    await server
+      .local()
+      .swarmLeave({ force: true }, { timeoutMs: SWARM_CALL_TIMEOUT_MS })
+      .catch((thrown: unknown) => {
+        if (!force) throw thrown;
+      });
+    await cluster.control().removeNode({ reference: nodeId, force: true });
+  }
+  const { [removed]: _, ...nodeIds } = saved.nodeIds ?? {};
+  await saveCluster(context, name, {
+    ...saved,
+    nodeIds,
+    servers: saved.servers.filter((each) => each !== removed),
+  });
+  terminal.writeOut(`${removed}\n`);
+}
+
+/** Sorts servers for an upgrade: workers, managers, then the leader, so that leadership changes only once. */
+async function inUpgradeOrder(cluster: Context, servers: readonly Server[]): Promise<readonly Server[]> {
+  const { nodes } = await cluster.control().listNodes({});
+  const managers = new Map(nodes.map(({ id, manager }) => [id, manager]));
+  const ranked = await Promise.all(
+    servers.map(async (server) => {
+      const manager = managers.get((await server.node.local().info({})).nodeId);
+      return { server, rank: Number(manager !== undefined) + Number(manager?.leader === true) };
+    }),
+  );
+  return ranked.toSorted((left, right) => left.rank - right.rank).map(({ server }) => server);
+}
+
+const READY_TIMEOUT_MS = 60_000;
+const POLL_MS = 300;
+
+/** Waits until the managers see a node as ready, before the next one restarts. */
+async function awaitReady(cluster: Context, nodeId: string): Promise<void> {
+  const deadlineMs = Date.now() + READY_TIMEOUT_MS;
+  for (;;) {
+    // The leader may be the one that restarts.
+    const node = await cluster
+      .control()
+      .getNode({ reference: nodeId })
+      .catch(() => undefined);
+    const isReachable = node?.manager === undefined || node.manager.reachability === 'reachable';
+    if (node?.status.state === 'ready' && isReachable) return;
+    if (Date.now() > deadlineMs) {
+      throw new SkepError('DEADLINE_EXCEEDED', `node ${nodeId} is not ready after the upgrade`, {
+        help: 'the remaining servers were not upgraded; check the log of the node: journalctl --unit skepd',
+      });
+    }
+    await pause(POLL_MS);
+  }
+}
+
+async function upgrade(context: Context, texts: readonly string[], flags: Flags): Promise<void> {
+  const { terminal } = context;
+  const { cluster: saved } = requireCluster(context, textFlag(flags, 'cluster'));
+  const passwords = await readPasswords(context, booleanFlag(flags, 'sudoPasswordStdin') === true);
+  const servers = await openServers(context, texts.length > 0 ? texts : saved.servers, passwords);
+  const cluster = createContext(terminal, () => addressOfCluster(saved), context.exitWith);
+  const packages = listFlag(flags, 'package');
+  for (const server of await inUpgradeOrder(cluster, servers)) {
+    if (packages.length === 0 && server.facts.version === clientVersion()) {
+      terminal.writeOut(`${server.name}: already has version ${server.facts.version}\n`);
+      continue;
+    }
+    await installOn(context, server, packages);
+    const { nodeId } = await awaitDaemon(server);
+    await awaitReady(cluster, nodeId);
+    terminal.writeOut(`${server.name}: upgraded\n`);
+  }
+}
+
+export function addMachine(program: SkepCommand, context: Context): void {
+  const parent = program
+    .command('machine')
+    .description('Add, upgrade and remove servers of a cluster over SSH');
+  const addCommand = parent
+    .command('add')
+    .description('Install Skep on servers, and let them join the cluster');
+  addCommand
+    .argument('<user@host...>', 'servers, as for ssh')
+    .option('--cluster <name>', 'Cluster (default the current one)');
+  addSetUpOptions(addCommand);
+  addCommand.action((texts: string[], flags: Flags) => add(context, texts, flags));
+  const upgradeCommand = parent
+    .command('upgrade')
+    .description('Upgrade servers to this version of Skep, one at a time');
+  upgradeCommand
+    .argument('[user@host...]', 'servers (default all)')
+    .option('--cluster <name>', 'Cluster (default the current one)');
+  addInstallOptions(upgradeCommand);
+  upgradeCommand.action((texts: string[], flags: Flags) => upgrade(context, texts, flags));
+  parent
+    .command('rm')
+    .alias('remove')
+    .description('Drain a server, and remove it from the cluster')
+    .argument('<user@host>')
+    .option('--cluster <name>', 'Cluster (default the current one)')
+    .option('-f, --force', 'Remove a server that does not answer')
+    .action((text: string, flags: Flags) => remove(context, text, flags));
+}

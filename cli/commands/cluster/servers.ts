@@ -1,0 +1,166 @@
+import { describeError, SkepError } from '../../../lib/errors.ts';
+import { createTurns } from '../../../platform/slots.ts';
+import { type Context, createContext } from '../../context.ts';
+import {
+  connectSsh,
+  LoginRefused,
+  parseSshTarget,
+  type SshConnection,
+  type SshTarget,
+} from '../../remote/ssh.ts';
+import { FAILURE_EXIT_CODE } from '../../usage.ts';
+import { readPasswordInput } from '../../user-file.ts';
+import {
+  FACTS_SCRIPT,
+  FIRST_SCRIPT,
+  markedLines,
+  type RootAccess,
+  readServerFacts,
+  type ServerFacts,
+} from './core/server-facts.ts';
+
+const SCRIPT_TIMEOUT_MS = 30_000;
+const MAX_PASSWORDS = 3;
+
+/** A server that commands can run on as root. */
+export interface Server {
+  /** As the user named it. */
+  readonly name: string;
+  readonly facts: ServerFacts;
+  /** Runs a shell script as root; returns its standard output. */
+  run(script: string, timeoutMs?: number): Promise<string>;
+  upload(path: string): Promise<string>;
+  /** Logs in again, because only a new login has the rights of a new group. */
+  reconnect(): Promise<void>;
+  /** Calls the daemon of the server. */
+  readonly node: Context;
+}
+
+/** The user's passwords for sudo. Known ones are tried first, because they are often the same on all servers. */
+export interface Passwords {
+  readonly known: string[];
+  /** Asks the user; undefined without a terminal. */
+  readonly ask: ((server: string) => Promise<string>) | undefined;
+  /** Asks for one server at a time, because all servers are set up concurrently. */
+  readonly inTurn: ReturnType<typeof createTurns>;
+}
+
+async function findPassword(connection: SshConnection, { known, ask }: Passwords): Promise<string> {
+  const name = connection.target.text;
+  const isRight = async (sudoPassword: string) => {
+    const { code } = await connection.run('exit 0', { timeoutMs: SCRIPT_TIMEOUT_MS, sudoPassword });
+    return code === 0;
+  };
+  for (const password of known) if (await isRight(password)) return password;
+  for (let attempt = 0; ask !== undefined && attempt < MAX_PASSWORDS; attempt++) {
+    const password = await ask(name);
+    if (!(await isRight(password))) continue;
+    known.push(password);
+    return password;
+  }
+  throw new SkepError('PERMISSION_DENIED', `sudo on ${name} does not accept the password`, {
+    help: 'run this in a terminal, or pass the password with --sudo-password-stdin',
+  });
+}
+
+async function openServer(
+  first: SshConnection,
+  { terminal }: Context,
+  passwords: Passwords,
+): Promise<Server> {
+  const { target } = first;
+  const name = target.text;
+  let connection = first;
+  const { stdout, stderr } = await first.run(FIRST_SCRIPT, { timeoutMs: SCRIPT_TIMEOUT_MS });
+  const access = markedLines(stdout).get('access')?.[0] as RootAccess | undefined;
+  if (access === undefined) {
+    throw new SkepError(
+      'UNAVAILABLE',
+      `cannot run commands on ${name}: ${stderr.trim().split('\n').at(-1) ?? ''}`,
+    );
+  }
+  if (access === 'none') {
+    throw new SkepError('PERMISSION_DENIED', `the user of ${name} is not root, and sudo is not installed`, {
+      help: 'connect as root, or install sudo there',
+    });
+  }
+  const password =
+    access === 'password' ? await passwords.inTurn(() => findPassword(first, passwords)) : null;
+  const sudo = access === 'is-root' ? {} : { sudoPassword: password };
+  const run = async (script: string, timeoutMs = SCRIPT_TIMEOUT_MS) => {
+    const result = await connection.run(script, { timeoutMs, ...sudo });
+    if (result.code === 0) return result.stdout;
+    const lines = `${result.stdout}\n${result.stderr}`.split(/\r?\n/).filter((line) => line.trim() !== '');
+    const reason = result.code === null ? 'it took too long' : lines.slice(-4).join('\n    ');
+    throw new SkepError('INTERNAL', `a command on ${name} failed: ${reason}`);
+  };
+  const facts = readServerFacts(access === 'password' ? await run(FACTS_SCRIPT) : stdout);
+  if (facts === undefined) throw new SkepError('INTERNAL', `cannot detect the operating system of ${name}`);
+  return {
+    name,
+    facts,
+    run,
+    upload: (path) => connection.upload(path),
+    async reconnect() {
+      if (access === 'is-root') return;
+      await connection.close();
+      connection = await connectSsh(target, {
+        environment: terminal.environment,
+        mayAsk: true,
+        acceptsNewKeys: true,
+      });
+    },
+    node: createContext(
+      terminal,
+      () => `ssh://${name}`,
+      () => undefined,
+    ),
+  };
+}
+
+/** Prints an error about one of several servers, and sets the exit code. */
+export function reportServer(context: Context, name: string, thrown: unknown): void {
+  context.terminal.writeError(`${name}: ${describeError(thrown)}\n`);
+  context.exitWith(FAILURE_EXIT_CODE);
+}
+
+/** Returns the source of passwords: standard input with `--sudo-password-stdin`, or else the terminal if there is one. */
+export async function readPasswords({ terminal }: Context, fromInput: boolean): Promise<Passwords> {
+  if (!fromInput) {
+    const ask = (name: string) => terminal.readSecret(`Password for sudo on ${name}: `);
+    return { known: [], ask: terminal.inputIsTerminal ? ask : undefined, inTurn: createTurns() };
+  }
+  return { known: [await readPasswordInput(terminal)], ask: undefined, inTurn: createTurns() };
+}
+
+/** Logs in to a server. ssh asks for a password only if keys are not accepted. */
+async function logIn(
+  { terminal }: Context,
+  target: SshTarget,
+  { inTurn }: Passwords,
+): Promise<SshConnection> {
+  const options = { environment: terminal.environment, acceptsNewKeys: true };
+  try {
+    return await connectSsh(target, { ...options, mayAsk: false });
+  } catch (thrown) {
+    if (!(thrown instanceof LoginRefused && terminal.inputIsTerminal)) throw thrown;
+    return inTurn(() => connectSsh(target, { ...options, mayAsk: true }));
+  }
+}
+
+/** Connects to servers, and reports those that cannot be used. */
+export async function openServers(
+  context: Context,
+  texts: readonly string[],
+  passwords: Passwords,
+): Promise<readonly Server[]> {
+  const attempts = texts.map(parseSshTarget).map(async (target) => {
+    try {
+      return [await openServer(await logIn(context, target, passwords), context, passwords)];
+    } catch (thrown) {
+      reportServer(context, target.text, thrown);
+      return [];
+    }
+  });
+  return (await Promise.all(attempts)).flat();
+}

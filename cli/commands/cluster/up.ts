@@ -1,0 +1,304 @@
+import { setTimeout as pause } from 'node:timers/promises';
+import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import type { NodeInfo } from '../../../proto/messages.ts';
+import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { booleanFlag, countFlag, type Flags, listFlag } from '../../flag-values.ts';
+import { confirm } from '../confirm.ts';
+import { changeNode } from '../node/node.ts';
+import {
+  type ChosenAddress,
+  chooseAddress,
+  MANAGER_PORT,
+  pathsScript,
+  readPaths,
+  ufwCommands,
+} from './core/paths.ts';
+import { planSetUp, type SetUpPlan } from './core/roles.ts';
+import { type Refusal, refusalOf } from './core/server-facts.ts';
+import { findPackage } from './package-file.ts';
+import { openServers, readPasswords, reportServer, type Server } from './servers.ts';
+
+const INSTALL_TIMEOUT_MS = 5 * 60_000;
+const DAEMON_TIMEOUT_MS = 60_000;
+const POLL_MS = 200;
+
+/**
+ * Installs $file. HAProxy is recommended for domains; without internet, the package works without it. New servers often
+ * have no list of packages yet, and run their first updates.
+ */
+const installScript = (file: string) => `
+export DEBIAN_FRONTEND=noninteractive
+exec </dev/null 2>&1
+trap 'rm -f ${file}' EXIT
+options='-o DPkg::Lock::Timeout=180 -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10'
+command -v haproxy >/dev/null || apt-cache show haproxy >/dev/null 2>&1 || timeout 60 apt-get $options --quiet update
+apt-get $options --yes --quiet install ${file} ||
+  apt-get $options --yes --quiet --no-install-recommends install ${file} || exit 1
+[ -z "\${SUDO_USER:-}" ] || usermod --append --groups skep "$SUDO_USER"
+`;
+
+export async function installOn(
+  context: Context,
+  server: Server,
+  packages: readonly string[],
+): Promise<void> {
+  const path = await findPackage(context.terminal, server.facts.architecture, packages);
+  context.terminal.writeOut(`${server.name}: installing ${path.slice(path.lastIndexOf('/') + 1)}\n`);
+  await server.run(installScript(await server.upload(path)), INSTALL_TIMEOUT_MS);
+  // The package creates the group whose members may use the daemon.
+  if (server.facts.version === '') await server.reconnect();
+}
+
+export async function awaitDaemon({ node }: Server): Promise<NodeInfo> {
+  const deadlineMs = Date.now() + DAEMON_TIMEOUT_MS;
+  for (;;) {
+    try {
+      return await node.local().info({});
+    } catch (thrown) {
+      if (Date.now() > deadlineMs) throw thrown;
+      await pause(POLL_MS);
+    }
+  }
+}
+
+/** Runs `act` for all servers at once, reports failures, and returns the results of the others. */
+async function forEachServer<Result>(
+  context: Context,
+  servers: readonly Server[],
+  act: (server: Server) => Promise<Result>,
+): Promise<readonly { readonly server: Server; readonly result: Result }[]> {
+  const attempts = servers.map(async (server) => {
+    try {
+      return [{ server, result: await act(server) }];
+    } catch (thrown) {
+      reportServer(context, server.name, thrown);
+      return [];
+    }
+  });
+  return (await Promise.all(attempts)).flat();
+}
+
+async function tryPaths(context: Context, servers: readonly Server[]) {
+  const addressesOfOthers = (server: Server) =>
+    servers.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses);
+  const found = await forEachServer(context, servers, async (server) =>
+    readPaths(await server.run(pathsScript(addressesOfOthers(server)))),
+  );
+  const neighbors = found.map(({ server, result: paths }) => ({
+    server,
+    name: server.name,
+    facts: server.facts,
+    paths,
+  }));
+  return new Map(neighbors.map((neighbor) => [neighbor.server, chooseAddress(neighbor, neighbors)]));
+}
+
+/** Opens the port of managers in ufw if the user agrees, and throws otherwise. */
+async function openFirewalls(
+  context: Context,
+  closed: readonly Server[],
+  all: readonly Server[],
+  flags: Flags,
+): Promise<void> {
+  const { terminal } = context;
+  const commandsFor = (server: Server) =>
+    ufwCommands(all.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses));
+  for (const server of closed) {
+    for (const command of commandsFor(server)) terminal.writeOut(`${server.name}: ${command}\n`);
+  }
+  const question = 'ufw blocks connections from the other servers. Run these commands? [y/N] ';
+  const agrees =
+    booleanFlag(flags, 'openFirewall') === true ||
+    (terminal.inputIsTerminal && (await confirm(terminal, question)));
+  if (!agrees) {
+    throw new SkepError('FAILED_PRECONDITION', 'ufw blocks connections between the servers', {
+      help: 'run the commands above, or add --open-firewall',
+    });
+  }
+  await Promise.all(closed.map((server) => server.run(commandsFor(server).join('\n'))));
+}
+
+/** Returns the address of each server that all others reach. Reports servers without one. */
+async function findAddresses(
+  context: Context,
+  servers: readonly Server[],
+  flags: Flags,
+): Promise<ReadonlyMap<Server, string>> {
+  if (servers.length < 2) {
+    return new Map(
+      servers.map((server) => [server, chooseAddress({ ...server, paths: new Map() }, [])?.address ?? '']),
+    );
+  }
+  let chosen: ReadonlyMap<Server, ChosenAddress | undefined> = await tryPaths(context, servers);
+  const isBlocked = (server: Server) => (chosen.get(server)?.blocked.length ?? 0) > 0;
+  const closed = servers.filter((server) => server.facts.ufwIsActive && isBlocked(server));
+  if (closed.length > 0) {
+    await openFirewalls(context, closed, servers, flags);
+    chosen = await tryPaths(context, servers);
+  }
+  const addresses = new Map<Server, string>();
+  for (const [server, choice] of chosen) {
+    if (choice !== undefined && choice.blocked.length === 0) {
+      addresses.set(server, choice.address);
+      continue;
+    }
+    const reason =
+      choice === undefined
+        ? 'it has no IPv4 address of its own'
+        : `${choice.blocked.join(' and ')} cannot reach ${choice.address} on port ${MANAGER_PORT}`;
+    const help =
+      'open the ports of docs/install.md#ports between the servers, also in the firewall of your provider';
+    reportServer(context, server.name, new SkepError('UNAVAILABLE', reason, { help }));
+  }
+  return addresses;
+}
+
+async function startSwarm(context: Context, server: Server, address: string): Promise<void> {
+  const request = {
+    advertiseAddress: address,
+    listenAddress: '',
+    dataPathAddress: '',
+    availability: 'active',
+    storeAddress: '',
+    spec: DEFAULT_CLUSTER_SPEC,
+    forceNewCluster: false,
+  };
+  await server.node.local().swarmInit(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
+  context.terminal.writeOut(`${server.name}: started the swarm as its first manager\n`);
+}
+
+async function joinSwarm(
+  context: Context,
+  server: Server,
+  manager: Server,
+  role: 'manager' | 'worker',
+  address: string,
+) {
+  const { joinTokens } = await manager.node.control().getCluster({});
+  const { advertiseAddress } = await manager.node.local().info({});
+  const request = {
+    token: joinTokens[role],
+    remoteAddress: /:\d+$/.test(advertiseAddress) ? advertiseAddress : `${advertiseAddress}:${MANAGER_PORT}`,
+    advertiseAddress: address,
+    listenAddress: '',
+    dataPathAddress: '',
+    availability: 'active',
+  };
+  await server.node.local().swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
+  context.terminal.writeOut(`${server.name}: joined as a ${role}\n`);
+}
+
+async function promote(context: Context, manager: Server, server: Server, nodeId: string): Promise<void> {
+  await changeNode(manager.node, nodeId, (spec) => ({ ...spec, role: 'manager' }));
+  context.terminal.writeOut(`${server.name}: promoted to a manager\n`);
+}
+
+interface RunningServer {
+  readonly name: string;
+  readonly info: NodeInfo;
+  readonly server: Server;
+}
+
+function reportRefusal(context: Context, name: string, refusal: Refusal): void {
+  reportServer(context, name, new SkepError('FAILED_PRECONDITION', refusal.reason, refusal));
+}
+
+/** Connects to servers, and reports those that skep does not support. */
+async function openSupportedServers(
+  context: Context,
+  targets: readonly string[],
+  flags: Flags,
+): Promise<readonly Server[]> {
+  const passwords = await readPasswords(context, booleanFlag(flags, 'sudoPasswordStdin') === true);
+  const opened = await openServers(context, targets, passwords);
+  return opened.filter(({ name, facts }) => {
+    const refusal = refusalOf(facts);
+    if (refusal !== undefined) reportRefusal(context, name, refusal);
+    return refusal === undefined;
+  });
+}
+
+async function installOnAll(context: Context, servers: readonly Server[], packages: readonly string[]) {
+  // Finds each package once, because the search may pack the installed version.
+  for (const architecture of new Set(servers.map(({ facts }) => facts.architecture)))
+    await findPackage(context.terminal, architecture, packages);
+  return forEachServer(context, servers, async (server) => {
+    await installOn(context, server, packages);
+    return awaitDaemon(server);
+  });
+}
+
+/** Lets servers join the swarm of a manager. Reports failures, and returns the servers that joined. */
+async function joinAll(
+  context: Context,
+  joining: SetUpPlan<RunningServer>['joining'],
+  manager: Server,
+  addresses: ReadonlyMap<Server, string>,
+): Promise<readonly Server[]> {
+  const serversOf = (wanted: 'manager' | 'worker') =>
+    joining.filter(({ role }) => role === wanted).map(({ server: { server } }) => server);
+  const join = (servers: readonly Server[], role: 'manager' | 'worker') =>
+    forEachServer(context, servers, (server) =>
+      joinSwarm(context, server, manager, role, addresses.get(server) ?? ''),
+    );
+  const joined = [];
+  // A quorum grows by one manager at a time.
+  for (const server of serversOf('manager')) joined.push(...(await join([server], 'manager')));
+  joined.push(...(await join(serversOf('worker'), 'worker')));
+  return joined.map(({ server }) => server);
+}
+
+export interface ClusterUp {
+  /** The servers that are nodes now. */
+  readonly servers: readonly Server[];
+  /** The IDs of their nodes, by the name of the server. */
+  readonly nodeIds: Readonly<Record<string, string>>;
+  readonly isChanged: boolean;
+  /** Whether the swarm is new. */
+  readonly isNew: boolean;
+}
+
+/** Makes servers the nodes of one swarm. Servers that are already nodes stay unchanged. */
+export async function setUpServers(
+  context: Context,
+  targets: readonly string[],
+  flags: Flags,
+): Promise<ClusterUp> {
+  const supported = await openSupportedServers(context, targets, flags);
+  const running = await forEachServer(
+    context,
+    supported.filter(({ facts }) => facts.version !== ''),
+    awaitDaemon,
+  );
+  const isMember = (server: Server) =>
+    running.some((each) => each.server === server && each.result.swarmState === 'active');
+  const isComplete = supported.every(isMember);
+  const addresses = isComplete ? new Map<Server, string>() : await findAddresses(context, supported, flags);
+  const reachable = isComplete ? supported : [...addresses.keys()];
+  const toInstall = reachable.filter(({ facts }) => facts.version === '');
+  const installed = await installOnAll(context, toInstall, listFlag(flags, 'package'));
+  const members: readonly RunningServer[] = [...running, ...installed]
+    .filter(({ server }) => reachable.includes(server))
+    .map(({ server, result }) => ({ name: server.name, info: result, server }))
+    .toSorted((left, right) => targets.indexOf(left.name) - targets.indexOf(right.name));
+  const plan = planSetUp(members, countFlag(flags, 'managers'));
+  for (const { server, refusal } of plan.refused) reportRefusal(context, server.name, refusal);
+  const manager = (plan.manager ?? plan.first)?.server;
+  if (manager === undefined) throw new SkepError('UNAVAILABLE', 'none of the servers can become a manager');
+  if (plan.first !== undefined) await startSwarm(context, manager, addresses.get(manager) ?? '');
+  const joined = await joinAll(context, plan.joining, manager, addresses);
+  for (const { server, info } of plan.promoted) await promote(context, manager, server, info.nodeId);
+  const isRefused = (server: Server) => plan.refused.some((each) => each.server.server === server);
+  const before = members.filter(({ info }) => info.swarmState === 'active').map(({ server }) => server);
+  const servers = [...new Set([manager, ...before, ...joined])].filter((server) => !isRefused(server));
+  const ids = await Promise.all(
+    servers.map(async ({ name, node }) => [name, (await node.local().info({})).nodeId] as const),
+  );
+  return {
+    servers,
+    nodeIds: Object.fromEntries(ids),
+    isNew: plan.first !== undefined,
+    isChanged: plan.first !== undefined || plan.joining.length + plan.promoted.length + toInstall.length > 0,
+  };
+}

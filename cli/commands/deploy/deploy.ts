@@ -1,0 +1,230 @@
+import { readdir, writeFile } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
+import type { Service } from '../../../lib/domain/objects.ts';
+import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { parseDomain } from '../../../lib/ingress/domain.ts';
+import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
+import type { Context } from '../../context.ts';
+import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
+import { ownPlatform } from '../../own-platform.ts';
+import { type SkepCommand, UsageError } from '../../usage.ts';
+import { openBuildSource } from '../builder/build-context.ts';
+import { parseBuildFlags } from '../builder/core/build-flags.ts';
+import { runBuild } from '../builder/run-build.ts';
+import { addListOption } from '../options.ts';
+import { awaitConvergence } from '../service/convergence.ts';
+import { createService } from '../service/create.ts';
+import { withOutputOfFailure } from '../service/deploy-output.ts';
+import { updateService } from '../service/update.ts';
+import { deployStack } from '../stack/deploy.ts';
+import { COMPOSE_FILE_NAMES } from '../stack/read-files.ts';
+import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
+
+const DOCKERFILE = 'Dockerfile';
+const STACK_FILES = [
+  ...COMPOSE_FILE_NAMES,
+  ...['docker-stack.yaml', 'docker-stack.yml', 'stack.yaml', 'stack.yml'],
+];
+/** Flags for the service of a Dockerfile. A stack file has these settings itself. */
+export const SERVICE_FLAGS: readonly string[] = ['domain', 'env', 'publish', 'replicas'];
+
+export function stackFileIn(names: readonly string[]): string | undefined {
+  return STACK_FILES.find((file) => names.includes(file));
+}
+
+async function namesIn(folder: string): Promise<readonly string[]> {
+  try {
+    return await readdir(folder);
+  } catch (thrown) {
+    const code = systemCodeOf(thrown);
+    if (code === 'ENOENT') throw new SkepError('NOT_FOUND', `${folder} does not exist`);
+    if (code === 'ENOTDIR') throw new SkepError('NOT_FOUND', `${folder} is not a folder`);
+    throw thrown;
+  }
+}
+
+/** Returns a valid name for a service or stack from that of a folder. */
+function nameOfFolder(folder: string): string {
+  const name = basename(folder)
+    .toLowerCase()
+    .replaceAll(/[^a-z0-9]+/g, '-')
+    .replace(/^-+|-+$/g, '');
+  if (name === '') throw new UsageError(`cannot name a service after ${folder}`, 'use --name NAME');
+  return name;
+}
+
+/**
+ * Writes a Dockerfile for the application in a folder. Throws NOT_FOUND when its kind is unknown, or when the file must
+ * not be created. `place` names the folder in errors.
+ */
+export async function writeDockerfile(
+  folder: string,
+  names: readonly string[],
+  { place, mayCreate }: { readonly place: string; readonly mayCreate: boolean },
+): Promise<SuggestedDockerfile> {
+  const suggested = suggestDockerfile(names);
+  const message = `${place} has neither a ${DOCKERFILE} nor a stack file (${STACK_FILES.slice(0, 2).join(', ')}, …)`;
+  if (suggested === undefined) {
+    throw new SkepError('NOT_FOUND', message, { help: `add a ${DOCKERFILE} that starts your program` });
+  }
+  if (!mayCreate) {
+    const help = `--init writes a ${DOCKERFILE} for the application with ${suggested.because}`;
+    throw new SkepError('NOT_FOUND', message, { help });
+  }
+  await writeFile(join(folder, DOCKERFILE), suggested.text, { flag: 'wx' });
+  return suggested;
+}
+
+async function buildFolder(context: Context, folder: string, name: string, isQuiet: boolean): Promise<void> {
+  const { terminal } = context;
+  const choices = parseBuildFlags({ tag: [name], quiet: isQuiet }, terminal.environment, ownPlatform());
+
+  const source = await openBuildSource(terminal, folder, undefined);
+  try {
+    await runBuild(context, choices, source, []);
+  } finally {
+    await source.discard();
+  }
+}
+
+/** Adds the port of the image to domains without one, and publishes its ports when there is no domain. */
+async function withImagePorts(context: Context, image: string, flags: Flags): Promise<Flags> {
+  const domains = listFlag(flags, 'domain');
+  const published = listFlag(flags, 'publish');
+  // Such as `8080/tcp`.
+  const exposed = (await context.local().inspectImage({ reference: image })).config.exposedPorts;
+  const [port] = (exposed[0] ?? '').split('/');
+  if (domains.length > 0 && exposed.length === 1) {
+    const withPort = domains.map((text) => (/:\d+(?:,|$)|port=/.test(text) ? text : `${text}:${port}`));
+    for (const text of withPort) parseDomain(text);
+    return { ...flags, domain: withPort };
+  }
+  return domains.length + published.length > 0 ? flags : { ...flags, publish: exposed };
+}
+
+export async function findService(context: Context, name: string): Promise<Service | undefined> {
+  const { services } = await context.control().listServices({});
+  return services.find(({ spec }) => spec.name === name);
+}
+
+async function printAddresses(context: Context, service: Service): Promise<void> {
+  const ingress = ingressOf(service.spec);
+  const urls = ingress?.routes.map((route) => urlOf(ingress, route)) ?? [];
+  const host = (await context.local().info({})).advertiseAddress.replace(/:\d+$/, '');
+  const ports = service.endpoint?.ports ?? service.spec.endpoint.ports;
+  const published = ports
+    .filter(({ protocol, publishedPort }) => protocol === 'tcp' && publishedPort > 0)
+    .map(({ publishedPort }) => `http://${host}:${publishedPort}`);
+  for (const address of [...urls, ...published]) context.terminal.writeOut(`${address}\n`);
+}
+
+/** Creates or updates the service, and waits until it runs. */
+async function rollOut(
+  context: Context,
+  name: string,
+  before: Service | undefined,
+  flags: Flags,
+  check: (serviceId: string) => Promise<void>,
+): Promise<void> {
+  if (before === undefined) {
+    const serviceFlags = await withImagePorts(context, name, flags);
+    // Later deploys must not interrupt the service, even if they fail.
+    const updatePolicy = { updateOrder: 'start-first', updateFailureAction: 'rollback' };
+    await createService(context, name, [], { ...serviceFlags, name, ...updatePolicy, detach: true });
+  } else {
+    const { domain, env, publish, ...others } = flags;
+    const added = { domainAdd: domain, envAdd: env, publishAdd: publish };
+    await updateService(context, name, { ...others, image: name, ...added, detach: true });
+  }
+  const service = await findService(context, name);
+  if (service === undefined || booleanFlag(flags, 'detach') === true) return;
+  const earlierStatus = before?.updateStatus;
+  await awaitConvergence(context, {
+    serviceId: service.id,
+    serviceName: name,
+    operation: before === undefined ? 'create' : 'update',
+    quiet: booleanFlag(flags, 'quiet') === true,
+    check: () => check(service.id),
+    ...(earlierStatus === undefined ? {} : { earlierStatus }),
+  });
+}
+
+async function deployDockerfile(context: Context, folder: string, name: string, flags: Flags): Promise<void> {
+  const before = await findService(context, name);
+  const image = before?.spec.task.container.image;
+  if (image !== undefined && image !== `${name}:latest`) {
+    throw new SkepError('ALREADY_EXISTS', `service ${name} runs another image, ${image}`, {
+      help: 'choose another name for this folder with --name',
+    });
+  }
+  await buildFolder(context, folder, name, booleanFlag(flags, 'quiet') === true);
+  await withOutputOfFailure(context, before, (check) => rollOut(context, name, before, flags, check));
+  const service = await findService(context, name);
+  if (service !== undefined) await printAddresses(context, service);
+}
+
+export async function deployFolder(
+  context: Context,
+  written: string | undefined,
+  flags: Flags,
+): Promise<void> {
+  const folder = resolve(written ?? '.');
+  const names = await namesIn(folder);
+  const name = textFlag(flags, 'name') ?? nameOfFolder(folder);
+  const stackFile = stackFileIn(names);
+  if (stackFile !== undefined) {
+    const unused = SERVICE_FLAGS.find((flag) => flags[flag] !== undefined);
+    if (unused !== undefined)
+      throw new UsageError(`--${unused} works only with a ${DOCKERFILE}`, `set it in ${stackFile}`);
+    await deployStack(context, name, { ...flags, composeFile: [join(folder, stackFile)] });
+    const { services } = await context.control().listServices({});
+    for (const service of services) {
+      if (stackOf(service) === name) await printAddresses(context, service);
+    }
+    return;
+  }
+  if (!names.includes(DOCKERFILE)) {
+    await writeDockerfile(folder, names, { place: folder, mayCreate: booleanFlag(flags, 'init') === true });
+    const path = join(folder, DOCKERFILE);
+    context.terminal.writeError(`Wrote ${path}; check it, and commit it with your application\n`);
+  }
+  return deployDockerfile(context, folder, name, flags);
+}
+
+const EXAMPLES = `
+Examples:
+  skep deploy
+  skep deploy --domain shop.example.com
+  skep deploy --name api --env LOG=debug ./api
+`;
+
+export function addServiceFlags(command: SkepCommand): void {
+  command.option('--replicas <number>', 'Number of tasks');
+  addListOption(
+    command,
+    '--domain <host[/path][:port]>',
+    'Domain with HTTPS; the port defaults to that of the image',
+  );
+  addListOption(
+    command,
+    '-p, --publish <port>',
+    'Publish a port (default without a domain: those of the image)',
+  );
+  addListOption(command, '-e, --env <KEY=value>', 'Set environment variables');
+}
+
+export function addDeployFolder(parent: SkepCommand, context: Context): void {
+  const command = parent
+    .command('deploy')
+    .description('Build the application in a folder, and run it on the swarm');
+  command
+    .argument('[folder]', 'folder with a Dockerfile or a stack file (default: the current one)')
+    .option('--name <name>', 'Name of the service or stack (default: that of the folder)')
+    .option('--init', 'Write a Dockerfile for a Node.js, Python or static application that has none')
+    .option('-d, --detach', 'Exit immediately instead of waiting')
+    .option('-q, --quiet', 'Suppress progress output');
+  addServiceFlags(command);
+  command.addHelpText('after', EXAMPLES);
+  command.action((folder: string | undefined, flags: Flags) => deployFolder(context, folder, flags));
+}

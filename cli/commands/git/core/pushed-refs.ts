@@ -1,0 +1,60 @@
+/** Branches whose pushes are deployed; the first one wins when a push has both. */
+const DEPLOYED = ['refs/heads/main', 'refs/heads/master'];
+
+/** One line of the input of git's pre-receive hook. */
+export interface PushedRef {
+  readonly before: string;
+  readonly after: string;
+  readonly ref: string;
+}
+
+export interface PushPlan {
+  /** Absent when the push has nothing to deploy. */
+  readonly deployed?: PushedRef;
+  /** The message about the other branches. */
+  readonly notes: readonly string[];
+}
+
+/** Git writes only zeros for a branch that does not exist before or after the push. */
+export function isAbsent(commit: string): boolean {
+  return /^0+$/.test(commit);
+}
+
+export function parsePushedRefs(input: string): readonly PushedRef[] {
+  return input.split('\n').flatMap((line) => {
+    const [, before, after, ref] = /^([0-9a-f]+) ([0-9a-f]+) (.+)$/.exec(line) ?? [];
+    return before === undefined || after === undefined || ref === undefined ? [] : [{ before, after, ref }];
+  });
+}
+
+/** Decides what a push to the repository `name` deploys. */
+export function planPush(name: string, refs: readonly PushedRef[]): PushPlan {
+  const candidates = DEPLOYED.flatMap((branch) => refs.filter(({ ref }) => ref === branch));
+  const deployed = candidates.find(({ after }) => !isAbsent(after));
+  const notes = refs
+    .filter((pushed) => pushed !== deployed)
+    .map(({ ref, after }) => {
+      const short = ref.replace(/^refs\/(?:heads|tags)\//, '');
+      if (!isAbsent(after)) return `Stored ${short} without a deploy: only main and master are deployed`;
+      return DEPLOYED.includes(ref) ? `Deleted ${short}; ${name} keeps running` : `Deleted ${short}`;
+    });
+  return deployed === undefined ? { notes } : { deployed, notes };
+}
+
+const SSH_PORT = '22';
+
+export interface PushPlace {
+  /** The user who owns the repository. */
+  readonly user: string;
+  /** SSH_CONNECTION: addresses and ports of client and server; empty without SSH. */
+  readonly connection: string;
+  /** The address of the node, for a call without SSH. */
+  readonly nodeAddress: string;
+}
+
+/** Returns the address of a repository in the home folder of a user, for `git remote add`. */
+export function pushUrl(name: string, { user, connection, nodeAddress }: PushPlace): string {
+  const [, , address = nodeAddress, port = SSH_PORT] = connection === '' ? [] : connection.split(' ');
+  const host = address.includes(':') && !address.startsWith('[') ? `[${address}]` : address;
+  return port === SSH_PORT ? `${user}@${host}:${name}` : `ssh://${user}@${host}:${port}/~/${name}`;
+}

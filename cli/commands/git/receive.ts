@@ -1,0 +1,102 @@
+import { mkdir, readdir, rm } from 'node:fs/promises';
+import { basename, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { SkepError } from '../../../lib/errors.ts';
+import { askGit, runGit } from '../../../platform/git.ts';
+import type { Context } from '../../context.ts';
+import type { Flags } from '../../flag-values.ts';
+import { type SkepCommand, UsageError } from '../../usage.ts';
+import { deployFolder, findService, SERVICE_FLAGS, stackFileIn, writeDockerfile } from '../deploy/deploy.ts';
+import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/pushed-refs.ts';
+
+const CHECKOUT = 'skep-checkout';
+const INDEX = 'skep-index';
+
+/** Throws if another push has updated the branch since git compared it. */
+async function requireUnchanged({ ref, before, after }: PushedRef, env: NodeJS.ProcessEnv): Promise<void> {
+  const { stdout } = await askGit(['rev-parse', '--verify', '--quiet', ref], { env });
+  const current = stdout.trim();
+  if (isAbsent(before) ? current === '' : current === before) return;
+  if (current === after) {
+    throw new SkepError('ALREADY_EXISTS', 'another push has already deployed this commit');
+  }
+  throw new SkepError('CONFLICT', 'another push was deployed in the meantime', {
+    help: 'fetch it with git pull, then push again',
+  });
+}
+
+/** Returns the settings of `skep git init`. */
+async function readSettings(env: NodeJS.ProcessEnv): Promise<Flags> {
+  const flags: Record<string, string | readonly string[]> = {};
+  for (const flag of SERVICE_FLAGS) {
+    const { stdout } = await askGit(['config', '--null', '--get-all', `skep.${flag}`], { env });
+    const values = stdout.split('\0').slice(0, -1);
+    if (values.length > 0) flags[flag] = flag === 'replicas' ? (values.at(-1) ?? '') : values;
+  }
+  return flags;
+}
+
+async function deployCheckout(
+  context: Context,
+  checkout: string,
+  name: string,
+  settings: Flags,
+): Promise<void> {
+  const { terminal } = context;
+  const names = await readdir(checkout);
+  const stackFile = stackFileIn(names);
+  if (stackFile !== undefined) {
+    for (const flag of Object.keys(settings)) {
+      terminal.writeError(`Warning: --${flag} of skep git init is not used; set it in ${stackFile}\n`);
+    }
+    return deployFolder(context, checkout, { name, checkout });
+  }
+  if (!names.includes('Dockerfile')) {
+    const place = 'the repository';
+    const { because, text: dockerfile } = await writeDockerfile(checkout, names, { place, mayCreate: true });
+    terminal.writeOut(
+      `No Dockerfile: using the following for the application with ${because}. To change it, commit your own.\n`,
+    );
+    terminal.writeOut(`\n${dockerfile.replaceAll(/^(?=.)/gm, '  ')}\n`);
+  }
+  // The settings only apply to a new service, so that later manual changes are kept.
+  const isNew = (await findService(context, name)) === undefined;
+  return deployFolder(context, checkout, { name, ...(isNew ? settings : {}) });
+}
+
+/** Deploys a push. Git has the new commits in a separate folder until this command succeeds. */
+async function receive(context: Context): Promise<void> {
+  const { environment } = context.terminal;
+  const folder = environment.GIT_DIR;
+  if (folder === undefined) throw new UsageError('git runs this command during a push', 'use git push');
+  // With this file, which git sets for pushes of shallow clones, git 2.39 cannot check out files.
+  const { GIT_SHALLOW_FILE: _, ...others } = environment;
+  const env = { ...others, LC_ALL: 'C' };
+  const name = basename(await runGit(['rev-parse', '--absolute-git-dir'], { env }))
+    .trim()
+    .replace(/\.git$/, '');
+  const { deployed, notes } = planPush(name, parsePushedRefs(await text(context.terminal.readInput())));
+  for (const note of notes) context.terminal.writeOut(`${note}\n`);
+  if (deployed === undefined) return;
+  await requireUnchanged(deployed, env);
+  const [checkout, index] = [resolve(folder, CHECKOUT), resolve(folder, INDEX)];
+  const clear = async () => {
+    for (const path of [checkout, index, `${index}.lock`]) await rm(path, { recursive: true, force: true });
+  };
+  // An earlier deploy may have been killed.
+  await clear();
+  try {
+    await mkdir(checkout);
+    await runGit(['--work-tree', checkout, 'read-tree', '--reset', '-u', deployed.after], {
+      env: { ...env, GIT_INDEX_FILE: index },
+    });
+    await deployCheckout(context, checkout, name, await readSettings(env));
+  } finally {
+    await clear();
+  }
+}
+
+export function addReceive(parent: SkepCommand, context: Context): void {
+  const command = parent.command('receive').description('Deploy a push; git runs this command');
+  command.action(() => receive(context));
+}

@@ -1,0 +1,86 @@
+import { createHash } from 'node:crypto';
+import { readdir, stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import type { DeployStackRequest } from '../../../proto/messages.ts';
+import type { Context } from '../../context.ts';
+import { type Flags, textFlag } from '../../flag-values.ts';
+import type { SkepCommand } from '../../usage.ts';
+import { stackFileIn } from '../deploy/deploy.ts';
+import { withImages } from '../stack/build-images.ts';
+import { changesText, compareStack, requireNoFolders, stackRequest } from '../stack/deploy.ts';
+
+/** Longer texts are truncated, because they are stored with the repository. */
+const MAX_DIFFERENCES_LENGTH = 16_384;
+
+/** Returns the stack file at a path of the repository, which may be its folder. */
+async function findStackFile(root: string, path: string): Promise<string> {
+  const absolutePath = join(root, path);
+  const shown = path === '' || path === '.' ? 'the repository' : path;
+  try {
+    if (!(await stat(absolutePath)).isDirectory()) return absolutePath;
+  } catch (thrown) {
+    if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(thrown))) throw thrown;
+    throw new SkepError('NOT_FOUND', `the repository has no ${path}`, { help: 'set the path with --path' });
+  }
+  const file = stackFileIn(await readdir(absolutePath));
+  if (file !== undefined) return join(absolutePath, file);
+  throw new SkepError('NOT_FOUND', `${shown} has no stack file (compose.yaml, stack.yml, …)`, {
+    help: 'set its path with --path',
+  });
+}
+
+/** Returns a hash of the stack that the files define. */
+function fingerprintOf(request: DeployStackRequest, builds: string): string {
+  const text = JSON.stringify([request, builds], (_, value: unknown) =>
+    value instanceof Uint8Array ? Buffer.from(value).toString('base64') : value,
+  );
+  return createHash('sha256').update(text).digest('hex');
+}
+
+async function compare(context: Context, name: string, flags: Flags): Promise<void> {
+  const root = resolve(textFlag(flags, 'root') ?? '.');
+  const file = await findStackFile(root, textFlag(flags, 'path') ?? '');
+  const { services } = await context.control().listServices({});
+  const shared = { composeFile: [file], resolveImage: 'changed' };
+  let fingerprint = '';
+  let serviceCount = 0;
+  const { changes } = await compareStack(context, name, shared, async (stack) => {
+    requireNoFolders(root, stack);
+    const builds = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
+    fingerprint = fingerprintOf(await stackRequest(context, shared, stack), builds);
+    serviceCount = stack.services.length;
+    // Only a deploy builds images.
+    const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
+    const current = services.flatMap(({ spec }): [string, string][] => {
+      const { imageId } = spec.task.container;
+      return imageId === undefined || !built.includes(spec.name) ? [] : [[spec.name, imageId]];
+    });
+    return withImages(stack, new Map(current));
+  });
+  const orphans = changes.filter(({ outcome }) => outcome === 'left');
+  const differences = changesText(changes.filter(({ outcome }) => outcome !== 'left'));
+  const result = {
+    file,
+    fingerprint,
+    serviceCount,
+    differences:
+      differences.length > MAX_DIFFERENCES_LENGTH
+        ? `${differences.slice(0, MAX_DIFFERENCES_LENGTH)}\n…\n`
+        : differences,
+    orphans: orphans.map(({ kind, name: part }) => `${kind} ${part}`),
+  };
+  context.terminal.writeOut(`${JSON.stringify(result)}\n`);
+}
+
+export function addCompare(parent: SkepCommand, context: Context): void {
+  const command = parent
+    .command('compare')
+    .description('Compare a stack with the files of a commit; managers run this command');
+  command
+    .argument('<stack>')
+    .option('--root <folder>', 'Folder with the files of the commit')
+    .option('--path <path>', 'Stack file or its folder, relative to the files of the commit')
+    .option('--commit <id>', 'The commit');
+  command.action((name: string, flags: Flags) => compare(context, name, flags));
+}

@@ -1,0 +1,109 @@
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { taskName } from '../../../lib/identifiers.ts';
+import { commandProblem } from '../../../lib/services/deploy-commands.ts';
+import { taskReason } from '../../../lib/services/task-reason.ts';
+import type { Context } from '../../context.ts';
+
+const LAST_LINES = 10;
+/** The maximum time for reading the output of a failed task. */
+const MAX_WAIT_MS = 5_000;
+
+function tasksOf(context: Context, service: string): Promise<readonly Task[]> {
+  const filter = { serviceReferences: [service], nodeReferences: [], desiredRunning: false };
+  return context
+    .control()
+    .listTasks(filter)
+    .then(({ tasks }) => tasks);
+}
+
+async function lastLines(context: Context, taskId: string): Promise<readonly string[]> {
+  const lines: string[] = [];
+  const request = {
+    selector: { serviceIds: [], taskIds: [taskId] },
+    options: { follow: false, tail: LAST_LINES },
+  };
+  const signal = AbortSignal.timeout(MAX_WAIT_MS);
+  for await (const message of context.control().logs(request, { signal })) {
+    for (const { data } of message.lines) lines.push(Buffer.from(data).toString('utf8').trimEnd());
+  }
+  return lines;
+}
+
+async function printLastLines({ terminal }: Context, read: () => Promise<readonly string[]>): Promise<void> {
+  try {
+    for (const line of await read()) terminal.writeError(`  | ${line}\n`);
+  } catch (thrown) {
+    if (!(thrown instanceof SkepError)) throw thrown;
+    terminal.writeError(`  its output is not available: ${thrown.message}\n`);
+  }
+}
+
+/** A new service restarts failed tasks forever. After this number of failures, a deploy no longer waits for it. */
+const MAX_FAILURES = 3;
+/** The default timeout of stacks. */
+const MAX_DEPLOY_MS = 10 * 60_000;
+
+/**
+ * Runs a deploy of a service, which calls `check` while it waits. If the deploy fails or takes too long, or the tasks fail
+ * again and again, prints the last lines of the newest failed task and throws.
+ */
+export async function withOutputOfFailure(
+  context: Context,
+  before: Service | undefined,
+  deploy: (check: (serviceId: string) => Promise<void>) => Promise<void>,
+): Promise<void> {
+  const earlier = new Set(
+    (before === undefined ? [] : await tasksOf(context, before.id)).map(({ id }) => id),
+  );
+  const failed = new Map<string, Task>();
+  let id = before?.id;
+  let untilMs: number | undefined;
+  const noteFailures = async (serviceId: string): Promise<void> => {
+    for (const task of await tasksOf(context, serviceId)) {
+      if (!earlier.has(task.id) && task.status.state === 'FAILED') failed.set(task.id, task);
+    }
+  };
+  const check = async (serviceId: string): Promise<void> => {
+    id = serviceId;
+    await noteFailures(serviceId);
+    const nowMs = context.terminal.nowMs();
+    untilMs ??= nowMs + MAX_DEPLOY_MS;
+    if (nowMs >= untilMs) {
+      throw new SkepError('DEADLINE_EXCEEDED', 'the service does not run after 10 minutes', {
+        help: 'skep service ps shows the reason',
+      });
+    }
+    const [anyFailed] = failed.values();
+    if (anyFailed === undefined || failed.size < MAX_FAILURES) return;
+    const message = `service ${anyFailed.serviceName} does not start: ${taskReason(anyFailed)}`;
+    throw new SkepError('FAILED_PRECONDITION', message, { help: 'the managers keep trying to start it' });
+  };
+  try {
+    await deploy(check);
+  } catch (thrown) {
+    // The last task may have failed since the last check.
+    if (id !== undefined) await noteFailures(id).catch(() => undefined);
+    const newest = [...failed.values()].sort((left, right) => right.createdAtMs - left.createdAtMs)[0];
+    if (newest !== undefined) {
+      context.terminal.writeError(`Output of ${taskName(newest)}:\n`);
+      await printLastLines(context, () => lastLines(context, newest.id));
+    }
+    throw thrown;
+  }
+}
+
+/** Prints which command before or after the latest deploy failed, with the last lines of its output. */
+export async function reportFailedCommands(context: Context, services: readonly Service[]): Promise<void> {
+  const { terminal } = context;
+  for (const { spec, deployment } of services) {
+    const { result, jobId } = deployment ?? {};
+    const problem = result && commandProblem(result);
+    if (problem === undefined || jobId === undefined) continue;
+    terminal.writeError(`${spec.name}: ${problem}\n`);
+    await printLastLines(context, async () => {
+      const [task] = await tasksOf(context, jobId);
+      return task === undefined ? [] : lastLines(context, task.id);
+    });
+  }
+}

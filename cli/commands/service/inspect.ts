@@ -1,0 +1,178 @@
+import { serviceJson } from '../../../docker-api/swarm/service-json.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Service } from '../../../lib/domain/objects.ts';
+import type { TemplateObject } from '../../../lib/go-template/values.ts';
+import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
+import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
+import { formatAgo } from '../../../lib/text/units.ts';
+import type { Context } from '../../context.ts';
+import { inspected } from '../../format/inspection/inspected.ts';
+import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
+import {
+  formatRevisions,
+  RAW_SERVICE,
+  scheduleColumns,
+  serviceColumns,
+  serviceFields,
+  serviceFilters,
+} from '../../format/service-list.ts';
+import { formatServicePretty } from '../../format/service-pretty.ts';
+import { arrangeTasks, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
+import type { SkepCommand } from '../../usage.ts';
+import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
+import {
+  addInspectOptions,
+  addListCommand,
+  addListOptions,
+  type InspectOptions,
+  type ListOptions,
+} from '../options.ts';
+import { reportFailedCommands } from './deploy-output.ts';
+
+/** Prints the matching services, sorted by name. */
+export async function printServices(
+  context: Context,
+  options: ListOptions,
+  isWanted: (service: Service) => boolean = () => true,
+): Promise<void> {
+  const { services, statuses } = await context.control().listServices({});
+  const byId = new Map(statuses.map((status) => [status.serviceId, status]));
+  const rows = services
+    .filter(isWanted)
+    .map((service) => ({ service, status: byId.get(service.id) }))
+    .sort((left, right) => (left.service.spec.name < right.service.spec.name ? -1 : 1));
+  const kept = filterRows(rows, options.filter ?? [], serviceFilters);
+  const nowMs = context.terminal.nowMs();
+  const isTimed = !isTable(options) || kept.some(({ service }) => scheduleOf(service.spec) !== undefined);
+  const columns = [
+    ...(isTable(options) ? serviceColumns : serviceFields),
+    ...(isTimed ? scheduleColumns(nowMs) : []),
+  ];
+  context.terminal.writeOut(formatList(columns, kept, options, ({ service }) => service.id, RAW_SERVICE));
+}
+
+export interface TaskListOptions extends ListOptions {
+  readonly trunc: boolean;
+  readonly resolve: boolean;
+}
+
+export async function printTasks(
+  context: Context,
+  selection: { readonly serviceReferences: readonly string[]; readonly nodeReferences: readonly string[] },
+  options: TaskListOptions,
+): Promise<void> {
+  const control = context.control();
+  const [{ tasks }, { nodes }] = await Promise.all([
+    control.listTasks({ ...selection, desiredRunning: false }),
+    control.listNodes({}),
+  ]);
+  const names = new Map(nodes.map((node) => [node.id, nodeName(node)]));
+  const down = new Set(nodes.flatMap(({ id, status }) => (status.state === 'down' ? [id] : [])));
+  const rows = arrangeTasks(
+    tasks,
+    (id) => (options.resolve ? (names.get(id) ?? id) : id),
+    (id) => down.has(id),
+  );
+  const kept = filterRows(rows, options.filter ?? [], taskFilters);
+  const columns = taskColumns(context.terminal.nowMs(), !options.trunc);
+  context.terminal.writeOut(formatList(columns, kept, options, ({ task }) => task.id, RAW_TASK));
+}
+
+/** Describes the last automatic change of the number of tasks. */
+function scalingSentence({ spec, scaling }: Service, nowMs: number): string | undefined {
+  if (scaling === undefined) return undefined;
+  return `${spec.name} scaled ${formatAgo(scaling.changedAtMs, nowMs)} from ${formatScaling(scaling)}`;
+}
+
+export function addTaskListOptions(command: SkepCommand): SkepCommand {
+  addListOptions(command);
+  command.option('--no-trunc', 'Do not truncate output');
+  command.option('--no-resolve', 'Do not map IDs to names');
+  return command;
+}
+
+/** Returns services for templates, with the subnets of their networks in the addresses. */
+async function serviceView(
+  context: Context,
+  services: readonly Service[],
+  { format }: InspectOptions,
+): Promise<(service: Service) => TemplateObject> {
+  const needsNetworks = format !== undefined && services.some(({ endpoint }) => endpoint?.vips.length);
+  const { networks } = needsNetworks ? await context.control().listNetworks({}) : { networks: [] };
+  const byId = new Map(networks.map((network) => [network.id, network]));
+  return (service) => inspected('service', service, serviceJson(service, byId));
+}
+
+async function inspect(
+  context: Context,
+  references: readonly string[],
+  options: InspectOptions,
+): Promise<void> {
+  const services = await forEachReference(context, references, (reference) =>
+    context.control().getService({ reference }),
+  );
+  const text =
+    options.pretty === true
+      ? services.map((service) => formatServicePretty(service, context.terminal.nowMs())).join('\n')
+      : formatInspection(services, options.format, await serviceView(context, services, options));
+  context.terminal.writeOut(text);
+}
+
+export function addReadCommands(parent: SkepCommand, context: Context): void {
+  addListCommand(parent, 'List services', (options) => printServices(context, options));
+
+  const tasks = addTaskListOptions(parent.command('ps').description('List the tasks of services'));
+  tasks.argument('<service...>');
+  tasks.action(async (references: string[], options: TaskListOptions) => {
+    const sentences: string[] = [];
+    const services: Service[] = [];
+    const find = async (reference: string) => {
+      const service = await context.control().getService({ reference });
+      const nowMs = context.terminal.nowMs();
+      const own = [scheduleSentence(service, nowMs), scalingSentence(service, nowMs)];
+      sentences.push(...own.filter((text) => text !== undefined));
+      services.push(service);
+      return service;
+    };
+    const serviceReferences = await idsOfKnown(context, references, find);
+    // An empty list would mean all.
+    if (serviceReferences.length === 0) return;
+    await printTasks(context, { serviceReferences, nodeReferences: [] }, options);
+    if (!isTable(options) || options.quiet === true) return;
+    // Adds the sentences about a single service. Errors do not matter, because the list is complete.
+    if (references.length === 1) for (const one of references) await find(one).catch(() => undefined);
+    for (const sentence of sentences) context.terminal.writeError(`${sentence}\n`);
+    await reportFailedCommands(context, services);
+  });
+
+  const inspectCommand = addInspectOptions(
+    parent.command('inspect').description('Display detailed information on services'),
+  );
+  inspectCommand
+    .argument('<service...>')
+    .option('--pretty', 'Print the information in a human friendly format');
+  inspectCommand.action((references: string[], options: InspectOptions) =>
+    inspect(context, references, options),
+  );
+
+  const removeCommand = parent.command('rm').alias('remove').description('Remove services');
+  actOnEach(removeCommand.argument('<service...>'), context, (reference) =>
+    context.control().removeService({ reference }),
+  );
+}
+
+export function addHistory(parent: SkepCommand, context: Context): void {
+  const history = parent.command('history').description('List the revisions of a service');
+  history
+    .argument('<service>')
+    .option(
+      '--format <template>',
+      'Format output as table, json, or with a Go template such as {{.Revision}}',
+    )
+    .option('-q, --quiet', 'Only display revision numbers')
+    .action(async (reference: string, options: ListOptions) => {
+      const { revisions } = await context.control().listRevisions({ reference });
+      context.terminal.writeOut(formatRevisions(revisions, options, context.terminal.nowMs()));
+    });
+}

@@ -1,0 +1,85 @@
+import { setMaxListeners } from 'node:events';
+import { connect } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
+import { SkepError } from '../../lib/errors.ts';
+import { GREETING } from '../../proto/json-lines.ts';
+import { connectSsh, LoginRefused, parseSshTarget, type SshConnection, type SshTarget } from './ssh.ts';
+
+const PREFIX = 'ssh://';
+const DAEMON_SOCKET = '/run/skep/skep.sock';
+const GREETING_TIMEOUT_MS = 10_000;
+
+/** Reports whether a daemon answers behind a forwarded socket: ssh accepts connections also when there is none. */
+function isDaemonAnswering(path: string, signal?: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(path, () => socket.write(`${GREETING}\n`));
+    const end = (answers: boolean) => {
+      socket.destroy();
+      resolve(answers);
+    };
+    signal?.addEventListener('abort', () => end(false), { once: true });
+    socket.setTimeout(GREETING_TIMEOUT_MS, () => end(false));
+    socket.once('data', () => end(true));
+    for (const event of ['error', 'close']) socket.once(event, () => end(false));
+  });
+}
+
+export interface RemoteDaemon {
+  /** A local socket that leads to the daemon. */
+  readonly socketPath: string;
+  /** Converts a URL of the server's loopback address to one that works on this machine. */
+  localUrl(url: string): Promise<string>;
+}
+
+async function openDaemonOf(connection: SshConnection, signal?: AbortSignal): Promise<RemoteDaemon> {
+  const socketPath = await connection.forward(DAEMON_SOCKET);
+  if (!(await isDaemonAnswering(socketPath, signal))) {
+    throw new SkepError('UNAVAILABLE', `the Skep daemon on ${connection.target.text} does not answer`, {
+      help: 'check that skepd runs there, and that the user is root or in the group skep',
+    });
+  }
+  return {
+    socketPath,
+    async localUrl(url) {
+      const local = new URL(url);
+      local.port = String(await connection.forwardPort(Number(local.port)));
+      return local.href;
+    },
+  };
+}
+
+/** The time for a server to answer before the next one is tried too. */
+const NEXT_SERVER_MS = 1_000;
+
+/**
+ * Connects to the first daemon that answers. The address has the form `ssh://USER@HOST[:PORT][,USER@HOST…]`.
+ */
+export async function openRemoteDaemon(
+  address: string,
+  environment: Readonly<Record<string, string | undefined>>,
+): Promise<RemoteDaemon> {
+  const targets = address.slice(PREFIX.length).split(',').map(parseSshTarget);
+  const options = { environment, acceptsNewKeys: false };
+  const attempts = new AbortController();
+  const { signal } = attempts;
+  // There is a listener for each server, and Node.js warns about more than ten.
+  setMaxListeners(0, signal);
+  const failures: unknown[] = [];
+  const open = async (target: SshTarget, index: number): Promise<RemoteDaemon> => {
+    await pause(index * NEXT_SERVER_MS, undefined, { signal });
+    return openDaemonOf(await connectSsh(target, { ...options, mayAsk: false, signal }), signal);
+  };
+  try {
+    return await Promise.any(targets.map(open));
+  } catch (thrown) {
+    failures.push(...(thrown as AggregateError).errors);
+  } finally {
+    attempts.abort();
+  }
+  // ssh asks for one password at a time.
+  for (const [index, target] of targets.entries()) {
+    if (!(failures[index] instanceof LoginRefused)) continue;
+    return openDaemonOf(await connectSsh(target, { ...options, mayAsk: true }));
+  }
+  throw failures[0];
+}

@@ -1,0 +1,70 @@
+import { readFileSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { replaceFile } from '../../platform/files.ts';
+
+/** A cluster that this machine controls over SSH. */
+export interface SavedCluster {
+  /** As USER@HOST or USER@HOST:PORT. */
+  readonly servers: readonly string[];
+  /** The node IDs by server, to remove a server that no longer answers. */
+  readonly nodeIds?: Readonly<Record<string, string>>;
+  /** The wanted number of managers; absent = three, or one with fewer than three servers. */
+  readonly managers?: number;
+}
+
+export interface SavedClusters {
+  /** The cluster that commands use; absent = the daemon of this machine. */
+  readonly current?: string;
+  readonly clusters: Readonly<Record<string, SavedCluster>>;
+}
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Returns the path of the file: `$XDG_CONFIG_HOME/skep/clusters.json` or `~/.config/skep/clusters.json`. */
+export function savedClustersPath(environment: Environment): string {
+  const folder = environment.XDG_CONFIG_HOME || join(environment.HOME || homedir(), '.config');
+  return join(folder, 'skep', 'clusters.json');
+}
+
+function isSaved(value: unknown): value is SavedClusters {
+  const { clusters } = (value ?? {}) as Partial<SavedClusters>;
+  return (
+    typeof clusters === 'object' &&
+    clusters !== null &&
+    Object.values(clusters).every((each) => Array.isArray(each?.servers) && each.servers.length > 0)
+  );
+}
+
+/** Reads the saved clusters; a missing file contains none. Synchronous, because every command needs it at its start. */
+export function readSavedClusters(environment: Environment): SavedClusters {
+  const path = savedClustersPath(environment);
+  let value: unknown;
+  try {
+    value = JSON.parse(readFileSync(path, 'utf8').replace(/^\uFEFF/, ''));
+  } catch (cause) {
+    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(systemCodeOf(cause))) return { clusters: {} };
+    value = undefined;
+  }
+  if (isSaved(value)) return value;
+  throw new SkepError('FAILED_PRECONDITION', `cannot read the saved clusters in ${path}`, {
+    help: 'correct or remove the file; skep cluster up writes it again',
+  });
+}
+
+export async function writeSavedClusters(environment: Environment, saved: SavedClusters): Promise<void> {
+  const path = savedClustersPath(environment);
+  try {
+    await mkdir(dirname(path), { recursive: true });
+    await replaceFile(path, `${JSON.stringify(saved, undefined, 2)}\n`);
+  } catch (cause) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot write ${path}`, { cause });
+  }
+}
+
+/** Returns the address of the daemons of a saved cluster, which are tried in this order. */
+export function addressOfCluster({ servers }: SavedCluster): string {
+  return `ssh://${servers.join(',')}`;
+}

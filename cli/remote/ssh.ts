@@ -1,0 +1,240 @@
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
+import { lstat, mkdir, rm } from 'node:fs/promises';
+import { connect, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { SkepError } from '../../lib/errors.ts';
+import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
+
+/** The address of a server. Everything else, such as keys and jump hosts, is in the user's ssh configuration. */
+export interface SshTarget {
+  /** As the user wrote it, without `ssh://`. */
+  readonly text: string;
+  /** USER@HOST or HOST. */
+  readonly destination: string;
+  readonly port?: string;
+}
+
+const TARGET =
+  /^(?:ssh:\/\/)?((?:[^@\s/:-][^@\s/:]*@)?(?:\[[0-9a-f:.]+\]|[^@\s/:[\]-][^@\s/:[\]]*))(?::(\d{1,5}))?\/?$/i;
+
+/** Reads USER@HOST, USER@HOST:PORT and ssh://USER@HOST:PORT. */
+export function parseSshTarget(text: string): SshTarget {
+  const [, written, port] = TARGET.exec(text) ?? [];
+  if (written === undefined) {
+    throw new SkepError('INVALID_ARGUMENT', `invalid server "${text}"`, {
+      help: 'use USER@HOST or USER@HOST:PORT',
+    });
+  }
+  const destination = written.replaceAll(/[[\]]/g, '');
+  return { text: text.replace(/^ssh:\/\/|\/$/g, ''), destination, ...(port === undefined ? {} : { port }) };
+}
+
+export interface SshOptions {
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** True: ssh may ask for a password on the terminal. */
+  readonly mayAsk: boolean;
+  /** True: the key of a server that was never seen before is stored. */
+  readonly acceptsNewKeys: boolean;
+  readonly signal?: AbortSignal;
+}
+
+/** A connection that all commands to one server share. */
+export interface SshConnection {
+  readonly target: SshTarget;
+  /** Runs a shell script, which is sent over standard input: the users of a server see all arguments. */
+  run(
+    script: string,
+    /** A null password runs the script with sudo, without a password. */
+    options: { readonly timeoutMs: number; readonly sudoPassword?: string | null },
+  ): Promise<ProgramEnd>;
+  /** Copies a local file to a new file on the server. Returns its path. */
+  upload(path: string): Promise<string>;
+  /** Returns the path of a local socket that leads to a socket on the server. */
+  forward(remotePath: string): Promise<string>;
+  /** Returns a local port that leads to a port of the server's loopback address. */
+  forwardPort(remotePort: number): Promise<number>;
+  close(): Promise<void>;
+}
+
+const CONNECT_TIMEOUT_S = 10;
+/** The timeout for a request to a running connection. */
+const CONTROL_TIMEOUT_MS = 10_000;
+/** With time for a user who types a password. */
+const LOGIN_TIMEOUT_MS = 120_000;
+/** A connection without commands ends after this time. */
+const IDLE_TIMEOUT_S = 600;
+const MAX_OUTPUT_CHARACTERS = 200_000;
+
+/** Returns the private folder for the sockets of ssh. Its path is short, because the length of socket paths is limited. */
+async function controlFolder(environment: SshOptions['environment']): Promise<string> {
+  const userId = process.getuid?.() ?? 0;
+  const runtime = environment.XDG_RUNTIME_DIR ?? '';
+  const folder = runtime === '' ? join(tmpdir(), `skep-ssh-${userId}`) : join(runtime, 'skep-ssh');
+  await mkdir(folder, { recursive: true, mode: 0o700 });
+  const { uid, mode } = await lstat(folder);
+  if (uid === userId && (mode & 0o077) === 0) return folder;
+  throw new SkepError('PERMISSION_DENIED', `${folder} belongs to another user`, {
+    help: 'remove it, or select another folder with XDG_RUNTIME_DIR',
+  });
+}
+
+function isAnswering(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(path);
+    const end = (answers: boolean) => {
+      socket.destroy();
+      resolve(answers);
+    };
+    socket.once('connect', () => end(true));
+    socket.once('error', () => end(false));
+  });
+}
+
+async function findFreePort(): Promise<number> {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = server.address();
+  server.close();
+  await once(server, 'close');
+  return typeof address === 'object' && address !== null ? address.port : 0;
+}
+
+/** Returns the reason of a failure: the last line of ssh that is not a warning. */
+function reasonOf(stderr: string): string {
+  const lines = stderr.split(/\r?\n/).map((line) => line.trim());
+  return lines.findLast((line) => line !== '' && !line.startsWith('Warning:')) ?? 'no answer';
+}
+
+/** Thrown when ssh cannot log in without a question to the user. */
+export class LoginRefused extends SkepError {}
+
+/** Connects with the system's ssh, and with the user's configuration, agent and keys. */
+export async function connectSsh(target: SshTarget, options: SshOptions): Promise<SshConnection> {
+  const folder = await controlFolder(options.environment);
+  const { destination, port } = target;
+  const env = { ...options.environment, LC_ALL: 'C' };
+  const abort = options.signal === undefined ? {} : { signal: options.signal };
+  const key = createHash('sha256')
+    .update(`${destination} ${port ?? ''}`)
+    .digest('hex')
+    .slice(0, 16);
+  const sshArguments = (...more: readonly string[]): string[] => [
+    ...['-o', `ControlPath=${join(folder, `${key}.control`)}`, '-o', `ConnectTimeout=${CONNECT_TIMEOUT_S}`],
+    ...['-o', 'ServerAliveInterval=10', '-o', 'ServerAliveCountMax=3', '-T'],
+    ...(port === undefined ? [] : ['-p', port]),
+    ...more,
+  ];
+  const control = (command: string, ...more: string[]) =>
+    runToEnd('ssh', sshArguments('-O', command, ...more, destination), {
+      env,
+      ...abort,
+      timeoutMs: CONTROL_TIMEOUT_MS,
+    });
+
+  async function logIn(): Promise<void> {
+    const persistent = ['-o', 'ControlMaster=yes', '-o', `ControlPersist=${IDLE_TIMEOUT_S}`, '-N', '-f'];
+    const questions = ['-o', `BatchMode=${options.mayAsk ? 'no' : 'yes'}`];
+    const newKeys = options.acceptsNewKeys ? ['-o', 'StrictHostKeyChecking=accept-new'] : [];
+    const loginArguments = sshArguments(...persistent, ...questions, ...newKeys, destination);
+    const end = await runToEnd('ssh', loginArguments, {
+      env,
+      ...abort,
+      timeoutMs: LOGIN_TIMEOUT_MS,
+      mayLeaveProcesses: true,
+    }).catch((cause: unknown) => {
+      throw new SkepError('FAILED_PRECONDITION', 'cannot start ssh', {
+        cause,
+        help: "install your system's SSH client, for example with apt-get install openssh-client",
+      });
+    });
+    if (end.code === 0) return;
+    const reason = reasonOf(end.stderr);
+    const message = `cannot connect to ${target.text}: ${reason}`;
+    // ssh has one exit code for all failures.
+    const isRefused = /permission denied|host key verification failed|too many authentication/i.test(
+      end.stderr,
+    );
+    if (isRefused)
+      throw new LoginRefused('UNAUTHENTICATED', message, {
+        help: `check that this works: ssh ${destination}`,
+      });
+    throw new SkepError('UNAVAILABLE', message, { help: `check that this works: ssh ${destination}` });
+  }
+
+  if ((await control('check')).code !== 0) await logIn();
+
+  return {
+    target,
+    run(script, { timeoutMs, sudoPassword }) {
+      // sudo reads exactly one line, and only if it needs a password.
+      let command = 'sh -s';
+      let input = script;
+      if (sudoPassword === null) command = 'sudo -n sh -s';
+      else if (sudoPassword !== undefined) {
+        command = "sudo -k -S -p '' sh -s";
+        input = `${sudoPassword}\n${script}`;
+      }
+      const settings = { env, input, timeoutMs, maxCharacters: MAX_OUTPUT_CHARACTERS };
+      return runToEnd('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), settings);
+    },
+    async upload(path) {
+      const script = `file=$(mktemp) && cat > "$file" && mv "$file" "$file.deb" && echo "skep:file=$file.deb"`;
+      const child = spawn('ssh', sshArguments('-o', 'BatchMode=yes', destination, `sh -c '${script}'`), {
+        env,
+        stdio: 'pipe',
+      });
+      const outputs = { stdout: '', stderr: '' };
+      for (const name of ['stdout', 'stderr'] as const) {
+        child[name].setEncoding('utf8').on('data', (text: string) => {
+          outputs[name] += text;
+        });
+      }
+      const ended = once(child, 'close');
+      // When the connection is lost, ssh ends, and its output has no path.
+      const sent = pipeline(createReadStream(path), child.stdin).catch(() => undefined);
+      await Promise.all([ended, sent]);
+      const remotePath = /^skep:file=(.*)$/m.exec(outputs.stdout)?.[1];
+      if (remotePath !== undefined) return remotePath;
+      throw new SkepError(
+        'UNAVAILABLE',
+        `cannot copy ${path} to ${target.text}: ${reasonOf(outputs.stderr)}`,
+      );
+    },
+    async forward(remotePath) {
+      const name = createHash('sha256').update(remotePath).digest('hex').slice(0, 8);
+      const localPath = join(folder, `${key}.${name}`);
+      if (await isAnswering(localPath)) return localPath;
+      await rm(localPath, { force: true });
+      const { code, stderr } = await control(
+        'forward',
+        '-o',
+        'StreamLocalBindMask=0177',
+        '-L',
+        `${localPath}:${remotePath}`,
+      );
+      if (code === 0) return localPath;
+      throw new SkepError(
+        'UNAVAILABLE',
+        `cannot forward ${remotePath} of ${target.text}: ${reasonOf(stderr)}`,
+      );
+    },
+    async forwardPort(remotePort) {
+      const localPort = await findFreePort();
+      const where = `127.0.0.1:${localPort}:127.0.0.1:${remotePort}`;
+      const { code, stderr } = await control('forward', '-L', where);
+      if (code === 0) return localPort;
+      throw new SkepError(
+        'UNAVAILABLE',
+        `cannot forward port ${remotePort} of ${target.text}: ${reasonOf(stderr)}`,
+      );
+    },
+    async close() {
+      await control('exit');
+    },
+  };
+}

@@ -1,0 +1,93 @@
+import { readFile } from 'node:fs/promises';
+import { parseResolvers, type Resolver, resolversAt } from '../../agent/dns/core/resolvers.ts';
+import type { Task } from '../../lib/domain/objects.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+
+/** The node's resolv.conf changes when it moves to another network. */
+const REREAD_MS = 10_000;
+
+/** The name servers for a container's queries: its own (`--dns`), or the node's. */
+export interface ContainerResolvers {
+  /** Returns the servers for the container with this IPv4 address. */
+  of(client: string): readonly Resolver[];
+  setTasks(tasks: Iterable<Task>): void;
+  /** Sets the addresses and name servers of a standalone container; none for the node's. */
+  setContainer(containerId: string, addresses: readonly string[], servers: readonly string[]): void;
+  forgetContainer(containerId: string): void;
+  /** Returns the last known resolv.conf of the node. */
+  hostResolvConf(): string;
+  close(): void;
+}
+
+export interface ContainerResolversOptions {
+  /** The last known resolv.conf of the node, and its path. */
+  readonly hostResolvConf: string;
+  readonly path: string;
+  /** The name server's own address, which is excluded. */
+  readonly ownAddress: string;
+  readonly clock: Clock;
+}
+
+interface Named {
+  readonly addresses: readonly string[];
+  readonly resolvers: readonly Resolver[];
+}
+
+/** Follows the node's resolv.conf until `close`. */
+export function createContainerResolvers(options: ContainerResolversOptions): ContainerResolvers {
+  const { path, ownAddress, clock } = options;
+  let { hostResolvConf } = options;
+  let own = parseResolvers(hostResolvConf, ownAddress);
+  let ofTasks: ReadonlyMap<string, readonly Resolver[]> = new Map();
+  const containers = new Map<string, Named>();
+  let ofContainers: ReadonlyMap<string, readonly Resolver[]> = new Map();
+
+  async function reread(): Promise<void> {
+    // The file may be missing for a moment while it is replaced.
+    const text = await readFile(path, 'utf8').catch(() => null);
+    if (text !== null) {
+      hostResolvConf = text;
+      own = parseResolvers(text, ownAddress);
+    }
+  }
+
+  const update = (): void => {
+    ofContainers = byAddress([...containers.values()]);
+  };
+  return {
+    of: (client) => ofTasks.get(client) ?? ofContainers.get(client) ?? own,
+    setTasks: (tasks) => {
+      ofTasks = byAddress([...tasks].map((task) => namedBy(task, ownAddress)));
+    },
+    setContainer: (containerId, addresses, servers) => {
+      containers.set(containerId, { addresses, resolvers: resolversAt(servers, ownAddress) });
+      update();
+    },
+    forgetContainer: (containerId) => {
+      if (containers.delete(containerId)) update();
+    },
+    hostResolvConf: () => hostResolvConf,
+    close: runPeriodically(clock, REREAD_MS, reread),
+  };
+}
+
+function namedBy(task: Task, ownAddress: string): Named {
+  // The address of an ended task may have a new owner.
+  const addresses =
+    task.status.state === 'RUNNING' || task.desiredState === 'RUNNING' ? task.attachments : [];
+  return {
+    addresses: addresses.map(({ address }) => address),
+    resolvers: resolversAt(task.spec.container.dns, ownAddress),
+  };
+}
+
+function byAddress(all: readonly Named[]): ReadonlyMap<string, readonly Resolver[]> {
+  return new Map(
+    all
+      .filter(({ resolvers }) => resolvers.length > 0)
+      .flatMap(({ addresses, resolvers }) =>
+        addresses.map((address): [string, readonly Resolver[]] => [address, resolvers]),
+      ),
+  );
+}

@@ -1,0 +1,54 @@
+/** The settings with which git reads a repository without asking for credentials. */
+export interface GitAccess {
+  /** Flags before the command. */
+  readonly flags: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+}
+
+export interface AccessFiles {
+  readonly knownHosts: string;
+  /** Contains the SSH key if the secret is one. */
+  readonly key: string;
+}
+
+/** Gives up on servers that do not answer. */
+const SSH_OPTIONS = [
+  ...['BatchMode=yes', 'StrictHostKeyChecking=accept-new', 'LogLevel=ERROR'],
+  ...['ConnectTimeout=20', 'ServerAliveInterval=10', 'ServerAliveCountMax=3'],
+];
+const FLAGS = ['-c', 'http.lowSpeedLimit=1', '-c', 'http.lowSpeedTime=30'];
+/** A credential helper (gitcredentials(7)) that prints a variable, because process lists show arguments. */
+const TOKEN_HELPER = '!f() { test "$1" = get && printf "%s\\n" "$SKEP_GIT_CREDENTIALS"; }; f';
+
+export function isSshKey(secret: string): boolean {
+  return /^-----BEGIN [A-Z ]*PRIVATE KEY-----/.test(secret.trimStart());
+}
+
+const quoted = (path: string): string => `'${path.replaceAll("'", "'\\''")}'`;
+
+/** Returns how git gets access with the secret: a key for SSH, or `TOKEN` or `USER:TOKEN` for HTTP; empty without one. */
+export function gitAccess(url: string, secret: string, files: AccessFiles): GitAccess {
+  const words = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts}`].map(
+    (option) => `-o ${quoted(option)}`,
+  );
+  const isKey = isSshKey(secret);
+  if (isKey) words.push(`-o IdentitiesOnly=yes -i ${quoted(files.key)}`);
+  const environment = {
+    GIT_TERMINAL_PROMPT: '0',
+    GIT_ASKPASS: 'true',
+    GIT_ALLOW_PROTOCOL: 'https:http:ssh:git:file',
+    GIT_SSH_COMMAND: `ssh ${words.join(' ')}`,
+  };
+  const [, origin, user] = /^(https?:\/\/)(?:([^/@]*)@)?/.exec(url) ?? [];
+  if (secret === '' || isKey || origin === undefined) return { flags: FLAGS, environment };
+  const host = new URL(url).host;
+  // Most servers accept any user with a token.
+  const [, name = 'git', token = secret.trim()] = /^([^:\s]+):(\S+)$/.exec(secret.trim()) ?? [];
+  const userLine = user === undefined ? [`username=${name}`] : [];
+  // Only the server of the repository gets the token, not one to which it redirects.
+  const helper = ['-c', `credential.${origin}${host}.helper=${TOKEN_HELPER}`];
+  return {
+    flags: [...FLAGS, '-c', 'credential.helper=', ...helper],
+    environment: { ...environment, SKEP_GIT_CREDENTIALS: [...userLine, `password=${token}`].join('\n') },
+  };
+}

@@ -1,0 +1,66 @@
+import { SkepError } from '../../lib/errors.ts';
+import { newId } from '../../lib/identifiers.ts';
+import type { Seams } from '../../lib/seams.ts';
+import {
+  followRepositoryRule,
+  removeRepositoryRule,
+  suspendRepositoryRule,
+  syncRepositoryRule,
+} from '../../manager/api/core/repository-rules.ts';
+import { commit } from '../../manager/api/rule.ts';
+import type { Store } from '../../manager/store/store.ts';
+import type { Handlers } from '../../proto/rpc.ts';
+import type { controlMethods } from '../../proto/services.ts';
+import type { Leading } from '../control/leading.ts';
+
+export type RepositoryControl = Pick<
+  Handlers<typeof controlMethods>,
+  | 'followRepository'
+  | 'listRepositories'
+  | 'removeRepository'
+  | 'suspendRepository'
+  | 'syncRepository'
+  | 'checkRepository'
+>;
+
+export interface RepositoryControlOptions extends Seams {
+  readonly store: Store;
+  /** Throws NOT_LEADER. */
+  readonly leading: () => Pick<Leading, 'repositories'>;
+}
+
+export function repositoryControl({
+  store,
+  leading,
+  clock,
+  random,
+  log,
+}: RepositoryControlOptions): RepositoryControl {
+  const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
+  return {
+    async followRepository(spec) {
+      const repository = await commit(store, (view) => followRepositoryRule(view, context(), spec));
+      log('info', 'A stack follows a repository.', { stack: spec.name, url: spec.url });
+      return repository;
+    },
+    listRepositories: async () => ({
+      repositories: [...store.view().repositories.values()].sort((left, right) =>
+        left.spec.name < right.spec.name ? -1 : 1,
+      ),
+    }),
+    async removeRepository({ reference }) {
+      const repository = await commit(store, (view) => removeRepositoryRule(view, reference));
+      log('info', 'A stack no longer follows its repository.', { stack: repository.spec.name });
+      return repository;
+    },
+    suspendRepository: ({ reference, suspended }) =>
+      commit(store, (view) => suspendRepositoryRule(view, reference, suspended)),
+    async checkRepository({ reference }) {
+      // Webhooks need the whole ID, because names and parts of IDs are easy to guess.
+      if (!store.view().repositories.has(reference)) throw new SkepError('NOT_FOUND', 'no such repository');
+      leading().repositories.check(reference);
+      return {};
+    },
+    syncRepository: ({ reference }) => commit(store, (view) => syncRepositoryRule(view, reference)),
+  };
+}

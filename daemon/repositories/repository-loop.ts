@@ -1,0 +1,207 @@
+import type { Repository, RepositorySpec } from '../../lib/domain/objects.ts';
+import { describeError } from '../../lib/errors.ts';
+import { isSameData } from '../../lib/same-data.ts';
+import type { Clock, Log } from '../../lib/seams.ts';
+import { createDelayedRun } from '../../lib/time/timing.ts';
+import { findFile } from '../../manager/api/core/references.ts';
+import { mayAffect, type Store } from '../../manager/store/store.ts';
+import { createSlots } from '../../platform/slots.ts';
+import { afterDeploy, type Comparison, type Finding, nextCheckMs, nextStep } from './core/sync-step.ts';
+import type { WorkingCopies } from './working-copies.ts';
+
+/** Each check of a repository runs git and a comparison. */
+const MAX_CONCURRENT_CHECKS = 4;
+/** The shortest time between two checks that webhooks request. */
+const MIN_PAUSE_MS = 5_000;
+/** The maximum time between runs of the loop, because timers have a limit. */
+const CHECK_EVERY_MS = 3_600_000;
+
+export interface RepositoryLoopOptions {
+  readonly store: Store;
+  readonly copies: WorkingCopies;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+interface Deploy {
+  readonly comparison: Comparison;
+  readonly knownHosts: string;
+  readonly because: 'commit' | 'request' | 'drift';
+}
+
+interface LastCheck {
+  readonly atMs: number;
+  /** New settings cause another check. */
+  readonly spec: RepositorySpec;
+}
+
+interface Found {
+  readonly finding: Finding;
+  readonly knownHosts: string;
+}
+
+async function read(
+  { store, copies }: RepositoryLoopOptions,
+  { id, spec, status: { knownHosts } }: Repository,
+  signal: AbortSignal,
+): Promise<Found> {
+  try {
+    const { secrets } = store.view();
+    const secret =
+      spec.secret === '' ? '' : new TextDecoder().decode(findFile(secrets, 'secret', spec.secret).data);
+    const reading = await copies.read({ id, spec, knownHosts, secret }, signal);
+    return { finding: reading.comparison, knownHosts: reading.knownHosts };
+  } catch (thrown) {
+    signal.throwIfAborted();
+    return { finding: { problem: describeError(thrown) }, knownHosts };
+  }
+}
+
+/** Stores a new status, unless the repository was removed or has other settings now. */
+async function writeStatus(
+  store: Store,
+  { id, spec }: Pick<Repository, 'id' | 'spec'>,
+  change: (current: Repository) => Repository['status'],
+): Promise<void> {
+  await store.update((view) => {
+    const current = view.repositories.get(id);
+    if (current === undefined) return [];
+    // A deploy that ends after a suspension still counts.
+    const { suspended } = current.spec;
+    if (!isSameData(current.spec, { ...spec, suspended })) return [];
+    const status = change(current);
+    return isSameData(status, current.status) ? [] : [{ kind: 'put', object: { ...current, status } }];
+  });
+}
+
+export interface RepositoryLoop {
+  /** Checks a repository soon. */
+  check(id: string): void;
+  close(): void;
+}
+
+/** Deploys the commits that stacks follow. The store contains the progress, so that the next leader continues. */
+export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryLoop {
+  const { store, copies, clock, log } = options;
+  const abort = new AbortController();
+  const { signal } = abort;
+  const checkSlots = createSlots(MAX_CONCURRENT_CHECKS);
+  const deploySlot = createSlots(1);
+  const lastChecks = new Map<string, LastCheck>();
+  const busy = new Set<string>();
+  const requested = new Set<string>();
+  let isReady = false;
+  const next = createDelayedRun(clock, () => check());
+
+  const deploy = async (
+    { id, spec, syncRequests }: Repository,
+    { comparison, knownHosts, because }: Deploy,
+  ): Promise<void> => {
+    log('info', 'Deploying a commit.', { stack: spec.name, commit: comparison.commit, because });
+    let problem: string | undefined;
+    try {
+      await copies.deploy({ id, spec }, { asksRegistries: because !== 'drift', signal });
+    } catch (thrown) {
+      signal.throwIfAborted();
+      problem = describeError(thrown);
+      log('warn', 'A commit was not deployed.', { stack: spec.name, commit: comparison.commit, problem });
+    }
+    const result = { problem, syncAnswers: syncRequests, nowMs: clock.nowMs() };
+    await writeStatus(store, { id, spec }, (current) => ({
+      ...afterDeploy(current, comparison, result),
+      knownHosts,
+    }));
+  };
+
+  const checkRepository = async (repository: Repository): Promise<void> => {
+    const { id, spec, syncRequests } = repository;
+    const { finding, knownHosts } = await checkSlots.run(() => read(options, repository, signal), signal);
+    // The settings may have changed meanwhile.
+    const newest = (): Repository | undefined => {
+      const current = store.view().repositories.get(id);
+      return current === undefined || !isSameData(current.spec, spec)
+        ? undefined
+        : { ...current, syncRequests };
+    };
+    const current = newest();
+    if (current === undefined) return;
+    const step = nextStep(current, finding, clock.nowMs());
+    if (step.kind === 'report') await writeStatus(store, repository, () => ({ ...step.status, knownHosts }));
+    if (step.kind === 'report' || 'problem' in finding) return;
+    await deploySlot.run(async () => {
+      const latest = newest();
+      if (latest !== undefined)
+        await deploy(latest, { comparison: finding, knownHosts, because: step.because });
+    }, signal);
+  };
+
+  const begin = (repository: Repository): void => {
+    const { id, spec } = repository;
+    busy.add(id);
+    requested.delete(id);
+    lastChecks.set(id, { atMs: clock.nowMs(), spec });
+    checkRepository(repository)
+      .catch((thrown: unknown) => {
+        if (signal.aborted) return;
+        log('warn', 'A repository could not be followed.', {
+          stack: spec.name,
+          error: describeError(thrown),
+        });
+      })
+      .finally(() => {
+        busy.delete(id);
+        next.in(0);
+      });
+  };
+
+  const check = (): void => {
+    if (!isReady) return;
+    const { repositories } = store.view();
+    for (const id of lastChecks.keys()) {
+      if (repositories.has(id) || busy.has(id)) continue;
+      lastChecks.delete(id);
+      requested.delete(id);
+      copies.remove(id).catch((thrown: unknown) => {
+        log('warn', 'The copy of a repository was not removed.', { error: describeError(thrown) });
+      });
+    }
+    let untilMs = clock.nowMs() + CHECK_EVERY_MS;
+    for (const repository of repositories.values()) {
+      if (busy.has(repository.id)) continue;
+      const last = lastChecks.get(repository.id);
+      const isSame = last !== undefined && isSameData(last.spec, repository.spec);
+      const regularMs = nextCheckMs(repository, isSame ? last.atMs : undefined);
+      if (regularMs === undefined) continue;
+      const soonMs = requested.has(repository.id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;
+      const atMs = Math.min(regularMs, soonMs);
+      if (atMs <= clock.nowMs()) begin(repository);
+      else untilMs = Math.min(untilMs, atMs);
+    }
+    next.in(untilMs - clock.nowMs());
+  };
+  const unwatch = store.watch((changes) => {
+    if (mayAffect(changes, 'repository')) next.in(0);
+  });
+  const clear = async (): Promise<void> => {
+    await copies.clear().catch((thrown: unknown) => {
+      log('warn', 'The copies of repositories were not removed.', { error: describeError(thrown) });
+    });
+  };
+  // A killed daemon leaves copies.
+  void clear().then(() => {
+    isReady = true;
+    next.in(0);
+  });
+  return {
+    check(id) {
+      requested.add(id);
+      next.in(0);
+    },
+    close() {
+      unwatch();
+      next.close();
+      abort.abort();
+      void clear();
+    },
+  };
+}

@@ -1,0 +1,221 @@
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import type { RepositorySpec } from '../../lib/domain/objects.ts';
+import { SkepError } from '../../lib/errors.ts';
+import { parseJson } from '../../lib/text/json-fields.ts';
+import { nullIfMissing, replaceFile } from '../../platform/files.ts';
+import { askGit, gitProblem, runGit } from '../../platform/git.ts';
+import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
+import { createTurns } from '../../platform/slots.ts';
+import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
+import type { Comparison } from './core/sync-step.ts';
+
+const GIT_TIMEOUT_MS = 10 * 60_000;
+const COMPARE_TIMEOUT_MS = 2 * 60_000;
+/** A deploy may build images. */
+const DEPLOY_TIMEOUT_MS = 60 * 60_000;
+const MAX_OUTPUT_CHARACTERS = 4 * 1_024 * 1_024;
+/** `git ls-remote` found no such branch. */
+const NO_REF_CODE = 2;
+
+export interface WorkingCopiesOptions {
+  /** Contains a folder for each repository. */
+  readonly folder: string;
+  /** Contains the SSH keys while git runs. */
+  readonly keyFolder: string;
+  /** The command line of Skep: program and first arguments. */
+  readonly program: readonly [string, ...string[]];
+  /** The socket of this node. */
+  readonly socket: string;
+}
+
+/** The facts about a repository that are needed to read it. */
+export interface RepositorySource {
+  readonly id: string;
+  readonly spec: RepositorySpec;
+  readonly knownHosts: string;
+  /** The content of its secret; empty without one. */
+  readonly secret: string;
+}
+
+export interface Reading {
+  readonly comparison: Comparison;
+  readonly knownHosts: string;
+}
+
+/** The local copies of the repositories that stacks follow. */
+export interface WorkingCopies {
+  /** Fetches the newest commit and compares its stack with the cluster. Throws when either fails. */
+  read(source: RepositorySource, signal: AbortSignal): Promise<Reading>;
+  /** Deploys the last fetched commit. Throws the reason of a failure. */
+  deploy(
+    source: Pick<RepositorySource, 'id' | 'spec'>,
+    options: { readonly asksRegistries: boolean; readonly signal: AbortSignal },
+  ): Promise<void>;
+  remove(id: string): Promise<void>;
+  /** Removes all copies, also those of an earlier run. */
+  clear(): Promise<void>;
+}
+
+/** A stack file can have many errors. */
+const MAX_SHOWN_ERRORS = 3;
+
+/** Returns the errors of Skep's command line, with paths as in the repository. */
+function problemOf({ signal, stderr, code }: ProgramEnd, files: string): string {
+  if (signal !== null) return 'it took too long';
+  const lines = stderr.replaceAll(`${files}/`, '').split('\n');
+  const errors = lines.flatMap((line) => (line.startsWith('Error: ') ? line.slice('Error: '.length) : []));
+  // If there are several errors, the last line is only their number.
+  const shown = errors.length > 1 ? errors.slice(0, -1) : errors;
+  const more = shown.length > MAX_SHOWN_ERRORS ? `; and ${shown.length - MAX_SHOWN_ERRORS} more` : '';
+  if (shown.length === 0) return `skep ended with exit code ${code}`;
+  return `${shown.slice(0, MAX_SHOWN_ERRORS).join('; ')}${more}`;
+}
+
+/** The output of `skep gitops compare`. */
+interface Answer extends Omit<Comparison, 'commit'> {
+  readonly file: string;
+}
+
+/** Omits most variables of the daemon: with them, the result of a stack file would depend on the leading manager. */
+function plainEnvironment(): NodeJS.ProcessEnv {
+  const names = Object.keys(process.env).filter(
+    (name) => name === 'PATH' || /^(?:https?|no|all)_proxy$/i.test(name),
+  );
+  return {
+    ...Object.fromEntries(names.map((name) => [name, process.env[name]])),
+    HOME: homedir(),
+    LC_ALL: 'C',
+  };
+}
+
+interface Places {
+  readonly repository: string;
+  readonly files: string;
+  readonly index: string;
+  readonly knownHosts: string;
+  readonly key: string;
+}
+
+export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopies {
+  const { folder, keyFolder, program, socket } = options;
+  /** The commit whose files are checked out, by ID of the repository. */
+  const commits = new Map<string, string>();
+  /** The stack file of that commit. */
+  const stackFiles = new Map<string, string>();
+  const environment = plainEnvironment();
+  const inTurn = createTurns();
+  const placesOf = (id: string): Places => ({
+    repository: join(folder, id, 'repository'),
+    files: join(folder, id, 'files'),
+    index: join(folder, id, 'index'),
+    knownHosts: join(folder, id, 'known_hosts'),
+    key: join(keyFolder, id),
+  });
+
+  const runSkep = async (words: readonly string[], files: string, timeoutMs: number, signal: AbortSignal) => {
+    const [path, ...first] = program;
+    const end = await runToEnd(path, [...first, ...words], {
+      env: { ...environment, SKEP_HOST: `unix://${socket}` },
+      cwd: folder,
+      maxCharacters: MAX_OUTPUT_CHARACTERS,
+      timeoutMs,
+      signal,
+    });
+    if (end.code !== 0) throw new SkepError('FAILED_PRECONDITION', problemOf(end, files));
+    return end.stdout;
+  };
+
+  /** Checks out the newest commit in the folder, and returns its ID. */
+  const checkOut = async (
+    { id, spec: { url, branch } }: RepositorySource,
+    places: Places,
+    access: GitAccess,
+    signal: AbortSignal,
+  ): Promise<string> => {
+    const env = { ...environment, ...access.environment };
+    const settings = { env, timeoutMs: GIT_TIMEOUT_MS, signal, mayLeaveProcesses: true };
+    const ref = branch === '' ? 'HEAD' : `refs/heads/${branch}`;
+    const listed = await askGit([...access.flags, 'ls-remote', '--exit-code', '--', url, ref], settings);
+    if (listed.code === NO_REF_CODE) {
+      const what = branch === '' ? 'no commits on its default branch' : `no branch ${branch}`;
+      throw new SkepError('NOT_FOUND', `the repository has ${what}`);
+    }
+    if (listed.code !== 0)
+      throw new SkepError('UNAVAILABLE', `cannot read the repository: ${gitProblem(listed)}`);
+    const newest = listed.stdout.split('\t')[0] ?? '';
+    if (commits.get(id) === newest) return newest;
+    commits.delete(id);
+    const git = ['--git-dir', places.repository];
+    try {
+      const fetchFlags = ['--quiet', '--depth=1', '--no-tags'];
+      await runGit(['init', '--quiet', '--bare', places.repository], settings);
+      await runGit([...access.flags, ...git, 'fetch', ...fetchFlags, '--', url, ref], settings);
+      const commit = (await runGit([...git, 'rev-parse', 'FETCH_HEAD^{commit}'], settings)).trim();
+      await rm(places.files, { recursive: true, force: true });
+      await rm(places.index, { force: true });
+      await mkdir(places.files);
+      await runGit([...git, '--work-tree', places.files, 'read-tree', '--reset', '-u', commit], {
+        ...settings,
+        env: { ...env, GIT_INDEX_FILE: places.index },
+      });
+      commits.set(id, commit);
+      return commit;
+    } catch (thrown) {
+      // An interrupted git leaves locks.
+      await rm(places.repository, { recursive: true, force: true });
+      throw thrown;
+    }
+  };
+
+  return {
+    async read(source, signal) {
+      const { id, spec, secret } = source;
+      const places = placesOf(id);
+      await mkdir(join(folder, id), { recursive: true, mode: 0o700 });
+      await writeFile(places.knownHosts, source.knownHosts);
+      const access = gitAccess(spec.url, secret, places);
+      let commit: string;
+      try {
+        if (isSshKey(secret)) {
+          await mkdir(keyFolder, { recursive: true, mode: 0o700 });
+          await replaceFile(places.key, `${secret.trim()}\n`, { durably: false });
+        }
+        commit = await checkOut(source, places, access, signal);
+      } finally {
+        await rm(places.key, { force: true });
+      }
+      const words = ['--root', places.files, '--path', spec.path, '--commit', commit];
+      const output = await runSkep(
+        ['gitops', 'compare', ...words, spec.name],
+        places.files,
+        COMPARE_TIMEOUT_MS,
+        signal,
+      );
+      const { file, ...comparison } = parseJson(Buffer.from(output), 'the comparison of a stack') as Answer;
+      stackFiles.set(id, file);
+      const knownHosts = (await nullIfMissing(readFile(places.knownHosts, 'utf8'))) ?? '';
+      return { comparison: { ...comparison, commit }, knownHosts };
+    },
+    async deploy({ id, spec }, { asksRegistries, signal }) {
+      const flags = [
+        ...['--detach', '--quiet', '--with-registry-auth'],
+        ...['--resolve-image', asksRegistries ? 'always' : 'changed'],
+        ...(spec.prune ? ['--prune'] : []),
+        ...['--compose-file', stackFiles.get(id) ?? ''],
+      ];
+      await runSkep(['stack', 'deploy', ...flags, spec.name], placesOf(id).files, DEPLOY_TIMEOUT_MS, signal);
+    },
+    async remove(id) {
+      commits.delete(id);
+      stackFiles.delete(id);
+      await rm(join(folder, id), { recursive: true, force: true });
+    },
+    clear: () =>
+      inTurn(async () => {
+        commits.clear();
+        for (const path of [folder, keyFolder]) await rm(path, { recursive: true, force: true });
+      }),
+  };
+}

@@ -1,0 +1,92 @@
+import { formatApiVersion, MAX_API_VERSION, MIN_API_VERSION } from './api-version.ts';
+import type { MissingRoute, Route } from './endpoint.ts';
+
+const NEWEST = formatApiVersion(MAX_API_VERSION);
+const OLDEST = formatApiVersion(MIN_API_VERSION);
+
+const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command line, and programs and scripts that use the API. On the node itself, clients need one setting:
+
+    export DOCKER_HOST=unix:///run/skep/docker.sock
+    docker run --rm -it debian bash
+
+- **Access:** the socket belongs to root. If the machine has a group \`skep\`, its members can use the socket too, which gives them the rights of root on the node.
+- **Docker's own path:** \`skepd --docker-socket /var/run/docker.sock\` creates a second socket, which clients find without a setting. If another daemon already uses that path, \`skepd\` does not start.
+- **Containers** get the socket with \`-v /run/skep/docker.sock:/var/run/docker.sock\`, and services with \`--mount type=bind,src=/run/skep/docker.sock,dst=/var/run/docker.sock\`. After a restart of \`skepd\`, the socket is a new file, and a container with the old one cannot connect any more. To avoid this, mount the folder instead (\`-v /run/skep:/run/skep -e DOCKER_HOST=unix:///run/skep/docker.sock\`), or let systemd keep the socket (see below).
+- **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
+- **Versions:** Skep supports API versions ${OLDEST} to ${NEWEST}.
+- **Tasks** are in \`docker ps\` with the same labels as in a Docker swarm. Only their service can start, rename or remove their containers.
+- **Builds:** \`docker build\` works as with the classic builder, and has the same result as \`skep build\` ([builds](builds.md)). BuildKit is not supported: if the client has \`buildx\`, set \`DOCKER_BUILDKIT=0\`.
+
+Services that watch the swarm, such as Traefik, Portainer, or Prometheus with \`dockerswarm_sd_configs\`, need to run on a manager with the socket at its usual path:
+
+    skep service create --constraint node.role==manager --mount type=bind,source=/run/skep/docker.sock,target=/var/run/docker.sock …
+
+cAdvisor also reads files of Docker's image store, so it shows control groups without the names of their containers.
+
+All images and containers share their unpacked layers, so \`GraphDriver.Data\` of an image is empty. For a running container it has \`MergedDir\`, the path of its files on the node.
+
+The same rules apply as for Skep's own commands: see [containers](containers.md), [images](images.md) and [networks](networks.md). An unsupported field causes an error with its name and an alternative; it is never ignored.
+
+## A permanent socket
+
+With [skepd-docker.socket](skepd-docker.socket) in \`/etc/systemd/system/\`, systemd keeps the socket. The file stays the same when \`skepd\` restarts, and requests wait during that time:
+
+    systemctl stop skepd
+    systemctl enable --now skepd-docker.socket
+    systemctl start skepd
+
+A request then also starts \`skepd\`. To stop both, run \`systemctl stop skepd-docker.socket skepd\`.
+
+## Clients on other machines
+
+Managers accept remote clients over TLS if \`skepd\` runs with \`--docker-tcp 0.0.0.0:2376\`. Each client needs a context, which a manager creates:
+
+    skep context export hive                                      # on the manager: creates hive.dockercontext
+    docker context import hive hive.dockercontext                 # on the client
+    docker --context hive service ls
+
+- The file gives the rights of root on all managers. Protect it like a private key.
+- It contains the address of the manager that created it, or the one from \`--address HOST[:PORT]\`, for example a DNS name or a load balancer. All managers accept the client.
+- It is valid for a year, or for the time from \`--cert-expiry\`. \`skep context ls\` lists the clients with access. \`skep context rm\` revokes it immediately on all managers, and closes open connections.
+- For programs without support for contexts, extract the certificates: \`tar -xf hive.dockercontext --strip-components 2 tls/docker\`, and set \`DOCKER_HOST=tcp://HOST:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=.\`.
+- Connections without TLS are refused. Clients cannot use certificates of nodes, and nodes cannot use those of clients ([0022](decisions/0022-docker-clients-elsewhere.md)).`;
+
+function line(route: Pick<Route, 'method' | 'path'>, state: string): string {
+  return `| \`${route.method} ${route.path}\` | ${state.replaceAll(/[|*<]/g, '\\$&')} |`;
+}
+
+function byPath(left: Pick<Route, 'path'>, right: Pick<Route, 'path'>): number {
+  if (left.path === right.path) return 0;
+  return left.path < right.path ? -1 : 1;
+}
+
+export function endpointsPage(routes: readonly Route[], missing: readonly MissingRoute[]): string {
+  const served = routes
+    .toSorted(byPath)
+    .map((route) =>
+      line(route, route.missing === undefined ? 'supported' : `supported, except ${route.missing}`),
+    );
+  const unserved = missing.toSorted(byPath).map((route) => line(route, route.instead));
+  return [
+    "# Docker's API",
+    '',
+    INTRODUCTION,
+    '',
+    '## Endpoints',
+    '',
+    'This page is generated by `npm run docs` from the routes of the daemon.',
+    '',
+    '| endpoint | |',
+    '|---|---|',
+    ...served,
+    '',
+    '## Unsupported endpoints',
+    '',
+    'These endpoints return status 501 with this advice.',
+    '',
+    '| endpoint | instead |',
+    '|---|---|',
+    ...unserved,
+    '',
+  ].join('\n');
+}

@@ -1,0 +1,68 @@
+import type { Node } from '../domain/objects.ts';
+import { failedPrecondition, type SkepError } from '../errors.ts';
+
+/** Earlier versions only stored the time of the last change. */
+export function downSinceMs({ status, updatedAtMs }: Pick<Node, 'status' | 'updatedAtMs'>): number {
+  return status.downSinceMs ?? updatedAtMs;
+}
+
+export function nodeName(node: Node): string {
+  return node.description?.hostname ?? node.id;
+}
+
+export function quorumOf(voterCount: number): number {
+  return Math.floor(voterCount / 2) + 1;
+}
+
+export function managerCountWarning(managers: number): string | undefined {
+  return managers === 2
+    ? 'with 2 managers, the loss of either one stops all changes to the cluster: promote a third node'
+    : undefined;
+}
+
+interface ManagerLoss {
+  readonly leaving: Node;
+  readonly nodes: Iterable<Node>;
+  /** The requested change, for the error message: "node … cannot be demoted". */
+  readonly verb: 'demoted' | 'removed';
+  /** False with etcd, which has its own quorum. */
+  readonly managersVote: boolean;
+}
+
+/**
+ * Returns the reason why a node cannot stop being a manager: it is the last one, or too few of the others are reachable
+ * for a quorum. Managers that never joined the others do not count.
+ */
+export function refuseManagerLoss({
+  leaving,
+  nodes,
+  verb,
+  managersVote,
+}: ManagerLoss): SkepError | undefined {
+  const others = [...nodes].filter(({ id, spec }) => spec.role === 'manager' && id !== leaving.id);
+  const remaining = others.filter(({ manager }) => manager !== undefined);
+  const hasJoined = leaving.manager !== undefined;
+  const subject = `node "${nodeName(leaving)}"`;
+  if (hasJoined ? remaining.length === 0 : others.length === 0) {
+    return failedPrecondition(`${subject} is the last manager of the cluster`, {
+      help: 'without a manager, the cluster can no longer be changed',
+    });
+  }
+  if (!hasJoined || !managersVote) return undefined;
+  const unreachable = remaining.filter(({ manager }) => manager?.reachability !== 'reachable');
+  const reachable = remaining.length - unreachable.length;
+  const needed = quorumOf(remaining.length);
+  if (reachable >= needed) return undefined;
+  const isOrAre = reachable === 1 ? 'is' : 'are';
+  return failedPrecondition(
+    `${subject} cannot be ${verb}: only ${reachable} of the ${remaining.length} remaining managers ${isOrAre} reachable, and a quorum needs ${needed}`,
+    { help: `first bring back or demote ${listNames(unreachable)}` },
+  );
+}
+
+const MAX_LISTED = 5;
+
+function listNames(nodes: readonly Node[]): string {
+  const names = nodes.slice(0, MAX_LISTED).map(nodeName).join(', ');
+  return nodes.length > MAX_LISTED ? `${names}, …` : names;
+}

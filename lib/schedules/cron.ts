@@ -1,0 +1,328 @@
+import type { BackupSpec } from '../domain/objects.ts';
+import { invalidArgument, type SkepError } from '../errors.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS, parseDurationMs } from '../text/units.ts';
+
+/** The longest time until a schedule is due: the next 29th of February. */
+const MAX_DAYS = 8 * 366;
+
+/** The allowed values of a field, with names for the first ones. */
+interface FieldRange {
+  readonly name: string;
+  readonly min: number;
+  readonly max: number;
+  readonly names?: readonly string[];
+  /** The maximum for `H`; absent = `max`. */
+  readonly maxHashed?: number;
+}
+
+const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
+const WEEKDAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
+
+const RANGES = [
+  { name: 'minute', min: 0, max: 59 },
+  { name: 'hour', min: 0, max: 23 },
+  // All months have at least 28 days.
+  { name: 'day of the month', min: 1, max: 31, maxHashed: 28 },
+  { name: 'month', min: 1, max: 12, names: MONTHS },
+  { name: 'day of the week', min: 0, max: 7, names: WEEKDAYS, maxHashed: 6 },
+] as const satisfies readonly FieldRange[];
+
+const NICKNAMES: Readonly<Record<string, string>> = {
+  '@hourly': '0 * * * *',
+  '@daily': '0 0 * * *',
+  '@midnight': '0 0 * * *',
+  '@weekly': '0 0 * * 0',
+  '@monthly': '0 0 1 * *',
+  '@yearly': '0 0 1 1 *',
+  '@annually': '0 0 1 1 *',
+};
+
+/** The values of a field, in order. */
+interface CronField {
+  readonly values: readonly number[];
+  /** The field begins with `*`. */
+  readonly isAny: boolean;
+  /** The field contains `*` or a step. */
+  readonly isRepeated: boolean;
+}
+
+type Cron =
+  | { readonly kind: 'every'; readonly periodMs: number }
+  | {
+      readonly kind: 'fields';
+      readonly minutes: readonly number[];
+      readonly hours: readonly number[];
+      /** `dayMs` is the beginning of the day, as if it were in UTC. */
+      readonly isDue: (dayMs: number) => boolean;
+      /** True if the schedule is due whenever the clock shows the time. Otherwise, it is due once a day. */
+      readonly followsClock: boolean;
+    };
+
+export interface CronSchedule {
+  readonly cron: string;
+  readonly timeZone: string;
+  /** The value of `H` depends on this name. */
+  readonly name: string;
+}
+
+export function scheduleOfBackup({ volume, schedule, timeZone }: BackupSpec): CronSchedule | undefined {
+  return schedule === '' ? undefined : { cron: schedule, timeZone, name: volume };
+}
+
+function invalidSchedule(cron: string, why: string): SkepError {
+  return invalidArgument(`invalid schedule "${cron}": ${why}`, {
+    help: 'use five fields as in crontab: "0 3 * * *" is every night at three o\'clock',
+  });
+}
+
+/** Returns a stable number for a text (FNV-1a). */
+function hashOf(text: string): number {
+  let hash = 0x811c9dc5;
+  for (let index = 0; index < text.length; index++) {
+    hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193) >>> 0;
+  }
+  return hash;
+}
+
+/** Every `step`th value from `first` to `last`. */
+interface Steps {
+  readonly first: number;
+  readonly last: number;
+  readonly step: number;
+}
+
+/** Parses `*`, `H`, `H(0-29)`, a value or a range, each also with a step: `10-20/5`. */
+function parseSteps(text: string, range: FieldRange, { cron, name }: CronSchedule): Steps {
+  const { min, max, names = [], maxHashed = max } = range;
+  const isWeekday = names === WEEKDAYS;
+  const refuse = (why: string) =>
+    invalidSchedule(cron, `"${text}" in the field for the ${range.name}: ${why}`);
+  const numberOf = (word: string): number => {
+    const place = names.indexOf(word);
+    const value = place >= 0 ? place + min : Number(/^\d{1,2}$/.exec(word)?.[0] ?? Number.NaN);
+    if (value >= min && value <= max) return value;
+    throw refuse(`use ${min} to ${max}${names.length === 0 ? '' : `, or ${names[0]} to ${names.at(-1)}`}`);
+  };
+  const [, star, hashed, hashedFrom, hashedTo, from = '', to, stepText] =
+    /^(?:([*?])|(h)(?:\((\w+)-(\w+)\))?|(\w+)(?:-(\w+))?)(?:\/(\d{1,2}))?$/.exec(text) ?? [];
+  if (star === undefined && hashed === undefined && from === '') throw refuse('not a value, range or step');
+  const step = Number(stepText ?? 1);
+  if (step === 0) throw refuse('the step must be at least 1');
+  const greatest = isWeekday ? 6 : max;
+  if (star !== undefined) return { first: min, last: greatest, step };
+  if (hashed !== undefined) {
+    const least = hashedFrom === undefined ? min : numberOf(hashedFrom);
+    const last = hashedTo === undefined ? maxHashed : numberOf(hashedTo);
+    if (last < least) throw refuse('the range ends before it begins');
+    const count = last - least + 1;
+    const hash = hashOf(`${name} ${range.name}`);
+    // With a step, the hash chooses only where the steps begin.
+    if (stepText !== undefined) return { first: least + (hash % Math.min(step, count)), last, step };
+    const chosen = least + (hash % count);
+    return { first: chosen, last: chosen, step };
+  }
+  const first = numberOf(from);
+  let last = stepText === undefined ? first : greatest;
+  if (to !== undefined) last = numberOf(to);
+  // A week can also end on a Sunday.
+  if (isWeekday && to !== undefined && last === 0) last = 7;
+  if (last < first) throw refuse('the range ends before it begins; use two ranges');
+  return { first, last, step };
+}
+
+function parseField(text: string, range: FieldRange, schedule: CronSchedule): CronField {
+  const values = new Set<number>();
+  for (const part of text.split(',')) {
+    const { first, last, step } = parseSteps(part, range, schedule);
+    // Sunday is both 0 and 7.
+    for (let value = first; value <= last; value += step)
+      values.add(range.names === WEEKDAYS ? value % 7 : value);
+  }
+  return {
+    values: [...values].sort((left, right) => left - right),
+    isAny: /^[*?]/.test(text),
+    isRepeated: /[*?/]/.test(text),
+  };
+}
+
+function parse(schedule: CronSchedule): Cron {
+  const { cron } = schedule;
+  const text = cron.trim().toLowerCase();
+  const period = /^@every\s+(\S+)$/.exec(text)?.[1];
+  if (period !== undefined) {
+    const periodMs = parseDurationMs(period) ?? 0;
+    if (periodMs >= MINUTE_MS && periodMs % MINUTE_MS === 0) return { kind: 'every', periodMs };
+    throw invalidSchedule(cron, 'the period must be whole minutes, such as 90m');
+  }
+  if (text.startsWith('@') && NICKNAMES[text] === undefined)
+    throw invalidSchedule(cron, `the names are ${Object.keys(NICKNAMES).join(', ')} and @every`);
+  const fields = (NICKNAMES[text] ?? text).split(/\s+/);
+  if (fields.length !== RANGES.length) throw invalidSchedule(cron, `${fields.length} fields instead of five`);
+  const [minute, hour, day, month, weekday] = RANGES.map((range, index) =>
+    parseField(fields[index] ?? '', range, schedule),
+  ) as [CronField, CronField, CronField, CronField, CronField];
+  return {
+    kind: 'fields',
+    minutes: minute.values,
+    hours: hour.values,
+    followsClock: hour.isRepeated,
+    isDue: (dayMs) => {
+      const date = new Date(dayMs);
+      if (!month.values.includes(date.getUTCMonth() + 1)) return false;
+      const isDay = day.values.includes(date.getUTCDate());
+      const isWeekday = weekday.values.includes(date.getUTCDay());
+      // As in crontab(5): with both given, one is enough.
+      return day.isAny || weekday.isAny ? isDay && isWeekday : isDay || isWeekday;
+    },
+  };
+}
+
+/** A cache, because the managers need all schedules in every pass. */
+const cache = new Map<string, Cron>();
+const MAX_CACHED = 10_000;
+
+function parsed(schedule: CronSchedule): Cron {
+  const key = `${schedule.cron}\n${schedule.name}`;
+  const found = cache.get(key) ?? parse(schedule);
+  if (cache.size >= MAX_CACHED) cache.clear();
+  cache.set(key, found);
+  return found;
+}
+
+/** Returns the due times of a local day on which the clock changes, in order. */
+function timesOfChangingDay(
+  { minutes, hours, followsClock }: Extract<Cron, { kind: 'fields' }>,
+  dayMs: number,
+  { atMs, beforeMs, afterMs }: ClockChange,
+): readonly number[] {
+  const times = new Set<number>();
+  for (const hour of hours) {
+    for (const minute of minutes) {
+      const shownMs = dayMs + hour * HOUR_MS + minute * MINUTE_MS;
+      const [oldClockMs, newClockMs] = [shownMs - beforeMs, shownMs - afterMs];
+      const isBeforeChange = oldClockMs < atMs;
+      const isAfterChange = newClockMs >= atMs;
+      if (isBeforeChange) times.add(oldClockMs);
+      if (isAfterChange && (followsClock || !isBeforeChange)) times.add(newClockMs);
+      // The clock skips this time.
+      if (!followsClock && !isBeforeChange && !isAfterChange) times.add(atMs);
+    }
+  }
+  return [...times].sort((left, right) => left - right);
+}
+
+/** Returns the first due time of a local day after `afterMs`. */
+function timeOnDay(
+  cron: Extract<Cron, { kind: 'fields' }>,
+  dayMs: number,
+  timeZone: string,
+  afterMs: number,
+): number | undefined {
+  const change = changeNear(timeZone, dayMs);
+  if (change.beforeMs !== change.afterMs)
+    return timesOfChangingDay(cron, dayMs, change).find((timeMs) => timeMs > afterMs);
+  const startMs = dayMs - change.beforeMs;
+  for (const hour of cron.hours) {
+    const hourMs = startMs + hour * HOUR_MS;
+    if (hourMs + HOUR_MS <= afterMs) continue;
+    const minute = cron.minutes.find((each) => hourMs + each * MINUTE_MS > afterMs);
+    if (minute !== undefined) return hourMs + minute * MINUTE_MS;
+  }
+  return undefined;
+}
+
+/**
+ * Returns when a schedule is due next after a time; undefined when it never is. Throws INVALID_ARGUMENT.
+ *
+ * When the clock changes, a fixed hour is due exactly once: if it is skipped, directly afterwards, and if it occurs
+ * twice, the first time. An hour with `*` or a step is due whenever the clock shows it.
+ */
+export function nextTimeMs(schedule: CronSchedule, afterMs: number): number | undefined {
+  const cron = parsed(schedule);
+  if (cron.kind === 'every') return (Math.floor(afterMs / cron.periodMs) + 1) * cron.periodMs;
+  const { timeZone } = schedule;
+  const firstDayMs = Math.floor(localTimeMs(timeZone, afterMs) / DAY_MS) * DAY_MS;
+  for (let day = 0; day <= MAX_DAYS; day++) {
+    const dayMs = firstDayMs + day * DAY_MS;
+    if (!cron.isDue(dayMs)) continue;
+    const timeMs = timeOnDay(cron, dayMs, timeZone, afterMs);
+    if (timeMs !== undefined) return timeMs;
+  }
+  return undefined;
+}
+
+/** Returns the latest due time up to `untilMs`. `firstMs` is an earlier due time. */
+export function latestTimeMs(schedule: CronSchedule, firstMs: number, untilMs: number): number {
+  let latestMs = firstMs;
+  let endMs = untilMs;
+  while (endMs - latestMs >= MINUTE_MS) {
+    const middleMs = Math.floor((latestMs + endMs) / 2);
+    const timeMs = nextTimeMs(schedule, middleMs);
+    if (timeMs !== undefined && timeMs <= untilMs) latestMs = timeMs;
+    else endMs = middleMs;
+  }
+  return latestMs;
+}
+
+/** Throws INVALID_ARGUMENT for a schedule that is invalid or never due, or has an unknown time zone. */
+export function requireSchedule(schedule: CronSchedule, nowMs: number): void {
+  localTimeMs(schedule.timeZone, nowMs);
+  if (nextTimeMs(schedule, nowMs) !== undefined) return;
+  throw invalidArgument(`the schedule "${schedule.cron}" is never due`);
+}
+
+/** A cache, because creating a format is slow. There are a few hundred time zones. */
+const formats = new Map<string, Intl.DateTimeFormat>();
+
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  const known = formats.get(timeZone);
+  if (known !== undefined) return known;
+  try {
+    const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
+    formats.set(timeZone, format);
+    return format;
+  } catch (cause) {
+    throw invalidArgument(`invalid time zone "${timeZone}" of the schedule`, {
+      help: 'for example Europe/Berlin or UTC',
+      cause,
+    });
+  }
+}
+
+/** Returns how far the clocks of a time zone are ahead of UTC. Throws INVALID_ARGUMENT for an unknown one. */
+function offsetMs(timeZone: string, atMs: number): number {
+  const [, sign, hours, minutes] = /GMT([+-])(\d\d):(\d\d)/.exec(formatOf(timeZone).format(atMs)) ?? [];
+  const amountMs = Number(hours ?? 0) * HOUR_MS + Number(minutes ?? 0) * MINUTE_MS;
+  return sign === '-' ? -amountMs : amountMs;
+}
+
+/** Returns the local time as if it were UTC. */
+export function localTimeMs(timeZone: string, atMs: number): number {
+  return atMs + offsetMs(timeZone, atMs);
+}
+
+/** A change of the clocks; without one, both offsets are equal. */
+interface ClockChange {
+  readonly atMs: number;
+  /** The offset from UTC before the change. */
+  readonly beforeMs: number;
+  readonly afterMs: number;
+}
+
+/** Clocks are at most 14 hours ahead of UTC and 12 behind. */
+const MAX_AHEAD_MS = 14 * HOUR_MS;
+const MAX_BEHIND_MS = 12 * HOUR_MS;
+
+/** Returns the change of the clocks on a local day, or close to it; `dayMs` is its beginning as shown by the clocks. */
+function changeNear(timeZone: string, dayMs: number): ClockChange {
+  let lastMs = dayMs - MAX_AHEAD_MS;
+  let atMs = dayMs + 24 * HOUR_MS + MAX_BEHIND_MS;
+  const beforeMs = offsetMs(timeZone, lastMs);
+  const afterMs = offsetMs(timeZone, atMs);
+  while (beforeMs !== afterMs && atMs - lastMs > MINUTE_MS) {
+    const middleMs = lastMs + Math.floor((atMs - lastMs) / 2 / MINUTE_MS) * MINUTE_MS;
+    if (offsetMs(timeZone, middleMs) === beforeMs) lastMs = middleMs;
+    else atMs = middleMs;
+  }
+  return { atMs, beforeMs, afterMs };
+}

@@ -1,0 +1,158 @@
+import type { Service, ServiceRun, ServiceRuns } from '../domain/objects.ts';
+import { latestTimeMs, nextTimeMs } from './cron.ts';
+import { type ServiceSchedule, scheduleOf } from './schedule.ts';
+
+const NO_RUNS: ServiceRuns = { plannedBy: '', items: [] };
+
+/** Returns the runs that have tasks now. */
+export function openRuns({ runs }: Pick<Service, 'runs'>): readonly ServiceRun[] {
+  return runs?.items.filter(({ state }) => state === 'running') ?? [];
+}
+
+/** Returns the `specVersion` of the tasks that a job has to complete now. */
+export function versionsAtWork(service: Pick<Service, 'runs' | 'spec' | 'specVersion'>): readonly number[] {
+  if (scheduleOf(service.spec) === undefined) return [service.specVersion];
+  return openRuns(service).flatMap(({ specVersion }) => (specVersion === undefined ? [] : [specVersion]));
+}
+
+/** Returns the `specVersion` of the tasks in the newest run of a job. */
+export function runVersion({ runs, specVersion }: Pick<Service, 'runs' | 'specVersion'>): number {
+  return runs?.items.findLast((run) => run.specVersion !== undefined)?.specVersion ?? specVersion;
+}
+
+/** Returns a job that got its schedule while its tasks were running. They become a run, so that they can end. */
+export function withAdoptedRun(service: Service, startedAtMs: number): Service {
+  const { specVersion, runs } = service;
+  if (runs !== undefined) return service;
+  const run: ServiceRun = {
+    plannedAtMs: startedAtMs,
+    startedAtMs,
+    state: 'running',
+    specVersion,
+    manual: true,
+  };
+  return { ...service, runs: { ...NO_RUNS, items: [run] } };
+}
+
+/** Returns the last run that ended, or else the last one that was skipped. */
+export function lastResult({ runs }: Pick<Service, 'runs'>): ServiceRun | undefined {
+  const ended = runs?.items.filter(({ state }) => state !== 'running') ?? [];
+  return ended.findLast(({ state }) => state !== 'skipped') ?? ended.at(-1);
+}
+
+/** Keeps the newest runs. Skipped ones are counted separately, so that the results of others stay. */
+function trimmed(items: readonly ServiceRun[], history: number): readonly ServiceRun[] {
+  const counts = { skipped: 0, ended: 0 };
+  return items
+    .toReversed()
+    .filter(({ state }) => {
+      if (state === 'running') return true;
+      const kind = state === 'skipped' ? 'skipped' : 'ended';
+      counts[kind] += 1;
+      return counts[kind] <= history;
+    })
+    .reverse();
+}
+
+function withRun(service: Service, run: ServiceRun, history: number): Service {
+  const { items, ...runs } = service.runs ?? NO_RUNS;
+  const all = [...items, run].sort((left, right) => left.plannedAtMs - right.plannedAtMs);
+  return { ...service, runs: { ...runs, items: trimmed(all, history) } };
+}
+
+/** Returns the service with changed runs, which are found by their planned time. */
+export function withChangedRuns(service: Service, changed: readonly ServiceRun[], history: number): Service {
+  const { runs } = service;
+  if (runs === undefined || changed.length === 0) return service;
+  const items = runs.items.map(
+    (run) => changed.find(({ plannedAtMs }) => plannedAtMs === run.plannedAtMs) ?? run,
+  );
+  return { ...service, runs: { ...runs, items: trimmed(items, history) } };
+}
+
+type NewRun = Pick<ServiceRun, 'plannedAtMs' | 'manual' | 'missed'>;
+
+/**
+ * Returns the service with a new run, which is skipped if the previous one has not ended and must not be replaced. The
+ * run is stored before its first task, so that a new leader continues it.
+ */
+export function beginRun(
+  service: Service,
+  { overlap, history }: ServiceSchedule,
+  run: NewRun,
+  nowMs: number,
+): Service {
+  const open = openRuns(service);
+  if (open.length > 0 && overlap === 'skip') {
+    return withRun(service, { ...run, state: 'skipped', cause: 'overlap' }, history);
+  }
+  const replaced = overlap === 'replace' ? open : [];
+  const specVersion = service.specVersion + 1;
+  const withStoppedRuns = withChangedRuns(
+    service,
+    replaced.map((one) => ({ ...one, state: 'stopped', cause: 'replaced', endedAtMs: nowMs })),
+    history,
+  );
+  return withRun(
+    { ...withStoppedRuns, specVersion },
+    { ...run, state: 'running', startedAtMs: nowMs, specVersion },
+    history,
+  );
+}
+
+/** Identifies the schedule for which the next time was calculated. */
+function planOf({ times: { cron, timeZone } }: ServiceSchedule): string {
+  return `${cron} ${timeZone}`;
+}
+
+/** Counting more missed runs would delay a new leader that has many services. */
+export const MAX_MISSED = 1_000;
+
+/**
+ * Returns the service with its next run if it is due, and with the time of the following one. If several runs were
+ * missed, only the latest one starts.
+ */
+export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: number): Service {
+  const { times, deadlineMs = Number.POSITIVE_INFINITY } = schedule;
+  const runs: ServiceRuns = service.runs ?? NO_RUNS;
+  const { nextAtMs, suspended } = runs;
+  const plannedBy = planOf(schedule);
+  const withNextTime = (next: Service): Service => {
+    const atMs = suspended === true ? undefined : nextTimeMs(times, nowMs);
+    const items = next.runs?.items ?? runs.items;
+    const isOff = suspended === true ? { suspended } : {};
+    return {
+      ...next,
+      runs: { plannedBy, items, ...isOff, ...(atMs === undefined ? {} : { nextAtMs: atMs }) },
+    };
+  };
+  if (plannedBy !== runs.plannedBy || suspended === true) {
+    const isUpToDate = plannedBy === runs.plannedBy && nextAtMs === undefined;
+    return isUpToDate ? service : withNextTime(service);
+  }
+  if (nextAtMs === undefined || nowMs < nextAtMs) return service;
+  const plannedAtMs = latestTimeMs(times, nextAtMs, nowMs);
+  let missed = 0;
+  for (let atMs = nextAtMs; atMs < plannedAtMs && missed < MAX_MISSED; missed++) {
+    atMs = nextTimeMs(times, atMs) ?? plannedAtMs;
+  }
+  const run: NewRun = { plannedAtMs, ...(missed === 0 ? {} : { missed }) };
+  // A user can have started a run in the same millisecond.
+  if (runs.items.some((one) => one.plannedAtMs === plannedAtMs)) return withNextTime(service);
+  const next =
+    nowMs - plannedAtMs > deadlineMs
+      ? withRun(service, { ...run, state: 'skipped', cause: 'late' }, schedule.history)
+      : beginRun(service, schedule, run, nowMs);
+  return withNextTime(next);
+}
+
+/** Runs that have begun continue. */
+export function withSuspension(service: Service, isSuspended: boolean, nowMs: number): Service {
+  const schedule = scheduleOf(service.spec);
+  if (schedule === undefined) return service;
+  const { nextAtMs: _, suspended: _before, ...runs } = service.runs ?? NO_RUNS;
+  const plannedBy = planOf(schedule);
+  if (isSuspended) return { ...service, runs: { ...runs, plannedBy, suspended: true } };
+  const nextAtMs = nextTimeMs(schedule.times, nowMs);
+  return { ...service, runs: { ...runs, plannedBy, ...(nextAtMs === undefined ? {} : { nextAtMs }) } };
+}

@@ -1,0 +1,107 @@
+import type { Labels, Schedule, ServiceSpec } from '../domain/objects.ts';
+import { SkepError } from '../errors.ts';
+import { isJob, type Job } from '../services/service-mode.ts';
+import { parseTruth } from '../text/units.ts';
+import { type CronSchedule, requireSchedule } from './cron.ts';
+
+export const DEFAULT_RUN_HISTORY = 10;
+
+/** The times at which a service runs, and its job. */
+export interface ServiceSchedule {
+  readonly times: CronSchedule;
+  readonly overlap: NonNullable<Schedule['overlap']>;
+  readonly deadlineMs?: number;
+  /** How many runs are kept. */
+  readonly history: number;
+  readonly job: Job;
+}
+
+type Scheduled = Pick<ServiceSpec, 'name' | 'mode' | 'labels' | 'schedule' | 'task'>;
+
+const PREFIX = 'swarm.cronjob.';
+
+/** The labels that swarm-cronjob reads from a service, without their prefix. Others have no effect here. */
+interface CronLabels {
+  readonly cron: string;
+  readonly overlap: 'skip' | 'replace';
+  readonly replicas: number;
+  /** Why the labels have no effect. */
+  readonly problem?: string;
+}
+
+/** A cache, because the managers need all schedules in every pass. Labels are never changed in place. */
+const cache = new WeakMap<Labels, CronLabels | null>();
+
+function readLabels(labels: Labels): CronLabels | null {
+  const label = (name: string): string => (labels[`${PREFIX}${name}`] ?? '').trim();
+  if (parseTruth(label('enable')) !== true) return null;
+  const fields = label('schedule').split(/\s+/);
+  // An optional first field has the seconds.
+  const cron = (fields.length === 6 && !label('schedule').startsWith('@') ? fields.slice(1) : fields).join(
+    ' ',
+  );
+  const replicas = Number(label('replicas') || 1);
+  const isSkipping = parseTruth(label('skip-running')) === true;
+  const read: CronLabels = { cron, overlap: isSkipping ? 'skip' : 'replace', replicas };
+  if (!Number.isInteger(replicas) || replicas < 1)
+    return { ...read, problem: `${PREFIX}replicas must be an integer of at least 1` };
+  try {
+    requireSchedule({ cron, timeZone: 'UTC', name: '' }, 0);
+    return read;
+  } catch (thrown) {
+    if (!(thrown instanceof SkepError)) throw thrown;
+    return { ...read, problem: `${PREFIX}schedule: ${thrown.message}` };
+  }
+}
+
+function cronLabels(labels: Labels): CronLabels | null {
+  const found = cache.get(labels);
+  if (found !== undefined) return found;
+  const read = labels[`${PREFIX}enable`] === undefined ? null : readLabels(labels);
+  cache.set(labels, read);
+  return read;
+}
+
+/** Returns the job that swarm-cronjob would make of a service; undefined for a service that serves. */
+function labelledJob({ mode, task }: Scheduled, replicas: number): Job | undefined {
+  if (isJob(mode)) return mode;
+  if (mode.kind === 'replicated')
+    return mode.replicas === 0 ? { kind: 'replicated-job', replicas } : undefined;
+  return task.restart.condition === 'none' ? { kind: 'global-job' } : undefined;
+}
+
+/** Returns when a service runs, by its own schedule or the labels of swarm-cronjob; undefined without one. */
+export function scheduleOf(spec: Scheduled): ServiceSchedule | undefined {
+  const { name, mode, schedule } = spec;
+  if (schedule !== undefined && isJob(mode)) {
+    const { cron, timeZone = 'UTC', overlap = 'skip', deadlineMs, history = DEFAULT_RUN_HISTORY } = schedule;
+    return {
+      times: { cron, timeZone, name },
+      overlap,
+      history,
+      job: mode,
+      ...(deadlineMs === undefined ? {} : { deadlineMs }),
+    };
+  }
+  const labels = cronLabels(spec.labels);
+  if (labels === null || labels.problem !== undefined) return undefined;
+  const job = labelledJob(spec, labels.replicas);
+  if (job === undefined) return undefined;
+  const times = { cron: labels.cron, timeZone: 'UTC', name };
+  return { times, overlap: labels.overlap, history: DEFAULT_RUN_HISTORY, job };
+}
+
+/** Returns the service as a job, also when only its labels make it one; undefined for a service that serves. */
+export function jobOf(spec: Scheduled): Job | undefined {
+  return isJob(spec.mode) ? spec.mode : scheduleOf(spec)?.job;
+}
+
+/** Returns why the labels of swarm-cronjob have no effect, as sentences for warnings. */
+export function scheduleWarnings(spec: Scheduled): readonly string[] {
+  const labels = spec.schedule === undefined ? cronLabels(spec.labels) : null;
+  if (labels === null) return [];
+  if (labels.problem !== undefined) return [`the service has no schedule: ${labels.problem}`];
+  if (scheduleOf(spec) !== undefined) return [];
+  const need = spec.mode.kind === 'replicated' ? 'replicas: 0' : 'the restart condition none';
+  return [`no effect of the labels ${PREFIX}*: a service that runs at certain times needs ${need}`];
+}

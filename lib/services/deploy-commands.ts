@@ -1,0 +1,114 @@
+import type { DeployCommands, Deployment, DeployResult, Service, ServiceSpec } from '../domain/objects.ts';
+import { isSameData } from '../same-data.ts';
+import { formatCommand } from '../specification/field.ts';
+import { NO_HEALTH_CHECK } from './health-check.ts';
+
+export const DEFAULT_COMMAND_TIMEOUT_MS = 5 * 60_000;
+
+type DeployedService = Pick<Service, 'deployment'>;
+
+/** Reports whether the service is the job that runs the commands of another one. Lists do not contain it. */
+export function isCommandJob({ deployment }: DeployedService): boolean {
+  return deployment?.phase === 'job';
+}
+
+/** Reports whether no task may start with the current version, because the command before it has not succeeded. */
+export function isHeldBack({ deployment }: DeployedService): boolean {
+  return deployment?.phase === 'before' || deployment?.phase === 'failed';
+}
+
+export function newDeployment(
+  { before, after }: { readonly [Side in keyof DeployCommands]?: DeployCommands[Side] | undefined } = {},
+  former?: Deployment,
+): Deployment | undefined {
+  // The next run begins when the former one has stopped.
+  const job = former?.jobId === undefined ? {} : { jobId: former.jobId };
+  if (before !== undefined) return { ...job, phase: 'before' };
+  if (after !== undefined) return { ...job, phase: 'rolling' };
+  return former === undefined ? undefined : { ...job, phase: 'done' };
+}
+
+/** `isNewVersion`: the tasks of the service will be replaced. */
+export function withDeployment(service: Service, before: Service, isNewVersion: boolean): Service {
+  const { deployment: _, ...others } = service;
+  const { deployCommands } = service.spec;
+  const former = before.deployment;
+  const isNewCommand =
+    isHeldBack(before) && !isSameData(before.spec.deployCommands?.before, deployCommands?.before);
+  if (isNewVersion || isNewCommand) {
+    const deployment = newDeployment(deployCommands, former);
+    return deployment === undefined ? others : { ...others, deployment };
+  }
+  if (former === undefined) return others;
+  // A paused update stays paused if only the number of tasks or the labels change.
+  const { updateStatus } = before;
+  const status = isHeldBack(before) && updateStatus !== undefined ? { updateStatus } : {};
+  return { ...others, ...status, deployment: former };
+}
+
+/** A command that a change of a service will run. */
+export interface StartedCommand {
+  readonly when: 'before' | 'after';
+  readonly command: readonly string[];
+}
+
+/** Returns the commands that the change from `before` to `after` runs. Without `before`, the service is new. */
+export function startedCommands(
+  { spec: { deployCommands = {} }, specVersion, deployment }: Service,
+  before?: Service,
+): readonly StartedCommand[] {
+  const phase = deployment?.phase;
+  if (phase === before?.deployment?.phase && specVersion === before?.specVersion) return [];
+  const sides =
+    phase === 'before' ? (['before', 'after'] as const) : phase === 'rolling' ? (['after'] as const) : [];
+  return sides.flatMap((when) => {
+    const command = deployCommands[when]?.command;
+    return command === undefined ? [] : [{ when, command }];
+  });
+}
+
+export function startedCommandText({ when, command }: StartedCommand): string {
+  const moment = when === 'before' ? 'before the first task starts with' : 'when all tasks have';
+  return `${formatCommand(command)} runs once ${moment} the new version.`;
+}
+
+export function withoutCommands(service: Service): Service {
+  const { deployment, ...others } = service;
+  if (deployment === undefined) return service;
+  const job = deployment.jobId === undefined ? {} : { jobId: deployment.jobId };
+  return { ...others, deployment: { ...job, phase: 'done' } };
+}
+
+/** Labels that would make Skep and other programs treat the job like the service. */
+const MEANT_FOR_SERVICE = /^(?:traefik\.|swarm\.cronjob\.|com\.docker\.stack\.)/i;
+
+/** Returns the specification of the job that runs a command as the tasks of the service would. */
+export function commandSpec(spec: ServiceSpec, command: readonly string[]): ServiceSpec {
+  const { name, labels, task, update, rollback, dependsOn } = spec;
+  const { imagePolicy: _, hostname: _own, ...container } = task.container;
+  return {
+    // No user can choose a name with a dot.
+    name: `${name}.deploy`,
+    labels: Object.fromEntries(Object.entries(labels).filter(([key]) => !MEANT_FOR_SERVICE.test(key))),
+    mode: { kind: 'replicated-job', replicas: 1 },
+    task: {
+      ...task,
+      container: { ...container, args: command, health: NO_HEALTH_CHECK },
+      // It runs beside the tasks, whose reservations may leave no room.
+      reservations: {},
+      restart: { ...task.restart, condition: 'none' },
+      placement: { constraints: task.placement.constraints, maxReplicasPerNode: 0 },
+      networks: task.networks.map(({ target }) => ({ target, aliases: [] })),
+      drainMs: 0,
+    },
+    update,
+    rollback,
+    endpoint: { mode: 'dnsrr', ports: [] },
+    ...(dependsOn === undefined ? {} : { dependsOn }),
+  };
+}
+
+/** Returns a sentence about a command that failed; undefined when it succeeded. */
+export function commandProblem({ command, problem }: DeployResult): string | undefined {
+  return problem === undefined ? undefined : `the command ${command} the deploy failed: ${problem}`;
+}

@@ -1,0 +1,184 @@
+import type {
+  Release,
+  ReleaseFailure,
+  ReleaseNumbers,
+  ReleasePolicy,
+  Service,
+  ServiceSpec,
+  Task,
+} from '../domain/objects.ts';
+import { formatDuration } from '../text/units.ts';
+import { withStateOf } from './autoscale.ts';
+import { withoutCommands } from './deploy-commands.ts';
+
+export const DEFAULT_PAUSE_MS = 5 * 60_000;
+export const DEFAULT_KEEP_MS = 5 * 60_000;
+const DEFAULT_SUCCESS_RATE = 99;
+/** The number of requests that a decision needs. */
+export const MIN_REQUESTS = 20;
+/** The share of the answers, in percent, that can take longer than the limit. */
+const SLOW_PERCENT = 5;
+
+/** Reports whether a new version runs beside the old one. */
+export function isReleasing({ release }: { readonly release?: Release | undefined }): boolean {
+  return release !== undefined && release.state !== 'promoted' && release.state !== 'withdrawn';
+}
+
+/** Reports whether the new version of a release has replaced the old one for all clients. */
+export function hasAllTraffic({ release }: Pick<Service, 'release'>): boolean {
+  return release?.state === 'keeping' || release?.state === 'finishing';
+}
+
+export function isOfRelease({ newVersion }: Release, { specVersion }: Pick<Task, 'specVersion'>): boolean {
+  return specVersion >= newVersion;
+}
+
+/** Reports whether the task's version gets traffic now. All do without a release, or with a share of 1 to 99 %. */
+export function getsTraffic(service: Pick<Service, 'release'>, task: Pick<Task, 'specVersion'>): boolean {
+  const { release } = service;
+  if (release === undefined || !isReleasing(service)) return true;
+  return release.share > 0 && release.share < 100 ? true : isOfRelease(release, task) === release.share > 0;
+}
+
+/** Returns the number of steps before the new version gets all the traffic. */
+function stepsOf({ kind, steps }: ReleasePolicy): number {
+  return kind === 'canary' ? steps.length : 1;
+}
+
+export function isLastStep({ policy, step }: Pick<Release, 'policy' | 'step'>): boolean {
+  return step >= stepsOf(policy);
+}
+
+/** Returns the share of the traffic that the new version gets in the current step, in percent. */
+export function shareOfStep({ policy, step }: Pick<Release, 'policy' | 'step'>): number {
+  if (isLastStep({ policy, step })) return 100;
+  return policy.kind === 'canary' ? (policy.steps[step] ?? 100) : 0;
+}
+
+/** Returns how many tasks the new version needs in the current step. */
+export function newTasksOf(release: Pick<Release, 'policy' | 'step'>, replicas: number): number {
+  const percent = release.policy.kind === 'canary' ? shareOfStep(release) : 100;
+  return Math.ceil((percent * replicas) / 100);
+}
+
+/** Returns the release with the next step, or the last one with `toEnd`. Its tasks have to start first. */
+export function withNextStep(release: Release, nowMs: number, toEnd = false): Release {
+  if (release.state === 'keeping') return { ...release, state: 'finishing', sinceMs: nowMs };
+  const { numbers: _ofThisStep, ...others } = release;
+  const step = toEnd ? stepsOf(release.policy) : release.step + 1;
+  return { ...others, state: 'starting', sinceMs: nowMs, step };
+}
+
+/** Returns the specification from before the release, for the current number of replicas. */
+function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
+  return { ...withStateOf(spec, previousSpec), mode: spec.mode };
+}
+
+/** Returns the service with its old version, which gets all the traffic at once. */
+export function withdrawRelease(
+  service: Service,
+  { failure, reason }: { readonly failure: ReleaseFailure; readonly reason: string },
+  nowMs: number,
+): Service {
+  const { previousSpec: _restored, unproven: _left, release, ...others } = withoutCommands(service);
+  return {
+    ...others,
+    spec: specBefore(service),
+    specVersion: service.specVersion + 1,
+    updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
+    ...(release === undefined
+      ? {}
+      : { release: { ...release, state: 'withdrawing', sinceMs: nowMs, share: 0, failure } }),
+  };
+}
+
+/** Returns the minimum share of successful answers in percent; 0 for none. */
+export function minSuccessRate({ successRate, promote }: ReleasePolicy): number {
+  return successRate ?? (promote === 'manual' ? 0 : DEFAULT_SUCCESS_RATE);
+}
+
+export function isMeasured(policy: ReleasePolicy): boolean {
+  return minSuccessRate(policy) > 0 || policy.latencyMs !== undefined;
+}
+
+/**
+ * The result of the comparison with the limits. `few` means that there are too few requests, and `close` that the
+ * numbers miss a limit so narrowly that this can be chance.
+ */
+export type Judgement =
+  | { readonly verdict: 'good' | 'few' }
+  | { readonly verdict: 'bad' | 'close'; readonly failure: ReleaseFailure };
+
+/** Reports whether the count exceeds the expected one by more than three standard deviations, so not by chance. */
+function isClear(count: number, expected: number): boolean {
+  return count > expected + 3 * Math.sqrt(expected) + 1;
+}
+
+export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | undefined): Judgement {
+  if (!isMeasured(policy)) return { verdict: 'good' };
+  if (numbers === undefined || numbers.requests < MIN_REQUESTS) return { verdict: 'few' };
+  const { requests, errors, slow, latencyMs } = numbers;
+  const limit = minSuccessRate(policy);
+  const allowed = (requests * (100 - limit)) / 100;
+  const judge = (count: number, most: number, failure: ReleaseFailure): Judgement | undefined =>
+    count <= most ? undefined : { verdict: isClear(count, most) ? 'bad' : 'close', failure };
+  const ofErrors = judge(errors, allowed, {
+    cause: 'success-rate',
+    limit,
+    requests,
+    value: successRateOf(numbers),
+  });
+  const ofLatency =
+    policy.latencyMs === undefined
+      ? undefined
+      : judge(slow, (requests * SLOW_PERCENT) / 100, {
+          cause: 'latency',
+          limit: policy.latencyMs,
+          requests,
+          value: latencyMs,
+        });
+  const found = [ofErrors, ofLatency].filter((judgement) => judgement !== undefined);
+  return found.find(({ verdict }) => verdict === 'bad') ?? found[0] ?? { verdict: 'good' };
+}
+
+/** Returns the share of successful answers in percent, rounded down so that 100 means all. */
+export function successRateOf({ requests, errors }: ReleaseNumbers): number {
+  return requests === 0 ? 100 : Math.floor((1_000 * (requests - errors)) / requests) / 10;
+}
+
+/** Returns the numbers of a failure as text; undefined when none decided. */
+export function failureText({ cause, value, limit, requests }: ReleaseFailure): string | undefined {
+  if (value === undefined || limit === undefined) return undefined;
+  return cause === 'latency'
+    ? `95 % of ${requests} answers of the new version began within ${formatDuration(value)}, more than the limit of ${formatDuration(limit)}`
+    : `${value} % of ${requests} requests to the new version succeeded, less than the limit of ${limit} %`;
+}
+
+/** Returns what a release in progress does, and what it waits for. */
+export function releaseText({ spec, release }: Pick<Service, 'spec' | 'release'>): string {
+  if (release === undefined) return '';
+  const { state, policy, share, numbers } = release;
+  const isDivided = share > 0 && share < 100;
+  const name = isDivided ? `canary with ${share} % of the traffic` : policy.kind;
+  if (state === 'starting') return `${name}: tasks of the new version are starting`;
+  if (state === 'finishing') return `${name}: the old tasks stop`;
+  if (state === 'withdrawing') return `${name}: the new tasks stop`;
+  const parts = [
+    ...(share === 0 ? ['the new tasks are ready'] : []),
+    ...(state === 'keeping' ? ['the new version has all the traffic, and the old tasks still run'] : []),
+    ...(numbers === undefined ? [] : [numbersText(policy, numbers)]),
+    ...(state === 'watching' && policy.promote === 'manual'
+      ? [`waiting for skep service promote ${spec.name}`]
+      : []),
+  ];
+  return parts.length === 0 ? name : `${name}: ${parts.join('; ')}`;
+}
+
+function numbersText(policy: ReleasePolicy, numbers: ReleaseNumbers): string {
+  const { requests } = numbers;
+  const judgement = judgeNumbers(policy, numbers);
+  if (requests === 0 && judgement.verdict === 'good') return 'no requests yet';
+  if (judgement.verdict === 'few') return `${requests} of the ${MIN_REQUESTS} requests for a judgement`;
+  if (judgement.verdict === 'close') return `${failureText(judgement.failure)}, but this can be chance`;
+  return `${successRateOf(numbers)} % of ${requests} requests succeeded`;
+}

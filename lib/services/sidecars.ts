@@ -1,0 +1,48 @@
+import type { Sidecar, Task } from '../domain/objects.ts';
+import { encodeBase36, shortId } from '../identifiers.ts';
+import { digestOf } from '../images/digest.ts';
+
+const NONE: readonly Sidecar[] = [];
+
+/** A sidecar in the form of a task. The managers only know its task. */
+export interface SidecarTask extends Task {
+  readonly sidecar: string;
+}
+
+export function sidecarsOf({ spec }: Pick<Task, 'spec'>): readonly Sidecar[] {
+  return spec.sidecars?.items ?? NONE;
+}
+
+export function isSidecar(task: Task): task is SidecarTask {
+  return 'sidecar' in task;
+}
+
+/** The ID looks like that of a task, and is the same on all machines. */
+export function sidecarId(taskId: string, name: string): string {
+  const digest = digestOf(new TextEncoder().encode(`${taskId}/${name}`));
+  return encodeBase36(Buffer.from(digest.slice('sha256:'.length), 'hex'), taskId.length);
+}
+
+/** Returns the container of a sidecar, which shares the addresses, secrets and configs of its task. */
+export function sidecarTask(task: Task, { name, container, limits }: Sidecar): SidecarTask {
+  const { secrets, configs, hostname = shortId(task.id) } = task.spec.container;
+  const { sidecars: _, ...spec } = task.spec;
+  return {
+    ...task,
+    id: sidecarId(task.id, name),
+    sidecar: name,
+    ports: [],
+    spec: {
+      ...spec,
+      container: {
+        hostname,
+        ...container,
+        ...(secrets === undefined ? {} : { secrets }),
+        ...(configs === undefined ? {} : { configs }),
+      },
+      limits,
+      reservations: {},
+      drainMs: 0,
+    },
+  };
+}

@@ -1,0 +1,87 @@
+import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
+import type { PromoteServiceRequest, ServiceResponse } from '../../../proto/messages.ts';
+import { isUnproven, revisionChanges } from '../../store/core/service-revisions.ts';
+import { exclusiveVolume } from '../../store/core/volume-places.ts';
+import type { StoreView } from '../../store/store.ts';
+import type { Outcome, RuleContext } from '../rule.ts';
+import { findService } from './references.ts';
+
+/** Throws INVALID_ARGUMENT when two versions cannot run at the same time, because only one task can use a volume. */
+export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
+  const volume = spec.release === undefined ? undefined : exclusiveVolume(view, spec);
+  if (volume === undefined) return;
+  throw invalidArgument(
+    `service "${spec.name}": ${spec.release?.kind} updates run two versions at the same time, but only one task can write to the volume ${volume.spec.name}`,
+    { help: `mount the volume read-only, or update the service without --${spec.release?.kind}` },
+  );
+}
+
+/** Reports whether the old version still runs, so that the service can return to it at once. */
+export function canAbort(service: Service): boolean {
+  const { release, specVersion } = service;
+  const isCurrent = release !== undefined && isReleasing(service) && specVersion === release.newVersion;
+  return isCurrent && release.state !== 'finishing';
+}
+
+function requireRelease(service: Service): Release {
+  const { release, spec } = service;
+  if (release !== undefined && canAbort(service)) return release;
+  const isEnding = isReleasing(service);
+  const reason = isEnding
+    ? `its update is ending (${releaseText(service)})`
+    : 'no canary or blue-green update is in progress';
+  throw failedPrecondition(`service "${spec.name}": ${reason}`, {
+    help: `skep service rollback ${spec.name} returns to the version before the last update`,
+  });
+}
+
+/** Gives the new version of a service its next share of the traffic, or all of it. */
+export function promoteServiceRule(
+  view: StoreView,
+  { nowMs }: RuleContext,
+  { reference, full }: PromoteServiceRequest,
+): Outcome<Service> {
+  const service = findService(view, reference);
+  const release = requireRelease(service);
+  if (release.state === 'starting') {
+    throw failedPrecondition(
+      `service "${service.spec.name}": the tasks of the new version are not ready yet`,
+      { help: `skep service ps ${service.spec.name} shows what they wait for` },
+    );
+  }
+  const next: Service = { ...service, release: withNextStep(release, nowMs, full) };
+  return { changes: [{ kind: 'put', object: next }], result: next };
+}
+
+/** Returns to the old version of a service, whose tasks still run. */
+export function abortRelease(
+  view: StoreView,
+  context: RuleContext,
+  service: Service,
+): Outcome<ServiceResponse> {
+  const { nowMs, author = '' } = context;
+  const wasUnproven = isUnproven(service);
+  const reason = 'update rolled back: aborted by a user';
+  const next: Service = {
+    ...withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs),
+    previousSpec: service.spec,
+    ...(wasUnproven ? { unproven: 'previousSpec' } : {}),
+  };
+  return {
+    changes: [{ kind: 'put', object: next }, ...revisionChanges(view, service, next, { nowMs, author })],
+    result: { service: next, warnings: [] },
+  };
+}
+
+/** Throws FAILED_PRECONDITION when the service has no canary or blue-green update in progress. */
+export function abortServiceRule(
+  view: StoreView,
+  context: RuleContext,
+  reference: string,
+): Outcome<ServiceResponse> {
+  const service = findService(view, reference);
+  requireRelease(service);
+  return abortRelease(view, context, service);
+}

@@ -1,0 +1,278 @@
+import type { Task } from '../../../lib/domain/objects.ts';
+import {
+  addCounts,
+  LOAD_WINDOW_MS,
+  type LoadSample,
+  type LoadWindow,
+  type LoadWindows,
+  NO_REQUESTS,
+  needsLoad,
+  type RequestCounts,
+  type RequestTotals,
+  type TaskWindow,
+} from '../../../lib/services/load-windows.ts';
+import type { NodeLoad, ServiceLoad, TaskRequests } from '../../../proto/messages.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isServing } from './traffic-shares.ts';
+
+/** The interval at which nodes report the load of services that scale automatically. */
+export const LOAD_PERIOD_MS = 1_000;
+/** The minimum interval between updates of the list of services, because the store changes all the time. */
+const SERVICES_PERIOD_MS = 500;
+/** The numbers are incomplete when a node has not reported for this time. */
+const LATE_MS = 4_000;
+/** After this time without a report, a connected node has an earlier version of Skep that cannot report. */
+const SILENT_MS = 15_000;
+/** Samples are a little more frequent than heartbeats, whose period is random. */
+const SAMPLE_MS = 850;
+/** Rates over shorter times vary too much. */
+const MIN_RATE_MS = 300;
+/** The distance between two totals in a history. */
+const HISTORY_MS = 5_000;
+/** The tolerance for the transport time when the leader checks since when a node has counted. */
+const TRANSPORT_MS = 2_000;
+
+export interface LoadRecorder {
+  readonly windows: LoadWindows;
+  /** Returns the IDs of the services whose load the nodes must report. */
+  services(view: StoreView, nowMs: number): readonly string[];
+  record(view: StoreView, nodeId: string, load: NodeLoad, nowMs: number): void;
+}
+
+/** The last report of a node about a service, with the values calculated from it. */
+interface NodeReport {
+  heardAtMs: number;
+  /** Since when the requests at this node are counted. */
+  readonly sinceMs: number;
+  countedForMs: number;
+  requests: Map<string, RequestCounts>;
+  open: number;
+  rateStart: {
+    readonly sampledAtMs: number;
+    readonly requests: number;
+    readonly cpuTimesMs: ReadonlyMap<string, number>;
+  };
+  /** The number of requests that this leader has counted. */
+  added: number;
+  requestsPerSecond: number | undefined;
+  readonly usage: Map<string, { cpus: number | undefined; memoryBytes: number }>;
+}
+
+interface TaskRecord extends TaskWindow {
+  readonly specVersion: number | undefined;
+  total: RequestCounts;
+  readonly history: RequestTotals[];
+}
+
+interface ServiceRecord extends LoadWindow {
+  readonly requestedAtMs: number;
+  readonly nodes: Map<string, NodeReport>;
+  /** Since when the report of a node is missing. */
+  readonly missingSinceMs: Map<string, number>;
+  completeSinceMs: number | undefined;
+  silentNodes: readonly string[];
+  readonly tasks: Map<string, TaskRecord>;
+  readonly samples: LoadSample[];
+}
+
+export function createLoadRecorder(): LoadRecorder {
+  const windows = new Map<string, ServiceRecord>();
+  let listed = { index: -1, atMs: Number.NEGATIVE_INFINITY };
+
+  return {
+    windows,
+    services(view, nowMs) {
+      if (view.index !== listed.index && nowMs - listed.atMs >= SERVICES_PERIOD_MS) {
+        listed = { index: view.index, atMs: nowMs };
+        const needed = new Set<string>();
+        for (const service of view.services.values()) if (needsLoad(service)) needed.add(service.id);
+        for (const id of windows.keys()) if (!needed.has(id)) windows.delete(id);
+        for (const id of needed) if (!windows.has(id)) windows.set(id, newWindow(nowMs));
+      }
+      return [...windows.keys()];
+    },
+    record(view, nodeId, load, nowMs) {
+      for (const service of load.services) {
+        const window = windows.get(service.serviceId);
+        if (window === undefined) continue;
+        recordService(window, view, { nodeId, sampledAtMs: load.sampledAtMs, nowMs }, service);
+        const last = window.samples.at(-1);
+        if (last === undefined || nowMs - last.atMs >= SAMPLE_MS)
+          takeSample(window, view, service.serviceId, nowMs);
+      }
+    },
+  };
+}
+
+function newWindow(nowMs: number): ServiceRecord {
+  return {
+    requestedAtMs: nowMs,
+    nodes: new Map(),
+    missingSinceMs: new Map(),
+    completeSinceMs: undefined,
+    silentNodes: [],
+    tasks: new Map(),
+    samples: [],
+  };
+}
+
+interface ReportSource {
+  readonly nodeId: string;
+  /** By the clock of the node. */
+  readonly sampledAtMs: number;
+  readonly nowMs: number;
+}
+
+function recordService(
+  window: ServiceRecord,
+  view: StoreView,
+  source: ReportSource,
+  load: ServiceLoad,
+): void {
+  const { nodeId, sampledAtMs, nowMs } = source;
+  const { countedForMs = 0 } = load;
+  const known = window.nodes.get(nodeId);
+  // A node that has counted since an earlier leader only provides the start value with its first report.
+  const isFromEarlierLeader =
+    known === undefined && countedForMs > nowMs - window.requestedAtMs + TRANSPORT_MS;
+  const report = known ?? newReport(window, source, isFromEarlierLeader);
+  window.nodes.set(nodeId, report);
+  // After a restart, a daemon counts from zero. The counts of a task also start at zero if the last report omitted it.
+  const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
+  report.requests = new Map();
+  report.countedForMs = countedForMs;
+  report.heardAtMs = nowMs;
+  report.open = 0;
+  for (const { taskId, requests } of load.tasks) {
+    if (requests === undefined) continue;
+    report.open += requests.open;
+    const counts = countsOf(requests);
+    const added = addCounts(counts, before.get(taskId) ?? NO_REQUESTS, -1);
+    report.requests.set(taskId, counts);
+    if (isFromEarlierLeader || added.requests <= 0) continue;
+    report.added += added.requests;
+    addRequests(window, view.tasks.get(taskId), taskId, { ...added, atMs: nowMs });
+  }
+  recordRates(report, sampledAtMs, load);
+}
+
+function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLeader: boolean): NodeReport {
+  return {
+    heardAtMs: source.nowMs,
+    sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
+    countedForMs: 0,
+    requests: new Map(),
+    open: 0,
+    rateStart: { sampledAtMs: source.sampledAtMs, requests: 0, cpuTimesMs: new Map() },
+    added: 0,
+    requestsPerSecond: undefined,
+    usage: new Map(),
+  };
+}
+
+function countsOf({ requests, errors, responseTimes }: TaskRequests): RequestCounts {
+  return {
+    requests,
+    errors,
+    responseTimes: NO_REQUESTS.responseTimes.map((_, index) => responseTimes[index] ?? 0),
+  };
+}
+
+function addRequests(
+  { tasks }: ServiceRecord,
+  task: Task | undefined,
+  taskId: string,
+  { atMs, ...added }: RequestTotals,
+): void {
+  const known = tasks.get(taskId);
+  const window = known ?? { specVersion: task?.specVersion, total: NO_REQUESTS, history: [] };
+  tasks.set(taskId, window);
+  window.total = addCounts(window.total, added);
+  // Keeps totals at a distance of `HISTORY_MS`, and one from before the window, with which its counts begin.
+  const { history } = window;
+  const [before, last] = history.slice(-2);
+  if (before !== undefined && last !== undefined && atMs - before.atMs <= HISTORY_MS) history.pop();
+  history.push({ ...window.total, atMs });
+  while ((history[1]?.atMs ?? atMs) < atMs - LOAD_WINDOW_MS) history.shift();
+}
+
+/** Calculates requests per second and the use of processors since an earlier report. */
+function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: ServiceLoad): void {
+  const passedMs = sampledAtMs - report.rateStart.sampledAtMs;
+  const hasRate = passedMs >= MIN_RATE_MS;
+  if (hasRate) report.requestsPerSecond = ((report.added - report.rateStart.requests) * 1_000) / passedMs;
+  const cpuTimesMs = new Map<string, number>();
+  const before = new Map(report.usage);
+  report.usage.clear();
+  for (const { taskId, usage } of tasks) {
+    if (usage === undefined) continue;
+    cpuTimesMs.set(taskId, usage.cpuTimeMs);
+    const startMs = report.rateStart.cpuTimesMs.get(taskId);
+    const used =
+      hasRate && startMs !== undefined ? (usage.cpuTimeMs - startMs) / passedMs : before.get(taskId)?.cpus;
+    report.usage.set(taskId, { cpus: used, memoryBytes: usage.memoryBytes });
+  }
+  // This is the first report, or the clock was set back.
+  const isStart = passedMs <= 0;
+  if (hasRate || isStart) report.rateStart = { sampledAtMs, requests: report.added, cpuTimesMs };
+}
+
+function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, nowMs: number): void {
+  const silent: string[] = [];
+  let requests = 0;
+  let connections = 0;
+  let sinceMs = window.requestedAtMs;
+  let isComplete = true;
+  for (const { id, status } of view.nodes.values()) {
+    const report = window.nodes.get(id);
+    if (report !== undefined && nowMs - report.heardAtMs <= LATE_MS) {
+      window.missingSinceMs.delete(id);
+      if (report.requestsPerSecond === undefined) isComplete = false;
+      requests += report.requestsPerSecond ?? 0;
+      connections += report.open;
+      sinceMs = Math.max(sinceMs, report.sinceMs);
+    } else if (status.state !== 'down') {
+      const missingSinceMs = window.missingSinceMs.get(id) ?? nowMs;
+      window.missingSinceMs.set(id, missingSinceMs);
+      isComplete = false;
+      sinceMs = Number.POSITIVE_INFINITY;
+      if (status.state === 'ready' && nowMs - missingSinceMs >= SILENT_MS) silent.push(id);
+    }
+  }
+  window.silentNodes = silent;
+  window.completeSinceMs = Number.isFinite(sinceMs) ? sinceMs : undefined;
+  window.samples.push({
+    atMs: nowMs,
+    ...usageOf(window, view.tasksOfService(serviceId)),
+    ...(isComplete ? { requests, connections } : {}),
+  });
+  while ((window.samples[0]?.atMs ?? nowMs) < nowMs - LOAD_WINDOW_MS) window.samples.shift();
+  removeOldRecords(window, view, nowMs);
+}
+
+function usageOf({ nodes }: ServiceRecord, tasks: readonly Task[]) {
+  const total = { ready: 0, measured: 0, cpus: 0, memoryBytes: 0 };
+  for (const task of tasks) {
+    if (!isServing(task)) continue;
+    total.ready += 1;
+    const usage = nodes.get(task.nodeId)?.usage.get(task.id);
+    if (usage?.cpus === undefined) continue;
+    total.measured += 1;
+    total.cpus += usage.cpus;
+    total.memoryBytes += usage.memoryBytes;
+  }
+  return total;
+}
+
+function removeOldRecords(
+  { tasks, nodes, missingSinceMs }: ServiceRecord,
+  view: StoreView,
+  nowMs: number,
+): void {
+  for (const [id, { history }] of tasks) {
+    const isOld = (history.at(-1)?.atMs ?? 0) < nowMs - LOAD_WINDOW_MS;
+    if (isOld && id !== '' && !view.tasks.has(id)) tasks.delete(id);
+  }
+  for (const id of nodes.keys()) if (!view.nodes.has(id)) nodes.delete(id);
+  for (const id of missingSinceMs.keys()) if (!view.nodes.has(id)) missingSinceMs.delete(id);
+}

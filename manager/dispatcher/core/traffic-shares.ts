@@ -1,0 +1,113 @@
+import type { BackendItem, TrafficSplit } from '../../../lib/domain/assignment.ts';
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { isOfRelease, isReleasing } from '../../../lib/services/release.ts';
+import type { StoreView } from '../../store/store.ts';
+
+/** The weight of a task whose last health check failed, in comparison with `FULL_WEIGHT`. */
+const FAILING_WEIGHT = 1;
+const FULL_WEIGHT = 4;
+
+/** The share of new connections that a backend gets. */
+export type TrafficShare = Pick<BackendItem, 'ready' | 'weight' | 'isNew'>;
+
+export function createTrafficShares(view: StoreView): (task: Task) => TrafficShare {
+  const weightsByService = new Map<string, VersionWeights>();
+  const connectedServices = new Map<string, boolean>();
+  const isReady = (task: Task): boolean => {
+    const state = view.nodes.get(task.nodeId)?.status.state ?? 'down';
+    if (!isServing(task) || state === 'down') return false;
+    if (state !== 'disconnected') return true;
+    // A task on a disconnected node is only used if the service has no other.
+    const isConnected = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
+    connectedServices.set(task.serviceId, isConnected);
+    return !isConnected;
+  };
+  return (task) => {
+    const share: TrafficShare = {
+      ready: isReady(task),
+      ...(task.status.health === 'failing' ? { weight: FAILING_WEIGHT } : {}),
+    };
+    const service = view.services.get(task.serviceId);
+    if (service === undefined || !isReleasing(service)) return share;
+    const weights =
+      weightsByService.get(service.id) ??
+      versionWeights(service, view.tasksOfService(service.id).filter(isReady));
+    weightsByService.set(service.id, weights);
+    return shareOf(weights, service, task, share);
+  };
+}
+
+/** The weights of the tasks of two versions. A version with 0 gets no connections. */
+interface VersionWeights {
+  readonly forOld: number;
+  readonly forNew: number;
+}
+
+function versionWeights({ release }: Service, ready: readonly Task[]): VersionWeights {
+  const share = release?.share ?? 0;
+  const newTasks = ready.filter((task) => release !== undefined && isOfRelease(release, task)).length;
+  const oldTasks = ready.length - newTasks;
+  // If one version has no ready task, the other gets all connections.
+  if (newTasks === 0 || (share === 0 && oldTasks > 0)) return { forOld: 1, forNew: 0 };
+  if (oldTasks === 0 || share === 100) return { forOld: 0, forNew: 1 };
+  return weightsOf((share * oldTasks) / ((100 - share) * newTasks), ready.length);
+}
+
+/** Up to about this sum of all weights, the nodes distribute connections exactly. */
+const LARGEST_SUM = 2_000;
+const LARGEST_WEIGHT = 100;
+
+/** Returns small weights for the two versions, with `forNew / forOld` as close to `ratio` as possible. */
+export function weightsOf(ratio: number, tasks: number): VersionWeights {
+  const maxWeight = Math.max(1, Math.min(LARGEST_WEIGHT, Math.floor(LARGEST_SUM / tasks)));
+  let best = { forOld: 1, forNew: 1, error: Number.POSITIVE_INFINITY };
+  for (let forOld = 1; forOld <= maxWeight; forOld++) {
+    const forNew = Math.min(maxWeight, Math.max(1, Math.round(ratio * forOld)));
+    const error = Math.abs(forNew / forOld / ratio - 1);
+    if (error < best.error - 1e-9) best = { forOld, forNew, error };
+  }
+  return { forOld: best.forOld, forNew: best.forNew };
+}
+
+function shareOf(
+  weights: VersionWeights,
+  { release }: Service,
+  task: Task,
+  { ready, weight = FULL_WEIGHT }: TrafficShare,
+): TrafficShare {
+  const isNew = release !== undefined && isOfRelease(release, task);
+  const versionWeight = isNew ? weights.forNew : weights.forOld;
+  const total = versionWeight * weight;
+  return {
+    ready: ready && versionWeight > 0,
+    ...(total === FULL_WEIGHT || versionWeight === 0 ? {} : { weight: total }),
+    ...(isNew && weights.forOld > 0 && versionWeight > 0 ? { isNew } : {}),
+  };
+}
+
+/** Returns how web requests are divided between two versions; undefined for services without canary updates. */
+export function splitOf({ id, spec, release }: Service): TrafficSplit | undefined {
+  const policy = release !== undefined && isReleasing({ release }) ? release.policy : spec.release;
+  if (policy?.kind !== 'canary' || ingressOf(spec) === undefined) return undefined;
+  const share = release !== undefined && isReleasing({ release }) ? release.share : 0;
+  // Even without a share, HAProxy already gets the backends for the new version.
+  if (release === undefined || share === 0 || share === 100) return { release: '', share: 0 };
+  return { release: `${id.slice(0, ID_CHARACTERS)}-${release.newVersion}`, share };
+}
+
+const ID_CHARACTERS = 12;
+
+/** Reports whether the task accepts traffic, if its node is connected. */
+export function isServing({ status, desiredState }: Task): boolean {
+  const { state, health } = status;
+  const isWell = health === undefined || health === 'healthy' || health === 'failing';
+  // An unhealthy task gets no traffic, even if it is not restarted.
+  return state === 'RUNNING' && desiredState === 'RUNNING' && isWell;
+}
+
+function hasConnectedTask(view: StoreView, serviceId: string): boolean {
+  return view
+    .tasksOfService(serviceId)
+    .some((task) => isServing(task) && view.nodes.get(task.nodeId)?.status.state === 'ready');
+}

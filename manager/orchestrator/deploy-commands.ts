@@ -1,0 +1,226 @@
+import { nodeName } from '../../lib/cluster/nodes.ts';
+import {
+  type DeployCommand,
+  type DeployResult,
+  hasReached,
+  isTerminal,
+  isWanted,
+  type Service,
+  type Task,
+  type UpdateStatus,
+} from '../../lib/domain/objects.ts';
+import {
+  commandProblem,
+  commandSpec,
+  DEFAULT_COMMAND_TIMEOUT_MS,
+  isCommandJob,
+  isHeldBack,
+  newDeployment,
+} from '../../lib/services/deploy-commands.ts';
+import { formatDuration } from '../../lib/text/units.ts';
+import { createDirtyCheck } from '../store/core/outdated.ts';
+import { createPlacementCheck } from '../store/core/placement-check.ts';
+import type { Decide, StoreView } from '../store/store.ts';
+import { withDependents } from './dependents.ts';
+import { takesGlobal } from './global.ts';
+import {
+  createPass,
+  type Pass,
+  put,
+  remove,
+  type ServicePass,
+  servicesToCheck,
+  toDecision,
+  wakeAt,
+} from './pass.ts';
+import { isRunning } from './slots.ts';
+import { isPaused, isUpdating } from './update-progress.ts';
+
+/** The time limit for the start of a command, unless the update policy sets another one. */
+const DEFAULT_START_MS = 10 * 60_000;
+
+/**
+ * Runs the commands of services before and after their tasks get a new version. They run as a separate job with the new
+ * image, so a new leader can continue. Until the first command has succeeded, other controllers start no task with the
+ * new version.
+ */
+export const decideDeployCommands: Decide = (view, context, focus) => {
+  const pass = createPass();
+  const advanced = new Set<string>();
+  for (const id of servicesToCheck(pass, view, withDependents(view, focus))) {
+    const found = view.services.get(id);
+    if (found === undefined) removeJobsOf(pass, view, id);
+    if (found?.deployment === undefined) continue;
+    // The job of a command is a service too. When it changes, its owner continues.
+    const isJob = isCommandJob(found);
+    const service = isJob ? view.services.get(found.deployment.ownerId ?? '') : found;
+    if (isJob && service?.deployment?.jobId !== id) remove(pass, found);
+    if (service?.deployment === undefined || advanced.has(service.id)) continue;
+    advanced.add(service.id);
+    advance({ pass, view, context, service });
+  }
+  return toDecision(pass);
+};
+
+function removeJobsOf(pass: Pass, { services }: StoreView, ownerId: string): void {
+  for (const service of services.values()) {
+    if (service.deployment?.ownerId === ownerId) remove(pass, service);
+  }
+}
+
+function advance(scope: ServicePass): void {
+  const { pass, view, service } = scope;
+  const { deployment, ...others } = service;
+  if (deployment === undefined) return;
+  const { deployCommands } = service.spec;
+  const job = view.services.get(deployment.jobId ?? '');
+  if (deployCommands === undefined) {
+    put(pass, isHeldBack(service) ? withoutStatus(others) : others);
+    return;
+  }
+  const { phase } = deployment;
+  if (phase === 'before' && deployCommands.before !== undefined) {
+    if (deployment.jobVersion === undefined) startCommand(scope, job, deployCommands.before);
+    else checkCommand(scope, job, deployCommands.before, 'before');
+  } else if (phase === 'after' && deployCommands.after !== undefined) {
+    checkCommand(scope, job, deployCommands.after, 'after');
+  } else if (phase === 'rolling' && deployCommands.after !== undefined) {
+    if (isUpdated(scope)) startCommand(scope, job, deployCommands.after);
+  } else if (phase !== 'failed') {
+    if (phase !== 'done') put(pass, { ...others, deployment: { ...deployment, phase: 'done' } });
+    // A rollback ends the deployment while the command may still run.
+    else if (job !== undefined) stopJob(scope, job);
+  }
+}
+
+function withoutStatus({ updateStatus: _, ...service }: Service): Service {
+  return service;
+}
+
+/** Starts the command in a new version of its job, which waits until the tasks of the earlier one have stopped. */
+function startCommand(
+  { pass, context, service }: ServicePass,
+  job: Service | undefined,
+  { command }: DeployCommand,
+) {
+  const { nowMs, newId } = context;
+  const { result: _, ...deployment } = service.deployment ?? { phase: 'before' };
+  const isBefore = deployment.phase === 'before';
+  const { registryLogin } = service;
+  const id = job?.id ?? newId();
+  const specVersion = (job?.specVersion ?? 0) + 1;
+  const newObject = { kind: 'service', id, version: 0, createdAtMs: nowMs, updatedAtMs: nowMs } as const;
+  put(pass, {
+    ...(job ?? newObject),
+    spec: commandSpec(service.spec, command),
+    specVersion,
+    deployment: { phase: 'job', ownerId: service.id },
+    ...(registryLogin === undefined ? {} : { registryLogin }),
+  });
+  const updateStatus: UpdateStatus = {
+    state: 'updating',
+    startedAtMs: nowMs,
+    message: 'update in progress: the command before the deploy is running',
+  };
+  put(pass, {
+    ...service,
+    ...(isBefore ? { updateStatus } : {}),
+    deployment: { ...deployment, phase: isBefore ? 'before' : 'after', jobId: id, jobVersion: specVersion },
+  });
+}
+
+/** Ends the job unless its command has succeeded. A task that was lost with its node would otherwise be replaced. */
+function stopJob({ pass, view }: ServicePass, job: Service): void {
+  const hasSucceeded = view
+    .tasksOfService(job.id)
+    .some(({ specVersion, status }) => specVersion === job.specVersion && status.state === 'COMPLETE');
+  if (hasSucceeded || job.spec.mode.kind !== 'replicated-job' || job.spec.mode.replicas === 0) return;
+  put(pass, { ...job, spec: { ...job.spec, mode: { ...job.spec.mode, replicas: 0 } } });
+}
+
+/** Continues the deployment when the command has ended or can no longer succeed, or pauses it. */
+function checkCommand(
+  scope: ServicePass,
+  job: Service | undefined,
+  command: DeployCommand,
+  kind: DeployResult['command'],
+): void {
+  const { pass, context, service } = scope;
+  const outcome = job === undefined ? { problem: 'its job was removed' } : outcomeOf(scope, job, command);
+  if (outcome === undefined || service.deployment === undefined) return;
+  if (job !== undefined) stopJob(scope, job);
+  const result: DeployResult = { command: kind, endedAtMs: context.nowMs, ...outcome };
+  const { jobVersion: _, ...rest } = service.deployment;
+  const problem = commandProblem(result);
+  const { updateStatus } = service;
+  if (kind === 'after') {
+    const message = problem === undefined ? undefined : `update completed; ${problem}`;
+    const status =
+      updateStatus === undefined || message === undefined
+        ? {}
+        : { updateStatus: { ...updateStatus, message } };
+    put(pass, { ...service, ...status, deployment: { ...rest, phase: 'done', result } });
+  } else if (problem === undefined) {
+    const phase = newDeployment({ ...service.spec.deployCommands, before: undefined })?.phase ?? 'done';
+    put(pass, withoutStatus({ ...service, deployment: { ...rest, phase, result } }));
+  } else {
+    const startedAtMs = updateStatus?.startedAtMs ?? context.nowMs;
+    put(pass, {
+      ...service,
+      updateStatus: { state: 'paused', startedAtMs, message: `update paused: ${problem}` },
+      deployment: { ...rest, phase: 'failed', result },
+    });
+  }
+}
+
+type Outcome = Pick<DeployResult, 'problem' | 'exitCode'>;
+
+/**
+ * Returns how the command ended; undefined while it may still succeed. Only the first task counts: an interrupted
+ * command is not repeated, because it may have done half of its work.
+ */
+function outcomeOf(
+  { pass, view, context: { nowMs }, service }: ServicePass,
+  job: Service,
+  { timeoutMs = DEFAULT_COMMAND_TIMEOUT_MS }: DeployCommand,
+): Outcome | undefined {
+  const task = view.tasksOfService(job.id).find(({ specVersion }) => specVersion === job.specVersion);
+  if (task === undefined) return undefined;
+  const { state, message, error, container } = task.status;
+  if (state === 'COMPLETE') return {};
+  const problem = whyInterrupted(view, task);
+  if (problem !== undefined) {
+    const exitCode = container?.exitCode;
+    if (exitCode === undefined) return { problem: error ?? problem };
+    return { problem: `exit code ${exitCode}`, exitCode };
+  }
+  const isStarted = task.runningSinceMs !== undefined;
+  const limitMs = isStarted ? timeoutMs : (service.spec.update.deadlineMs ?? DEFAULT_START_MS);
+  const untilMs = (task.runningSinceMs ?? task.createdAtMs) + limitMs;
+  if (nowMs < untilMs) wakeAt(pass, untilMs);
+  else if (isStarted) return { problem: `it ran for more than ${formatDuration(limitMs)}` };
+  else if (limitMs > 0) return { problem: `it did not start within ${formatDuration(limitMs)}: ${message}` };
+  return undefined;
+}
+
+function whyInterrupted({ nodes }: StoreView, task: Task): string | undefined {
+  if (isTerminal(task.status.state)) return task.status.message;
+  if (!isWanted(task)) return 'its task was stopped';
+  if (!hasReached(task.status.state, 'ASSIGNED')) return undefined;
+  const node = nodes.get(task.nodeId);
+  if (node === undefined) return 'its node was removed';
+  if (node.status.state === 'down') return `its node ${nodeName(node)} is down`;
+  return node.spec.availability === 'drain' ? `its node ${nodeName(node)} is drained` : undefined;
+}
+
+/** Reports whether all tasks run the current version, and the update is complete. */
+function isUpdated({ view, service }: ServicePass): boolean {
+  if (isUpdating(service) || isPaused(service)) return false;
+  const placement = createPlacementCheck();
+  const isDirty = createDirtyCheck(view, service, placement);
+  const tasks = view.tasksOfService(service.id).filter(isWanted);
+  const { mode } = service.spec;
+  const nodes = [...view.nodes.values()].filter((node) => takesGlobal(service, node, placement));
+  const desired = 'replicas' in mode ? mode.replicas : nodes.length;
+  return tasks.length >= desired && tasks.every((task) => isRunning(task) && !isDirty(task));
+}

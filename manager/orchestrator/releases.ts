@@ -1,0 +1,316 @@
+import { DEFAULT_UPDATE_DEADLINE_MS } from '../../lib/defaults.ts';
+import {
+  isTerminal,
+  isWanted,
+  type Release,
+  type ReleaseFailure,
+  type ReleaseNumbers,
+  type Service,
+  type Task,
+} from '../../lib/domain/objects.ts';
+import { taskPlace } from '../../lib/identifiers.ts';
+import { ingressOf } from '../../lib/ingress/ingress.ts';
+import { isSameData } from '../../lib/same-data.ts';
+import {
+  LOAD_WINDOW_MS,
+  type LoadWindow,
+  requestsSince,
+  responseTimeMs,
+  slowerThan,
+} from '../../lib/services/load-windows.ts';
+import {
+  DEFAULT_KEEP_MS,
+  DEFAULT_PAUSE_MS,
+  failureText,
+  hasAllTraffic,
+  isLastStep,
+  isMeasured,
+  isOfRelease,
+  isReleasing,
+  judgeNumbers,
+  newTasksOf,
+  releaseText,
+  shareOfStep,
+  withdrawRelease,
+  withNextStep,
+} from '../../lib/services/release.ts';
+import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
+import { replicasOf } from '../../lib/services/service-mode.ts';
+import { hasWebServer } from '../store/core/manager-formats.ts';
+import type { DirtyCheck } from '../store/core/outdated.ts';
+import { revisionChanges } from '../store/core/service-revisions.ts';
+import { exclusiveVolume } from '../store/core/volume-places.ts';
+import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
+import { stoppedByManagers } from './leaving.ts';
+import {
+  addChanges,
+  createPass,
+  existingServices,
+  isFull,
+  put,
+  type ServicePass,
+  toDecision,
+  wakeAt,
+} from './pass.ts';
+import { endedWithin, isRunning, slotKeyOf } from './slots.ts';
+import { describeFailure, monitorMs } from './update-progress.ts';
+
+/**
+ * Moves the traffic of services from their old to a new version that runs beside it, step by step, and back when the
+ * new one fails. Everything follows from the store, so any manager can continue. The controllers for replicas and
+ * restarts keep the tasks of both versions (`lanes.ts`).
+ */
+export const decideReleases: Decide = (view, context, focus) => {
+  const pass = createPass();
+  for (const service of existingServices(pass, view, focus)) {
+    const { release } = service;
+    if (release !== undefined && isReleasing(service)) advance({ pass, view, context, service, release });
+  }
+  return toDecision(pass);
+};
+
+interface ReleasePass extends ServicePass {
+  readonly release: Release;
+}
+
+/**
+ * Returns the service with a release of its new specification; undefined when an ordinary update has to replace the
+ * tasks: without a policy, and when nothing runs that could keep the traffic.
+ */
+export function beginRelease(
+  view: StoreView,
+  { nowMs }: DecisionContext,
+  service: Service,
+  isDirty: DirtyCheck,
+): Service | undefined {
+  const { spec, specVersion, previousSpec } = service;
+  const { release: policy, mode } = spec;
+  if (policy === undefined || previousSpec === undefined || mode.kind !== 'replicated') return undefined;
+  const isServed = view.tasksOfService(service.id).some((task) => isRunning(task) && isDirty(task));
+  if (!isServed || mode.replicas === 0 || exclusiveVolume(view, spec) !== undefined) return undefined;
+  const release: Release = {
+    state: 'starting',
+    sinceMs: nowMs,
+    startedAtMs: nowMs,
+    newVersion: specVersion,
+    policy,
+    step: 0,
+    share: 0,
+  };
+  return withRelease(service, release);
+}
+
+/**
+ * Returns the service with the release, and with its progress as the update status for Docker's clients. These wait until
+ * the update has completed. A blue-green update has completed after the switch, while the old tasks still run.
+ */
+function withRelease(service: Service, release: Release): Service {
+  const { state, sinceMs, startedAtMs, policy } = release;
+  const next = { ...service, release };
+  if (state === 'keeping' && policy.kind === 'blue-green') {
+    const message = `update completed, ${releaseText(next)}`;
+    return { ...next, updateStatus: { state: 'completed', startedAtMs, completedAtMs: sinceMs, message } };
+  }
+  const message = `update in progress, ${releaseText(next)}`;
+  return { ...next, updateStatus: { state: 'updating', startedAtMs, message } };
+}
+
+function advance(scope: ReleasePass): void {
+  const { pass, service } = scope;
+  const next = nextService(scope);
+  if (!isSameData(next, service)) put(pass, next);
+}
+
+/** Returns the service after the next step of its release, and stops the tasks of an abandoned version. */
+function nextService(scope: ReleasePass): Service {
+  const { view, context, service, release } = scope;
+  const { nowMs } = context;
+  const tasks = view.tasksOfService(service.id);
+  if (release.state === 'withdrawing') return stopNew(scope, tasks);
+  if (release.state === 'finishing') return stopOld(scope, tasks);
+  if (service.specVersion !== release.newVersion) return endReplaced(scope);
+  // A service that scaled itself to zero gets no requests at the moment, and continues with both versions.
+  const isSwitchedOff = replicasOf(service.spec.mode) === 0 && service.spec.autoscale === undefined;
+  if (isSwitchedOff) return withRelease(service, { ...release, state: 'finishing', sinceMs: nowMs });
+  const failure = findFailure(scope, tasks);
+  if (failure !== undefined) return withdraw(scope, failure);
+  if (release.state === 'starting') return withRelease(service, awaitTasks(scope, tasks));
+  let measured = scope;
+  let isGood = true;
+  if (isTested(scope)) {
+    const numbers = measure(scope);
+    const { numbers: _, ...others } = release;
+    const next: Release = numbers === undefined ? others : { ...others, numbers };
+    measured = { ...scope, service: { ...service, release: next }, release: next };
+    const judgement = judgeNumbers(release.policy, numbers);
+    if (judgement.verdict === 'bad') {
+      return withdraw(measured, { failure: judgement.failure, text: failureText(judgement.failure) ?? '' });
+    }
+    isGood = judgement.verdict === 'good';
+  }
+  const next = release.state === 'keeping' ? awaitEnd(measured) : awaitPromotion(measured, isGood);
+  return withRelease(service, next);
+}
+
+/** A later change of the service ends the release, so that the next one can begin. */
+function endReplaced({ context, service, release }: ReleasePass): Service {
+  const sinceMs = context.nowMs;
+  const next: Release = hasAllTraffic(service)
+    ? { ...release, state: 'finishing', sinceMs }
+    : { ...release, state: 'withdrawing', sinceMs, share: 0, failure: { cause: 'replaced' } };
+  return { ...service, release: next };
+}
+
+interface Failure {
+  readonly failure: ReleaseFailure;
+  readonly text: string;
+}
+
+/** Returns the failure when too many slots of the new version have failed, or do not start in time. */
+function findFailure(scope: ReleasePass, tasks: readonly Task[]): Failure | undefined {
+  const { service, release } = scope;
+  const { update } = service.spec;
+  const own = tasks.filter((task) => isOfRelease(release, task) && task.desiredState !== 'REMOVE');
+  const failed = own.filter((task) => hasFailed(task, monitorMs(update)));
+  const count = new Set(failed.map(slotKeyOf)).size;
+  const total = newTasksOf(release, replicasOf(service.spec.mode));
+  const [first] = failed;
+  if (first !== undefined && count / total > update.maxFailureRatio) {
+    return { failure: { cause: 'task', taskId: first.id }, text: describeFailure(first) };
+  }
+  const late = own.find((task) => isWanted(task) && !isServing(task));
+  if (release.state !== 'starting' || late === undefined || !isOverdue(scope)) return undefined;
+  const text = `${taskPlace(late)} did not start in time: ${late.status.error ?? late.status.message}`;
+  return { failure: { cause: 'task', taskId: late.id }, text };
+}
+
+/** A program that ends as its restart policy expects has not failed. */
+function hasFailed(task: Task, watchMs: number): boolean {
+  const { state, health } = task.status;
+  if (!isTerminal(state)) return isWanted(task) && health === 'unhealthy';
+  if (!endedByItself(task)) return false;
+  return state === 'FAILED' || state === 'REJECTED' || (endedWithin(task, watchMs) && mayRestart(task));
+}
+
+function isServing(task: Task): boolean {
+  const { health } = task.status;
+  return isRunning(task) && (health === undefined || health === 'healthy' || health === 'failing');
+}
+
+/** Reports whether the tasks of this step should run by now. */
+function isOverdue({ pass, context, service, release }: ReleasePass): boolean {
+  const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
+  if (deadlineMs === 0) return false;
+  const untilMs = release.sinceMs + deadlineMs;
+  if (context.nowMs < untilMs) wakeAt(pass, untilMs);
+  return context.nowMs >= untilMs;
+}
+
+/** Returns to the old version, whose tasks still run. */
+function withdraw({ pass, view, context, service }: ReleasePass, { failure, text }: Failure): Service {
+  const { nowMs } = context;
+  const next = withdrawRelease(service, { failure, reason: `update rolled back: ${text}` }, nowMs);
+  const authorship = { nowMs, author: 'automatic rollback' };
+  addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));
+  return next;
+}
+
+/** Gives the new version its share of the traffic when all tasks of the step are ready. */
+function awaitTasks({ view, context, service, release }: ReleasePass, tasks: readonly Task[]): Release {
+  const ready = tasks.filter(
+    (task) =>
+      isOfRelease(release, task) && isServing(task) && view.nodes.get(task.nodeId)?.status.state === 'ready',
+  );
+  if (ready.length < newTasksOf(release, replicasOf(service.spec.mode))) return release;
+  const state = isLastStep(release) ? 'keeping' : 'watching';
+  return { ...release, state, sinceMs: context.nowMs, share: shareOfStep(release) };
+}
+
+/** Reports whether nodes measure the new version's responses. A forecast has no loads, and assumes good responses. */
+function isTested({ view, context, service, release }: ReleasePass): boolean {
+  const isRouted = release.share > 0 && ingressOf(service.spec) !== undefined && hasWebServer(view);
+  return isRouted && context.loads !== undefined;
+}
+
+/** The interval at which the numbers are read, stored and judged. */
+const MEASURE_MS = 2_000;
+/** A little less than the time for which the leader keeps samples, because these are some seconds apart. */
+const LONGEST_WINDOW_MS = LOAD_WINDOW_MS - 30_000;
+
+/** Returns the numbers of the new version in the current step, as far as this leader knows them. */
+function measure({ pass, view, context, service, release }: ReleasePass): ReleaseNumbers | undefined {
+  const { nowMs, loads } = context;
+  const dueAtMs = (release.numbers?.untilMs ?? release.sinceMs) + MEASURE_MS;
+  wakeAt(pass, nowMs < dueAtMs ? dueAtMs : nowMs + MEASURE_MS);
+  if (nowMs < dueAtMs) return release.numbers;
+  const window = loads?.get(service.id);
+  const countedSinceMs = window === undefined ? undefined : completeSince(view, window);
+  if (window === undefined || countedSinceMs === undefined) return undefined;
+  const sinceMs = Math.max(release.sinceMs, countedSinceMs, nowMs - LONGEST_WINDOW_MS);
+  const counts = requestsSince(window, { sinceMs, specVersion: release.newVersion });
+  const { latencyMs } = release.policy;
+  return {
+    sinceMs,
+    untilMs: nowMs,
+    requests: counts.requests,
+    errors: counts.errors,
+    slow: latencyMs === undefined ? 0 : Math.round(slowerThan(counts, latencyMs)),
+    latencyMs: Math.ceil(responseTimeMs(counts, 0.95) ?? 0),
+  };
+}
+
+/** Returns since when all nodes that accept web requests report them; undefined when one does not. */
+function completeSince({ nodes }: StoreView, { completeSinceMs, silentNodes, samples }: LoadWindow) {
+  const isMissing = silentNodes.some((id) => nodes.get(id)?.description?.webServer !== undefined);
+  return isMissing ? undefined : (completeSinceMs ?? samples[0]?.atMs);
+}
+
+/** Begins the next step after the pause of this one, if the numbers of a full window are good. */
+function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
+  const { pass, context, service, release } = scope;
+  const { policy, numbers, share, sinceMs } = release;
+  if (policy.promote === 'manual') return release;
+  const pauseMs = share === 0 ? monitorMs(service.spec.update) : (policy.pauseMs ?? DEFAULT_PAUSE_MS);
+  const windowMs = Math.min(pauseMs, LONGEST_WINDOW_MS);
+  if (context.nowMs < sinceMs + pauseMs) {
+    wakeAt(pass, sinceMs + pauseMs);
+    return release;
+  }
+  const measuredMs = numbers === undefined ? 0 : numbers.untilMs - numbers.sinceMs;
+  const hasFullWindow = !isTested(scope) || !isMeasured(policy) || measuredMs >= windowMs;
+  return isGood && hasFullWindow ? withNextStep(release, context.nowMs) : release;
+}
+
+/** Keeps the old tasks for a while after the new version got all the traffic. */
+function awaitEnd({ pass, context, service, release }: ReleasePass): Release {
+  const { kind, keepMs = DEFAULT_KEEP_MS } = release.policy;
+  const untilMs = release.sinceMs + (kind === 'canary' ? monitorMs(service.spec.update) : keepMs);
+  if (context.nowMs >= untilMs) return withNextStep(release, context.nowMs);
+  wakeAt(pass, untilMs);
+  return release;
+}
+
+function stopOld({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
+  for (const task of tasks) {
+    if (!isWanted(task) || isOfRelease(release, task)) continue;
+    if (isFull(pass)) return service;
+    put(pass, stoppedByManagers(task, 'the new version has replaced it'));
+  }
+  const { nowMs } = context;
+  const ended: Service = { ...service, release: { ...release, state: 'promoted', sinceMs: nowMs } };
+  if (service.specVersion !== release.newVersion) return ended;
+  const { completedAtMs = nowMs } = service.updateStatus ?? {};
+  const times = { startedAtMs: release.startedAtMs, completedAtMs };
+  return { ...ended, updateStatus: { state: 'completed', ...times, message: 'update completed' } };
+}
+
+/** Stops the tasks of the new version. An ordinary rollback or update then replaces what still differs. */
+function stopNew({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
+  const why = service.updateStatus?.reason ?? 'a later version replaces this one';
+  for (const task of tasks) {
+    if (!isWanted(task) || task.specVersion !== release.newVersion) continue;
+    if (isFull(pass)) return service;
+    put(pass, { ...stoppedByManagers(task, why), withdrawnBecause: why });
+  }
+  return { ...service, release: { ...release, state: 'withdrawn', sinceMs: context.nowMs } };
+}

@@ -1,0 +1,120 @@
+import {
+  hasReached,
+  isTerminal,
+  isWanted,
+  type Service,
+  type ServiceRun,
+  type Task,
+} from '../../lib/domain/objects.ts';
+import { openRuns, withAdoptedRun, withChangedRuns, withDueRun } from '../../lib/schedules/runs.ts';
+import { type ServiceSchedule, scheduleOf } from '../../lib/schedules/schedule.ts';
+import { isJob, type Job } from '../../lib/services/service-mode.ts';
+import { THIRD_FORMAT } from '../../proto/log-format.ts';
+import { commonFormat } from '../store/core/manager-formats.ts';
+import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
+import type { Decide, StoreView } from '../store/store.ts';
+import { withDependents } from './dependents.ts';
+import { takesGlobal } from './global.ts';
+import { createPass, existingServices, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
+import { groupSlots, hasCompleted, type Slot, slotPhase } from './slots.ts';
+
+/** The interval of checks whether all managers have a version of Skep that can store runs. */
+const FORMAT_PAUSE_MS = 60_000;
+/** Errors are shortened, because all runs are stored with their service. */
+const MAX_ERROR_LENGTH = 300;
+
+/**
+ * Begins the runs of services with a schedule, and records how they ended. A run is stored with its planned time before
+ * it has tasks, together with the time of the next one, so that a new leader neither repeats nor forgets it. The tasks
+ * are those of a job, which decideJobs creates.
+ */
+export const decideSchedules: Decide = (view, context, focus) => {
+  const { nowMs } = context;
+  const pass = createPass();
+  const placement = createPlacementCheck();
+  for (const service of existingServices(pass, view, withDependents(view, focus))) {
+    const schedule = scheduleOf(service.spec);
+    if (schedule === undefined) {
+      const { runs, ...others } = service;
+      if (runs !== undefined) put(pass, others);
+      continue;
+    }
+    if (commonFormat(view) < THIRD_FORMAT) {
+      wakeAt(pass, nowMs + FORMAT_PAUSE_MS);
+      continue;
+    }
+    const scope = { pass, view, context, service };
+    const ended = openRuns(service).flatMap(
+      (run) => lateEndOf(scope, run, schedule) ?? endOf(scope, run, schedule.job, placement) ?? [],
+    );
+    const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
+    const known = running === undefined ? service : withAdoptedRun(service, running.createdAtMs);
+    const next = withDueRun(withChangedRuns(known, ended, schedule.history), schedule, nowMs);
+    if (next !== service) put(pass, next);
+    if (next.runs?.nextAtMs !== undefined) wakeAt(pass, next.runs.nextAtMs);
+  }
+  return toDecision(pass);
+};
+
+/** Returns an active task from before the service got its schedule, which belongs to no run yet. */
+function activeTask(view: StoreView, { id, specVersion, runs }: Service): Task | undefined {
+  if (runs !== undefined) return undefined;
+  const isActive = (task: Task) =>
+    task.specVersion === specVersion && isWanted(task) && !isTerminal(task.status.state);
+  return view.tasksOfService(id).find(isActive);
+}
+
+/** Returns the run as skipped when none of its tasks found a node before the deadline. */
+function lateEndOf(
+  { pass, view, context: { nowMs }, service }: ServicePass,
+  run: ServiceRun,
+  { deadlineMs }: ServiceSchedule,
+): ServiceRun | undefined {
+  if (deadlineMs === undefined || run.manual === true) return undefined;
+  const isPlaced = view
+    .tasksOfService(service.id)
+    .some(
+      ({ specVersion, status }) =>
+        specVersion === run.specVersion && (hasReached(status.state, 'ASSIGNED') || isTerminal(status.state)),
+    );
+  if (isPlaced) return undefined;
+  const untilMs = run.plannedAtMs + deadlineMs;
+  if (nowMs > untilMs) return { ...run, state: 'skipped', cause: 'late', endedAtMs: nowMs };
+  wakeAt(pass, untilMs + 1);
+  return undefined;
+}
+
+/** Returns the run with its result; undefined until all of its tasks have ended. */
+function endOf(
+  { view, context, service }: ServicePass,
+  run: ServiceRun,
+  job: Job,
+  placement: PlacementCheck,
+): ServiceRun | undefined {
+  const tasks = view.tasksOfService(service.id).filter(({ specVersion }) => specVersion === run.specVersion);
+  const slots = groupSlots(tasks);
+  const hasEnded = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) === 'spent';
+  const endedSlots = [...slots.values()].filter(hasEnded);
+  if (job.kind === 'replicated-job') {
+    if (endedSlots.length < job.replicas) return undefined;
+  } else {
+    const isOpen = [...view.nodes.values()].some((node) => {
+      const slot = slots.get(node.id);
+      return (slot === undefined || !hasEnded(slot)) && takesGlobal(service, node, placement);
+    });
+    if (isOpen || endedSlots.length < slots.size) return undefined;
+    if (slots.size === 0) return { ...run, state: 'skipped', cause: 'no-node', endedAtMs: context.nowMs };
+  }
+  const endedAtMs = Math.max(run.startedAtMs ?? 0, ...tasks.map((task) => task.statusAppliedAtMs));
+  const failed = endedSlots.find((slot) => !hasCompleted(slot))?.tasks.at(-1);
+  if (failed === undefined) return { ...run, state: 'succeeded', endedAtMs };
+  const { error, container } = failed.status;
+  const shortError = error?.slice(0, MAX_ERROR_LENGTH);
+  return {
+    ...run,
+    state: 'failed',
+    endedAtMs,
+    ...(container?.exitCode === undefined ? {} : { exitCode: container.exitCode }),
+    ...(shortError === undefined ? {} : { error: shortError }),
+  };
+}

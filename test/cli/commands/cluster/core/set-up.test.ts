@@ -1,0 +1,171 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  chooseAddress,
+  type Neighbor,
+  type PortState,
+} from '../../../../../cli/commands/cluster/core/paths.ts';
+import { type Member, planSetUp } from '../../../../../cli/commands/cluster/core/roles.ts';
+import {
+  readServerFacts,
+  refusalOf,
+  type ServerFacts,
+} from '../../../../../cli/commands/cluster/core/server-facts.ts';
+import { parseSshTarget } from '../../../../../cli/remote/ssh.ts';
+
+const READY: ServerFacts = {
+  ...{
+    hostname: 'a',
+    architecture: 'amd64',
+    kernel: '6.1.0-18-amd64',
+    hasApt: true,
+    hasSystemd: true,
+    version: '',
+  },
+  ...{ freeKibibytes: 10_000_000, ufwIsActive: false, addresses: ['192.0.2.1'], holders: [] },
+};
+
+describe('the facts of a server', () => {
+  it('are read from between other output', () => {
+    const output = [
+      'Welcome to a!',
+      ...[
+        'skep:hostname=a',
+        'skep:architecture=arm64\r',
+        'skep:kernel=6.1.0',
+        'skep:apt=yes',
+        'skep:systemd=yes',
+      ],
+      ...[
+        'skep:version=',
+        'skep:free=500',
+        'skep:address=10.0.0.1',
+        'skep:address=192.0.2.1',
+        'skep:address=10.0.0.1',
+      ],
+      'skep:holder=2377 dockerd',
+    ].join('\n');
+    assert.deepEqual(readServerFacts(output), {
+      ...{
+        hostname: 'a',
+        architecture: 'arm64',
+        kernel: '6.1.0',
+        hasApt: true,
+        hasSystemd: true,
+        version: '',
+      },
+      ...{ freeKibibytes: 500, ufwIsActive: false, addresses: ['10.0.0.1', '192.0.2.1'] },
+      holders: [{ port: '2377', program: 'dockerd' }],
+    });
+    assert.equal(readServerFacts('Welcome to a!'), undefined);
+  });
+
+  const refused: readonly (readonly [Partial<ServerFacts>, RegExp | undefined])[] = [
+    [{}, undefined],
+    [{ hasApt: false }, /apt-get is not installed/],
+    [{ hasSystemd: false }, /systemd is not running/],
+    [{ kernel: '5.10.0' }, /5\.10\.0 is older/],
+    [{ kernel: '5.15.0' }, undefined],
+    [{ freeKibibytes: 100 }, /less than 1 GB/],
+    [{ holders: [{ port: '2377', program: 'dockerd' }] }, /dockerd uses port 2377/],
+    [{ holders: [{ port: '2377', program: 'dockerd' }], version: '0.3.0' }, undefined],
+  ];
+  for (const [change, reason] of refused) {
+    it(`${JSON.stringify(change)} are ${reason === undefined ? 'sufficient' : 'refused'}`, () => {
+      const refusal = refusalOf({ ...READY, ...change });
+      if (reason === undefined) assert.equal(refusal, undefined);
+      else assert.match(refusal?.reason ?? '', reason);
+    });
+  }
+});
+
+describe('the address of a server', () => {
+  const neighbor = (name: string, addresses: string[], paths: Record<string, PortState> = {}): Neighbor => ({
+    name,
+    facts: { addresses, ufwIsActive: false },
+    paths: new Map(Object.entries(paths)),
+  });
+
+  it('is the private one if all other servers reach it', () => {
+    const server = neighbor('a', ['192.0.2.1', '10.0.0.1']);
+    const near = neighbor('b', ['10.0.0.2'], { '10.0.0.1': 'closed', '192.0.2.1': 'closed' });
+    const far = neighbor('c', ['192.0.2.3'], { '10.0.0.1': 'blocked', '192.0.2.1': 'open' });
+    assert.deepEqual(chooseAddress(server, [server, near]), { address: '10.0.0.1', blocked: [] });
+    assert.deepEqual(chooseAddress(server, [server, near, far]), { address: '192.0.2.1', blocked: [] });
+  });
+
+  it('is never one that several servers have', () => {
+    const server = neighbor('a', ['172.17.0.1', '192.0.2.1']);
+    const other = neighbor('b', ['172.17.0.1'], { '192.0.2.1': 'blocked' });
+    assert.deepEqual(chooseAddress(server, [server, other]), { address: '192.0.2.1', blocked: ['b'] });
+  });
+});
+
+describe('the roles of servers', () => {
+  const server = (name: string, swarmState = 'inactive', role = '', clusterId = 'one'): Member => ({
+    name,
+    info: { swarmState, role, clusterId, error: '' } as Member['info'],
+  });
+  const names = (servers: readonly Member[]) => servers.map(({ name }) => name);
+  const outcome = (servers: readonly Member[], managers?: number) => {
+    const { first, joining, promoted, refused } = planSetUp(servers, managers);
+    return {
+      first: first?.name,
+      joining: joining.map((each) => `${each.server.name} ${each.role}`),
+      promoted: names(promoted),
+      refused: names(refused.map((each) => each.server)),
+    };
+  };
+  const NOTHING = { first: undefined, joining: [], promoted: [], refused: [] };
+
+  it('are three managers for three or more new servers, and one manager for two', () => {
+    const four = ['a', 'b', 'c', 'd'].map((name) => server(name));
+    assert.deepEqual(outcome(four), {
+      ...NOTHING,
+      first: 'a',
+      joining: ['b manager', 'c manager', 'd worker'],
+    });
+    assert.deepEqual(outcome(four.slice(0, 2)), { ...NOTHING, first: 'a', joining: ['b worker'] });
+    assert.deepEqual(outcome(four, 1).joining, ['b worker', 'c worker', 'd worker']);
+  });
+
+  it('stay the same in a complete cluster', () => {
+    const complete = [server('a', 'active', 'manager'), server('b', 'active', 'worker')];
+    assert.deepEqual(outcome(complete), NOTHING);
+  });
+
+  it('are completed by promoting workers before new servers become managers', () => {
+    const incomplete = [server('a', 'active', 'worker'), server('b', 'active', 'manager'), server('c')];
+    assert.deepEqual(outcome(incomplete), { ...NOTHING, joining: ['c manager'], promoted: ['a'] });
+  });
+
+  it('exclude nodes of another swarm and nodes with errors', () => {
+    const mixed = [
+      server('a', 'active', 'manager'),
+      server('b', 'active', 'manager', 'other'),
+      server('c', 'locked'),
+    ];
+    assert.deepEqual(outcome(mixed), { ...NOTHING, refused: ['b', 'c'] });
+  });
+});
+
+describe('an SSH address', () => {
+  const read = [
+    ['root@a', 'root@a', undefined],
+    ['ssh://root@a.example.com:2222/', 'root@a.example.com', '2222'],
+    ['root@[2001:db8::1]:22', 'root@2001:db8::1', '22'],
+    ['inside', 'inside', undefined],
+  ] as const;
+  for (const [text, destination, port] of read) {
+    it(`can be ${text}`, () => {
+      const target = parseSshTarget(text);
+      assert.deepEqual([target.destination, target.port], [destination, port]);
+    });
+  }
+
+  for (const text of ['', '-oProxyCommand=x', 'root@-x', 'a b', 'root@a,root@b', 'root@a:x']) {
+    it(`cannot be "${text}"`, () => {
+      assert.throws(() => parseSshTarget(text), /invalid server/);
+    });
+  }
+});

@@ -1,0 +1,17 @@
+import type { Node, Service, Task } from '../../lib/domain/objects.ts';
+import { assessProgress } from '../../manager/api/core/service-progress.ts';
+import { differsBeyondConstraints } from '../../manager/store/core/outdated.ts';
+import type { ListTasksRequest, ListTasksResponse } from '../../proto/messages.ts';
+
+/** Responds as managers do: with the tasks of a service, or with its progress. */
+export function respondWithTasks(
+  { progress = [] }: ListTasksRequest,
+  service: Service,
+  tasks: readonly Task[],
+  nodes: readonly Node[] = [],
+): ListTasksResponse {
+  if (progress.length === 0) return { tasks };
+  const isOutdated = (task: Task) => differsBeyondConstraints(service, task);
+  const items = progress.map((question) => assessProgress({ question, service, tasks, nodes, isOutdated }));
+  return { tasks: [], progress: items };
+}

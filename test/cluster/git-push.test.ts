@@ -1,0 +1,157 @@
+import assert from 'node:assert/strict';
+import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { type CommandResult, requireCommand } from '../../cli/playground/command.ts';
+import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
+import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
+import { type SshHost, serveSsh } from './ssh-host.ts';
+import { bringUp, eventually, requireSkep, serviceOf, skip, type TestCluster } from './test-cluster.ts';
+
+const DOCKERFILE = `FROM hello-web:1
+EXPOSE 8080
+COPY note /note
+CMD ["/bin/hello-web"]
+`;
+
+describe('git push to a node', { skip }, () => {
+  let cluster: TestCluster;
+  let ssh: SshHost;
+  let folder: string;
+  before(async () => {
+    cluster = await bringUp('git-push', { managers: 1, workers: 0 });
+    ssh = await serveSsh(cluster, 'h1');
+    // The daemon looks up the group skep when it starts.
+    await killDaemon(cluster.name, 'h1');
+    await eventually('the daemon answers', async () => {
+      await requireSkep(cluster, 'h1', 'node', 'ls');
+      return '';
+    });
+    folder = join(cluster.folder, 'work');
+    await mkdir(folder);
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', folder]);
+    await commit({ Dockerfile: DOCKERFILE, note: 'one' });
+  });
+  after(() => cluster?.close());
+
+  const commit = async (files: Readonly<Record<string, string>>, where = folder) => {
+    for (const [name, text] of Object.entries(files)) await writeFile(join(where, name), text);
+    await requireCommand(['git', '-C', where, 'add', '--all']);
+    const author = ['-c', 'user.name=Ada', '-c', 'user.email=ada@example.com'];
+    await requireCommand(['git', '-C', where, ...author, 'commit', '--quiet', '--message', 'Change']);
+  };
+  const client = (words: readonly string[]) =>
+    execInHost(cluster.name, CLIENT_HOST, words, { environment: { GIT_SSH: ssh.client } });
+  const push = (words: readonly string[], where = folder): Promise<CommandResult> =>
+    client(['git', '-C', where, 'push', ...words]);
+  const noteOf = (service: string) => requireSkep(cluster, 'h1', 'exec', `${service}.1`, 'cat', '/note');
+  const stored = (branch: string) =>
+    client([ssh.client, `root@${ssh.address}`, 'git', '--git-dir', 'shop.git', 'rev-parse', branch]);
+
+  it('builds and starts the application, and prints its address', async () => {
+    const created = await client([
+      ssh.client,
+      `root@${ssh.address}`,
+      'skep git init shop --domain shop.example',
+    ]);
+    assert.equal(created.exitCode, 0, created.stderr);
+    const [, remote = ''] = /^ {2}git remote add skep (\S+)$/m.exec(created.stdout) ?? [];
+    assert.equal(remote, `root@${ssh.address}:shop`);
+    await requireCommand(['git', '-C', folder, 'remote', 'add', 'skep', remote]);
+    const { exitCode, stderr } = await push(['skep', 'main']);
+    assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /^remote: .*COPY note \/note/m);
+    assert.match(stderr, /^remote: https:\/\/shop\.example/m);
+    assert.equal(await noteOf('shop'), 'one');
+  });
+
+  it('keeps the branch and the service if the build fails', async () => {
+    const before = await stored('main');
+    await commit({ Dockerfile: `${DOCKERFILE}RUN echo no such compiler; exit 3\n` });
+    const { exitCode, stderr } = await push(['skep', 'main']);
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /^remote: .*no such compiler/m);
+    assert.match(stderr, /! \[remote rejected\] main -> main/);
+    assert.deepEqual(await stored('main'), before);
+    assert.equal(await noteOf('shop'), 'one');
+  });
+
+  it('is refused if another push was deployed at the same time', async () => {
+    await commit({ Dockerfile: `${DOCKERFILE}RUN sleep 2\n`, note: 'two' });
+    const other = join(cluster.folder, 'other');
+    await cp(folder, other, { recursive: true });
+    await commit({ note: 'three' }, other);
+    const results = await Promise.all([push(['skep', 'main']), push(['skep', 'main'], other)]);
+    assert.deepEqual(results.map(({ exitCode }) => exitCode).sort(), [0, 1]);
+    const loser = results.find(({ exitCode }) => exitCode === 1);
+    assert.match(
+      loser?.stderr ?? '',
+      /another push was deployed in the meantime|fetch first|non-fast-forward/,
+    );
+    assert.equal(await noteOf('shop'), results[0]?.exitCode === 0 ? 'two' : 'three');
+    const [head, main] = [
+      await requireCommand(['git', '-C', results[0]?.exitCode === 0 ? folder : other, 'rev-parse', 'main']),
+      await stored('main'),
+    ];
+    assert.equal(main.stdout, head);
+    await push(['--force', 'skep', 'main']);
+    assert.equal(await noteOf('shop'), 'two');
+  });
+
+  it('prints the output of an application that does not start, also for a shallow clone', async () => {
+    const shallow = join(cluster.folder, 'shallow');
+    await requireCommand(['git', 'clone', '--quiet', '--depth=1', `file://${folder}`, shallow]);
+    await commit({ Dockerfile: 'FROM hello-web:1\nCMD ["sh", "-c", "echo no database; exit 4"]\n' }, shallow);
+    const { exitCode, stderr } = await push(['--force', `root@${ssh.address}:shop`, 'main'], shallow);
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /^remote: Output of shop\.1\..*\nremote: {3}\| no database/m);
+    assert.match(stderr, /^remote: Error: service update rolled back/m);
+    assert.equal(await noteOf('shop'), 'two');
+  });
+
+  it('stores another branch without deploying it', async () => {
+    await commit({ note: 'four' });
+    const { exitCode, stderr } = await push(['skep', 'main:feature']);
+    assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /Stored feature without a deploy: only main and master are deployed/);
+    assert.equal(await noteOf('shop'), 'two');
+  });
+
+  it('removes files of an interrupted deployment', async () => {
+    const left = ['mkdir -p shop.git/skep-checkout/old', 'touch shop.git/skep-index.lock'].join(' && ');
+    await client([ssh.client, `root@${ssh.address}`, left]);
+    const { exitCode, stderr } = await push(['skep', 'main']);
+    assert.equal(exitCode, 0, stderr);
+    const { stdout } = await client([ssh.client, `root@${ssh.address}`, 'ls shop.git']);
+    assert.doesNotMatch(stdout, /skep-(?:checkout|index)/);
+  });
+
+  it('deploys a stack file, but refuses mounts of the repository', async () => {
+    const stack = join(cluster.folder, 'stack');
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
+    const text = 'services:\n  web:\n    image: hello-web:1\n    stop_grace_period: 0s\n';
+    await commit({ 'compose.yaml': `${text}    volumes: ["./pages:/www"]\n` }, stack);
+    await client([ssh.client, `root@${ssh.address}`, 'skep git init blog']);
+    const refused = await push([`root@${ssh.address}:blog`, 'main'], stack);
+    assert.match(refused.stderr, /^remote: Error: service blog_web mounts pages of the repository/m);
+    await commit({ 'compose.yaml': `${text}    imagee: x\n` }, stack);
+    assert.match((await push([`root@${ssh.address}:blog`, 'main'], stack)).stderr, /compose\.yaml:5:5: /);
+    await commit({ 'compose.yaml': text }, stack);
+    const { exitCode, stderr } = await push([`root@${ssh.address}:blog`, 'main'], stack);
+    assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /^remote: Creating service blog_web/m);
+  });
+
+  it('works for members of the group skep, and without a Dockerfile', async () => {
+    const alice = `alice@${ssh.address}`;
+    const created = await client([ssh.client, alice, 'skep git init pages --replicas 2']);
+    assert.equal(created.exitCode, 0, created.stderr);
+    await requireSkep(cluster, 'h1', 'image', 'tag', 'hello-web:1', 'nginx:alpine');
+    await rm(join(folder, 'Dockerfile'));
+    await commit({ 'index.html': 'Hello' });
+    const { exitCode, stderr } = await push([`${alice}:pages`, 'main:master']);
+    assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /No Dockerfile: using the following for the application with index\.html/);
+    assert.deepEqual((await serviceOf(cluster, 'pages')).spec.mode, { kind: 'replicated', replicas: 2 });
+  });
+});

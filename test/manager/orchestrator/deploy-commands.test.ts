@@ -1,0 +1,200 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  isWanted,
+  type Service,
+  type ServiceSpec,
+  type Task,
+  type TaskState,
+} from '../../../lib/domain/objects.ts';
+import { newDeployment } from '../../../lib/services/deploy-commands.ts';
+import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
+import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
+import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import {
+  CONTROLLERS,
+  type ModelStore,
+  modelStore,
+  removeObject,
+  setObject,
+  settle,
+  tasksOf,
+  webOf,
+} from './model-store.ts';
+import { node, service } from './objects.ts';
+
+const ALL = [decideDeployCommands, ...CONTROLLERS, decideJobs];
+const COMMANDS = { before: { command: ['migrate'] }, after: { command: ['announce'] } };
+const rest = (store: ModelStore) => settle(store, undefined, ALL);
+
+/** Returns a store with a new service that has these commands. */
+function deployed(commands: ServiceSpec['deployCommands'] = COMMANDS): ModelStore {
+  const web = service({
+    mode: { kind: 'replicated', replicas: 2 },
+    update: { parallelism: 0, monitorMs: 0 },
+  });
+  const spec = { ...web.spec, deployCommands: commands };
+  const deployment = newDeployment(commands);
+  const store = modelStore(
+    [{ ...web, spec, ...(deployment && { deployment }) }, node('n1'), node('n2')],
+    1_000,
+  );
+  rest(store);
+  return store;
+}
+
+const jobOf = ({ view }: ModelStore): Service | undefined =>
+  [...view.services.values()].find(({ deployment }) => deployment?.phase === 'job');
+const commandTasks = (store: ModelStore) => tasksOf(store, jobOf(store)?.id ?? '').filter(isWanted);
+
+function report(store: ModelStore, task: Task, state: TaskState, exitCode?: number): void {
+  const container = exitCode === undefined ? {} : { container: { containerId: 'c', exitCode } };
+  const since = state === 'RUNNING' ? { runningSinceMs: store.nowMs } : {};
+  const status = { ...task.status, state, ...container };
+  setObject(store, { ...task, nodeId: 'n1', status, ...since, statusAppliedAtMs: store.nowMs });
+  rest(store);
+}
+
+/** Ends the running command with this exit code, after a check that it is the expected one. */
+function end(store: ModelStore, command: string, exitCode = 0): void {
+  const [task, ...others] = commandTasks(store);
+  assert.deepEqual([task?.spec.container.args, others.length], [[command], 0]);
+  store.nowMs += 1_000;
+  report(store, task as Task, exitCode === 0 ? 'COMPLETE' : 'FAILED', exitCode);
+}
+
+/** Starts and stops tasks as agents do, until the update is complete. */
+function runAll(store: ModelStore): void {
+  for (let round = 0; round < 10; round++) {
+    for (const task of tasksOf(store)) {
+      const { state } = task.status;
+      if (isWanted(task) && state !== 'RUNNING') report(store, task, 'RUNNING');
+      else if (!isWanted(task) && state === 'RUNNING') report(store, task, 'SHUTDOWN');
+    }
+    store.nowMs += 10_000;
+    rest(store);
+  }
+}
+
+/** Changes the image or the number of replicas. */
+function change(store: ModelStore, next: { readonly image?: string; readonly replicas?: number }): void {
+  const { spec } = webOf(store);
+  const container = {
+    ...spec.task.container,
+    ...(next.image === undefined ? {} : { image: next.image }),
+  };
+  const mode =
+    next.replicas === undefined ? spec.mode : ({ kind: 'replicated', replicas: next.replicas } as const);
+  setObject(store, replaceSpec(webOf(store), { ...spec, mode, task: { ...spec.task, container } }));
+  rest(store);
+}
+
+const images = (store: ModelStore) =>
+  tasksOf(store)
+    .filter(isWanted)
+    .map(({ spec }) => spec.container.image);
+
+describe('the commands of a deployment', () => {
+  it('run once: one before the first task starts, the other when all tasks run', () => {
+    const store = deployed();
+    assert.equal(tasksOf(store).length, 0);
+    end(store, 'migrate');
+    assert.equal(images(store).length, 2);
+    assert.equal(commandTasks(store).length, 0);
+    runAll(store);
+    end(store, 'announce');
+    assert.equal(webOf(store).deployment?.phase, 'done');
+    assert.equal(commandTasks(store).length, 0);
+    change(store, { image: 'web:2' });
+    assert.deepEqual(images(store), ['web:1', 'web:1']);
+    assert.equal(commandTasks(store)[0]?.spec.container.image, 'web:2');
+    end(store, 'migrate');
+    runAll(store);
+    assert.deepEqual(images(store), ['web:2', 'web:2']);
+    end(store, 'announce');
+  });
+
+  it('do not run when a service is scaled', () => {
+    const store = deployed();
+    end(store, 'migrate');
+    runAll(store);
+    end(store, 'announce');
+    change(store, { replicas: 4 });
+    runAll(store);
+    assert.deepEqual([images(store).length, commandTasks(store).length], [4, 0]);
+  });
+
+  it('pause the update if the first command fails, and the running tasks continue', () => {
+    const store = deployed();
+    end(store, 'migrate');
+    runAll(store);
+    end(store, 'announce');
+    change(store, { image: 'web:2' });
+    const before = tasksOf(store).filter(isWanted);
+    end(store, 'migrate', 3);
+    assert.deepEqual(tasksOf(store).filter(isWanted), before);
+    const { state, message } = webOf(store).updateStatus ?? {};
+    assert.deepEqual(
+      [state, message],
+      ['paused', 'update paused: the command before the deploy failed: exit code 3'],
+    );
+    // New replicas use the running version, and the update remains paused.
+    change(store, { replicas: 3 });
+    assert.deepEqual(images(store), ['web:1', 'web:1', 'web:1']);
+    assert.equal(webOf(store).updateStatus?.state, 'paused');
+    change(store, { image: 'web:3' });
+    end(store, 'migrate');
+    runAll(store);
+    assert.deepEqual(images(store), ['web:3', 'web:3', 'web:3']);
+  });
+
+  it('are not repeated after a restart of their node', () => {
+    const store = deployed({ before: { command: ['migrate'] } });
+    const task = commandTasks(store)[0] as Task;
+    report(store, task, 'RUNNING');
+    const status = { ...task.status, lostWithNode: true, message: 'failed', error: 'the container was lost' };
+    report(store, { ...task, status }, 'FAILED');
+    assert.match(webOf(store).updateStatus?.message ?? '', /the container was lost/);
+    assert.equal(commandTasks(store).length, 0);
+  });
+
+  it('are not repeated if their node is down, and are stopped after their timeout', () => {
+    const store = deployed({ before: { command: ['migrate'], timeoutMs: 60_000 } });
+    report(store, commandTasks(store)[0] as Task, 'RUNNING');
+    setObject(store, { ...node('n1'), status: { state: 'down', message: '', address: '' } });
+    rest(store);
+    assert.match(webOf(store).updateStatus?.message ?? '', /its node n1 is down/);
+    assert.equal(commandTasks(store).length, 0);
+    const slow = deployed({ before: { command: ['migrate'], timeoutMs: 60_000 } });
+    report(slow, commandTasks(slow)[0] as Task, 'RUNNING');
+    slow.nowMs = slow.wakeAtMs ?? 0;
+    rest(slow);
+    assert.match(webOf(slow).updateStatus?.message ?? '', /ran for more than 1m0s/);
+    assert.deepEqual([commandTasks(slow).length, tasksOf(slow).length], [0, 0]);
+  });
+
+  it('of a newer version start after the previous command has stopped', () => {
+    const store = deployed();
+    const [first] = commandTasks(store) as [Task];
+    report(store, first, 'RUNNING');
+    change(store, { image: 'web:2' });
+    const [second] = commandTasks(store) as [Task];
+    assert.deepEqual([second.spec.container.image, second.desiredState], ['web:2', 'READY']);
+    report(store, store.view.tasks.get(first.id) as Task, 'SHUTDOWN');
+    assert.equal(commandTasks(store)[0]?.desiredState, 'RUNNING');
+    assert.equal(tasksOf(store).length, 0);
+  });
+
+  it('are removed with the service, or when it has no commands any more', () => {
+    const removed = deployed();
+    const id = jobOf(removed)?.id ?? '';
+    removeObject(removed, 'service', 'web');
+    const changes = decideDeployCommands(removed.view, { nowMs: 0, newId: () => 'x' }).changes;
+    assert.deepEqual(changes, [{ kind: 'remove', objectKind: 'service', id }]);
+    const store = deployed();
+    const { deployCommands: _, ...spec } = webOf(store).spec;
+    setObject(store, replaceSpec(webOf(store), spec));
+    rest(store);
+    assert.deepEqual([images(store).length, webOf(store).deployment], [2, undefined]);
+  });
+});

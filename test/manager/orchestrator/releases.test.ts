@@ -1,0 +1,335 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  hasReached,
+  isTerminal,
+  isWanted,
+  type ReleasePolicy,
+  type Service,
+  type Task,
+  type TaskState,
+} from '../../../lib/domain/objects.ts';
+import { type LoadWindow, type LoadWindows, RESPONSE_BOUNDS_MS } from '../../../lib/services/load-windows.ts';
+import { decideReleases } from '../../../manager/orchestrator/releases.ts';
+import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { nodeDescription } from '../../samples/node.ts';
+import {
+  apply,
+  type ModelStore,
+  modelStore,
+  newId,
+  setObject,
+  settle,
+  tasksOf,
+  webOf,
+} from './model-store.ts';
+import { changed, node, type ServiceOptions, service, task } from './objects.ts';
+
+const START = 100_000;
+const NODES = ['n1', 'n2', 'n3', 'n4'] as const;
+const CANARY: ReleasePolicy = { kind: 'canary', steps: [10, 50], pauseMs: 60_000 };
+const BLUE_GREEN: ReleasePolicy = { kind: 'blue-green', steps: [], keepMs: 60_000 };
+
+/** Returns a store with four running replicas of web:1 and a new update to web:2. */
+function released(release: ReleasePolicy, options: ServiceOptions = {}): ModelStore {
+  const full: ServiceOptions = { mode: { kind: 'replicated', replicas: 4 }, release, ...options };
+  const before = service(full);
+  const tasks = NODES.map((nodeId, at) => task(`old${at + 1}`, before, { slot: at + 1, nodeId }));
+  const after = changed(before, { ...full, image: 'web:2' });
+  const store = modelStore([after, ...NODES.map((id) => node(id)), ...tasks], START);
+  settle(store);
+  return store;
+}
+
+function report(store: ModelStore, reported: Task, state: TaskState): void {
+  const { nowMs } = store;
+  setObject(store, {
+    ...reported,
+    nodeId: reported.nodeId || NODES[0],
+    status: { state, timestampMs: nowMs, message: '' },
+    statusAppliedAtMs: nowMs,
+    ...(state === 'RUNNING' ? { runningSinceMs: nowMs } : {}),
+  });
+}
+
+/** Lets all agents apply the desired states of their tasks. */
+function applyDesiredStates(store: ModelStore): void {
+  for (let round = 0; round < 10; round++) {
+    for (const each of tasksOf(store)) {
+      if (isTerminal(each.status.state)) continue;
+      if (!isWanted(each)) report(store, each, 'SHUTDOWN');
+      else if (!hasReached(each.status.state, each.desiredState)) report(store, each, each.desiredState);
+    }
+    settle(store);
+  }
+}
+
+function advance(store: ModelStore, byMs: number): void {
+  store.nowMs += byMs;
+  settle(store);
+  applyDesiredStates(store);
+}
+
+/** Returns the numbers of running tasks of the old and new image, and the traffic share of the new version. */
+function runningTasks(store: ModelStore): readonly [old: number, newTask: number, share: number | undefined] {
+  const running = tasksOf(store).filter((each) => isWanted(each) && each.status.state === 'RUNNING');
+  const count = (image: string) => running.filter(({ spec }) => spec.container.image === image).length;
+  return [count('web:1'), count('web:2'), webOf(store).release?.share];
+}
+
+function stateOf(store: ModelStore): readonly (string | undefined)[] {
+  const { release, updateStatus } = webOf(store);
+  return [release?.state, updateStatus?.state];
+}
+
+/** Returns the tasks of the old version, which a release must not replace until its end. */
+function oldIds(store: ModelStore): readonly string[] {
+  return tasksOf(store)
+    .filter((each) => isWanted(each) && each.spec.container.image === 'web:1')
+    .map(({ id }) => id);
+}
+
+function change(store: ModelStore, update: (spec: Service['spec']) => Service['spec']): void {
+  const service = webOf(store);
+  setObject(store, replaceSpec(service, update(service.spec)));
+  settle(store);
+}
+
+function withImage(spec: Service['spec'], image: string): Service['spec'] {
+  return { ...spec, task: { ...spec.task, container: { ...spec.task.container, image } } };
+}
+
+describe('a canary release', () => {
+  it('gives the new version more tasks and traffic in steps, and keeps the old tasks until the end', () => {
+    const store = released(CANARY);
+    assert.deepEqual(runningTasks(store), [4, 0, 0]);
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [4, 1, 10]);
+    advance(store, 59_999);
+    assert.deepEqual(runningTasks(store), [4, 1, 10]);
+    advance(store, 1);
+    assert.deepEqual(runningTasks(store), [4, 2, 50]);
+    advance(store, 60_000);
+    assert.deepEqual(runningTasks(store), [4, 4, 100]);
+    assert.deepEqual(stateOf(store), ['keeping', 'updating']);
+    advance(store, 5_000);
+    assert.deepEqual(runningTasks(store), [0, 4, 100]);
+    assert.deepEqual(stateOf(store), ['promoted', 'completed']);
+  });
+
+  it('with manual promotion waits for the user', () => {
+    const store = released({ ...CANARY, promote: 'manual' });
+    applyDesiredStates(store);
+    advance(store, 24 * 3_600_000);
+    assert.deepEqual(runningTasks(store), [4, 1, 10]);
+    assert.match(webOf(store).updateStatus?.message ?? '', /waiting for skep service promote web$/);
+  });
+
+  it('is rolled back if a new task fails, without a change of the old tasks', () => {
+    const store = released(CANARY);
+    applyDesiredStates(store);
+    const failed = tasksOf(store).find(({ specVersion }) => specVersion === 2);
+    assert(failed !== undefined);
+    report(store, failed, 'FAILED');
+    settle(store);
+    applyDesiredStates(store);
+    assert.deepEqual(oldIds(store), ['old1', 'old2', 'old3', 'old4']);
+    assert.deepEqual(runningTasks(store), [4, 0, 0]);
+    const { spec, release, updateStatus } = webOf(store);
+    assert.equal(spec.task.container.image, 'web:1');
+    assert.deepEqual(release?.failure, { cause: 'task', taskId: failed.id });
+    assert.equal(updateStatus?.state, 'rollback_completed');
+    assert.equal(updateStatus?.message, 'update rolled back: web.1 failed');
+  });
+
+  it('continues if the node of a new task restarts', () => {
+    const store = released(CANARY, { restart: { delayMs: 0 } });
+    applyDesiredStates(store);
+    const lost = tasksOf(store).find(({ specVersion }) => specVersion === 2);
+    assert(lost !== undefined);
+    setObject(store, { ...lost, status: { ...lost.status, state: 'FAILED', lostWithNode: true } });
+    settle(store);
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [4, 1, 10]);
+  });
+
+  it('is rolled back if its tasks do not start before the deadline', () => {
+    const store = released(CANARY, { update: { deadlineMs: 30_000 } });
+    store.nowMs += 30_000;
+    settle(store);
+    assert.deepEqual(stateOf(store), ['withdrawn', 'rollback_completed']);
+    assert.match(webOf(store).updateStatus?.message ?? '', /web\.1 did not start in time/);
+  });
+
+  it('replaces failed tasks of the old version with the same version', () => {
+    const store = released(CANARY, { restart: { delayMs: 0 } });
+    applyDesiredStates(store);
+    const old = store.view.tasks.get('old2');
+    assert(old !== undefined);
+    report(store, old, 'FAILED');
+    setObject(store, node('n3', { state: 'down' }));
+    settle(store);
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [4, 1, 10]);
+  });
+
+  it('scales both versions, and keeps the new number of replicas after a rollback', () => {
+    const store = released(CANARY);
+    applyDesiredStates(store);
+    change(store, (spec) => ({ ...spec, mode: { kind: 'replicated', replicas: 12 } }));
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [12, 2, 10]);
+    const [newTask] = tasksOf(store).filter(({ specVersion }) => specVersion === 2);
+    assert(newTask !== undefined);
+    report(store, newTask, 'FAILED');
+    settle(store);
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [12, 0, 0]);
+  });
+
+  it('ends if a user scales the service to zero, but not if autoscaling does', () => {
+    for (const [autoscale, expected] of [
+      [undefined, ['promoted', 'completed']],
+      [{ minReplicas: 0, maxReplicas: 4 }, ['watching', 'updating']],
+    ] as const) {
+      const store = released({ ...CANARY, promote: 'manual' });
+      applyDesiredStates(store);
+      const { spec, ...service } = webOf(store);
+      const scaling = autoscale === undefined ? {} : { autoscale };
+      const withReplicas = (replicas: number) =>
+        setObject(store, {
+          ...service,
+          spec: { ...spec, ...scaling, mode: { kind: 'replicated', replicas } },
+        });
+      withReplicas(0);
+      applyDesiredStates(store);
+      assert.deepEqual(stateOf(store), expected);
+      if (autoscale === undefined) continue;
+      withReplicas(4);
+      applyDesiredStates(store);
+      assert.deepEqual(runningTasks(store), [4, 1, 10]);
+    }
+  });
+
+  it('starts again with a newer version, and ends if the user restores the old one', () => {
+    const store = released(CANARY);
+    applyDesiredStates(store);
+    change(store, (spec) => withImage(spec, 'web:3'));
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [4, 0, 10]);
+    assert.equal(webOf(store).release?.newVersion, 3);
+    change(store, (spec) => withImage(spec, 'web:1'));
+    applyDesiredStates(store);
+    assert.deepEqual(oldIds(store), ['old1', 'old2', 'old3', 'old4']);
+    assert.equal(tasksOf(store).filter(isWanted).length, 4);
+  });
+
+  it('is a normal update if no old task runs', () => {
+    const before = service({ release: CANARY });
+    const stuck = task('old', before, { state: 'PREPARING' });
+    const store = modelStore(
+      [changed(before, { release: CANARY, image: 'web:2' }), node('n1'), stuck],
+      START,
+    );
+    settle(store);
+    assert.equal(webOf(store).release, undefined);
+    assert.equal(webOf(store).updateStatus?.state, 'updating');
+  });
+});
+
+describe('a blue-green release', () => {
+  it('moves all traffic when all new tasks are healthy, and keeps the old tasks for a while', () => {
+    const store = released(BLUE_GREEN);
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [4, 4, 0]);
+    advance(store, 5_000);
+    assert.deepEqual(runningTasks(store), [4, 4, 100]);
+    // Docker clients need not wait until the old tasks have stopped.
+    assert.deepEqual(stateOf(store), ['keeping', 'completed']);
+    advance(store, 59_999);
+    assert.deepEqual(runningTasks(store), [4, 4, 100]);
+    advance(store, 1);
+    assert.deepEqual(runningTasks(store), [0, 4, 100]);
+    assert.deepEqual(stateOf(store), ['promoted', 'completed']);
+  });
+
+  it('removes the old tasks when another update starts after the switch', () => {
+    const store = released(BLUE_GREEN);
+    applyDesiredStates(store);
+    advance(store, 5_000);
+    change(store, (spec) => withImage(spec, 'web:3'));
+    applyDesiredStates(store);
+    assert.deepEqual(runningTasks(store), [0, 4, 0]);
+    assert.equal(webOf(store).previousSpec?.task.container.image, 'web:2');
+  });
+});
+
+describe('the analysis of a canary release', () => {
+  /** Returns a canary release of a service with a domain, on nodes that measure web requests. */
+  function routed(policy: Partial<ReleasePolicy> = {}): ModelStore {
+    const store = released({ ...CANARY, ...policy });
+    const service = webOf(store);
+    const ingress = { routes: [{ host: 'web.example', path: '', port: 80 }], redirects: [] };
+    setObject(store, { ...service, spec: { ...service.spec, ingress } });
+    setObject(store, { ...node('n1'), description: { ...nodeDescription('n1'), webServer: 'HAProxy 2.6' } });
+    applyDesiredStates(store);
+    return store;
+  }
+
+  /** Returns the load that the leader has measured since this time. */
+  function loadsOf(
+    counts: { requests: number; errors?: number; slow?: number },
+    sinceMs: number,
+  ): LoadWindows {
+    const { requests, errors = 0, slow = 0 } = counts;
+    const responseTimes = RESPONSE_BOUNDS_MS.map((bound) =>
+      bound === 100 ? requests - slow : bound === 2_500 ? slow : 0,
+    ).concat(0);
+    const totals = { requests, errors, responseTimes, atMs: Number.MAX_SAFE_INTEGER };
+    const window: LoadWindow = {
+      ...{ completeSinceMs: sinceMs, silentNodes: [], samples: [] },
+      tasks: new Map([['new', { specVersion: 2, history: [totals] }]]),
+    };
+    return new Map([['web', window]]);
+  }
+
+  function analyze(store: ModelStore, afterMs: number, loads: LoadWindows): void {
+    store.nowMs += afterMs;
+    apply(store, decideReleases(store.view, { nowMs: store.nowMs, newId, loads }).changes);
+  }
+
+  const cases: readonly [string, Parameters<typeof loadsOf>[0], string, string | undefined][] = [
+    ['continues', { requests: 1_000, errors: 10 }, 'starting', undefined],
+    ['waits for enough requests', { requests: 19, errors: 19 }, 'watching', undefined],
+    ['waits while errors can be coincidental', { requests: 60, errors: 1 }, 'watching', undefined],
+    ['rolls back because of errors', { requests: 200, errors: 10 }, 'withdrawing', 'success-rate'],
+    ['rolls back because of latency', { requests: 200, slow: 40 }, 'withdrawing', 'latency'],
+  ];
+  for (const [what, counts, state, cause] of cases) {
+    it(`${what}: ${JSON.stringify(counts)}`, () => {
+      const store = routed({ latencyMs: 500 });
+      analyze(store, 60_000, loadsOf(counts, START));
+      assert.deepEqual([webOf(store).release?.state, webOf(store).release?.failure?.cause], [state, cause]);
+    });
+  }
+
+  it('reports the measurement that caused a rollback', () => {
+    const store = routed();
+    analyze(store, 2_000, loadsOf({ requests: 200, errors: 10 }, START));
+    const { release, updateStatus } = webOf(store);
+    assert.deepEqual(release?.failure, { cause: 'success-rate', value: 95, limit: 99, requests: 200 });
+    const text =
+      'update rolled back: 95 % of 200 requests to the new version succeeded, less than the limit of 99 %';
+    assert.equal(updateStatus?.reason, text);
+  });
+
+  it('waits for a full period of measurements after a change of the leader', () => {
+    const store = routed();
+    const withoutErrors = { requests: 1_000 };
+    analyze(store, 50_000, loadsOf(withoutErrors, store.nowMs + 40_000));
+    analyze(store, 20_000, loadsOf(withoutErrors, store.nowMs - 10_000));
+    assert.equal(webOf(store).release?.state, 'watching');
+    analyze(store, 30_000, loadsOf(withoutErrors, store.nowMs - 30_000));
+    assert.equal(webOf(store).release?.state, 'starting');
+  });
+});

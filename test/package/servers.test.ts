@@ -1,0 +1,124 @@
+import assert from 'node:assert/strict';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+
+import { projectRoot } from '../../cli/project.ts';
+import { closeInAnyCase } from '../harness/ended-early.ts';
+import { createInstallation, type Installation, skip } from './installation.ts';
+import { packRepository } from './repository.ts';
+import { runOn } from './server/machine.ts';
+import { bootNetwork, type ServerNetwork } from './server/network.ts';
+
+/** A firewall that only lets SSH through. */
+const ENABLE_FIREWALL = 'ufw allow 22/tcp; ufw --force enable';
+const PASSWORD = 'a password';
+/** A user who needs a password for sudo. */
+const ADD_USER = `useradd --create-home --groups sudo --shell /bin/bash admin; echo 'admin:${PASSWORD}' | chpasswd
+  cp -r .ssh ~admin/; chown -R admin ~admin/.ssh`;
+/** The servers of the README. `b` can only be reached through `a`. */
+const SSH_CONFIG = `
+Host a.example.com
+  HostName 198.51.100.1
+Host b.example.com
+  HostName 198.51.100.2
+  ProxyJump root@a.example.com
+Host c.example.com
+  HostName 198.51.100.3
+Host d.example.com
+  HostName 198.51.100.4
+Host lost.example.com
+  HostName 198.51.100.9
+`;
+
+describe('skep cluster up', {
+  skip: process.arch === 'x64' ? skip : 'packages can only be built on x64',
+}, () => {
+  let installation: Installation;
+  let network: ServerNetwork;
+  let close = async () => undefined as unknown;
+  const SKEP = join(projectRoot(), 'bin', 'skep');
+  /** Runs a `skep` command on the laptop. */
+  const skep = async (line: string, { input = '', folder = '/', prefix = [] as readonly string[] } = {}) => {
+    const words = ['env', `--chdir=${folder}`, `XDG_CACHE_HOME=${installation.folder}`, ...prefix, SKEP];
+    const { exitCode, stdout, stderr } = await network.onLaptop(
+      [...words, ...line.split(' ').slice(1)],
+      input,
+    );
+    return { exitCode, text: stdout + stderr };
+  };
+  const lineOfReadme = async (start: string) => {
+    const readme = await readFile(join(projectRoot(), 'README.md'), 'utf8');
+    const line = readme.split('\n').find((each) => each.startsWith(start));
+    assert.ok(line !== undefined, `README.md has a line with ${start}`);
+    return line;
+  };
+
+  before(async () => {
+    installation = await createInstallation();
+    const booted: ServerNetwork[] = [];
+    close = closeInAnyCase(async () => {
+      await Promise.all(booted.map((each) => each.close()));
+      await installation.remove();
+    });
+    const npmPackage = await packRepository(installation);
+    // `skep cluster up` looks for the package of its version in this folder of the cache.
+    const folder = join(installation.folder, 'skep');
+    await mkdir(folder);
+    const assemble = join(projectRoot(), 'packaging', 'assemble.sh');
+    await installation.run('sh', assemble, '--uncompressed', npmPackage, folder, 'amd64');
+    network = await bootNetwork(join(installation.folder, 'servers'), ['a', 'b', 'c', 'd']);
+    booted.push(network);
+    await network.writeSshConfig(SSH_CONFIG);
+    await Promise.all([runOn(network.server('c'), ENABLE_FIREWALL), runOn(network.server('d'), ADD_USER)]);
+  });
+  after(() => close());
+
+  it('reports unreachable servers and closed ports before it changes anything', async () => {
+    const servers = ['a', 'c', 'lost'].map((name) => `root@${name}.example.com`);
+    const { exitCode, text } = await skep(`skep cluster up ${servers.join(' ')}`);
+    assert.equal(exitCode, 1);
+    assert.match(text, /cannot connect to root@lost\.example\.com: .*(timed out|No route)/);
+    assert.match(text, /root@c\.example\.com: ufw allow proto tcp from 198\.51\.100\.1 to any port 2377/);
+    assert.match(text, /ufw blocks connections.*--open-firewall/);
+    await runOn(network.server('a'), '! command -v skep');
+  });
+
+  it('completes an interrupted run', async () => {
+    const line = `${await lineOfReadme('skep cluster up')} --open-firewall`;
+    await skep(line, { prefix: ['timeout', '6'] });
+    const { exitCode, text } = await skep(line);
+    assert.equal(exitCode, 0, text);
+    assert.match(text, /Cluster main has 3 of 3 servers/);
+    const nodes = await skep('skep node ls --format {{.Hostname}}:{{.Status}}:{{.ManagerStatus}}');
+    const managers = nodes.text.trim().replace('Leader', 'Reachable').split('\n').sort();
+    assert.deepEqual(managers, ['a:Ready:Reachable', 'b:Ready:Reachable', 'c:Ready:Reachable']);
+    const again = await skep('skep cluster up');
+    assert.deepEqual(again, { exitCode: 0, text: 'Cluster main has 3 of 3 servers\n' });
+  });
+
+  it('creates a cluster that runs an application with HTTPS', async () => {
+    const folder = join(installation.folder, 'shop');
+    await mkdir(folder);
+    const build = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
+    await installation.run('sh', build, join(folder, 'web.tar'), '1');
+    const lines = ['FROM scratch', 'ADD web.tar /', 'EXPOSE 8080', 'CMD ["/bin/hello-web"]', ''];
+    await writeFile(join(folder, 'Dockerfile'), lines.join('\n'));
+    const deployed = await skep(await lineOfReadme('skep deploy'), { folder });
+    assert.match(deployed.text, /^https:\/\/shop\.example\.com$/m);
+    // The certificate is signed by the cluster, not by an authority.
+    const request = ['curl', '--silent', '--insecure', '--resolve', 'shop.example.com:443:198.51.100.2'];
+    const { stdout } = await network.onLaptop([...request, 'https://shop.example.com/']);
+    assert.match(stdout, /version=1/);
+  });
+
+  it('creates a cluster to which servers with a sudo password can be added, and from which servers can be removed', async () => {
+    const options = '--open-firewall --sudo-password-stdin';
+    const added = await skep(`skep machine add ${options} admin@d.example.com`, { input: PASSWORD });
+    assert.match(added.text, /admin@d\.example\.com: joined as a worker/);
+    const removed = await skep('skep machine rm root@c.example.com');
+    assert.equal(removed.exitCode, 0, removed.text);
+    const nodes = await skep('skep node ls --format {{.Hostname}}');
+    assert.deepEqual(nodes.text.trim().split('\n').sort(), ['a', 'b', 'd']);
+  });
+});

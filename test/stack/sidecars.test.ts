@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { formatFinding } from '../../stack/text/findings.ts';
+import { desired } from './reading.ts';
+
+function read(text: string) {
+  const { result, findings } = desired(text);
+  const services = (result?.services ?? []).map(({ spec, secrets, dependsOn }) => ({
+    name: spec.name,
+    sidecars: (spec.task.sidecars?.items ?? []).map(({ name, startsAfter = false }) => [name, startsAfter]),
+    reserved: spec.task.reservations.memoryBytes,
+    secrets: secrets.map(({ target }) => target),
+    dependsOn: dependsOn.map(({ service }) => service),
+  }));
+  return { services, result, messages: findings.map(formatFinding).join('\n') };
+}
+
+describe('the sidecars of a service', () => {
+  it('are the services in x-sidecars and those that share its network', () => {
+    const { services, result, messages } = read(`
+services:
+  web:
+    image: web:1
+    secrets: [cert]
+    deploy: {resources: {reservations: {memory: 10M}}}
+    x-sidecars:
+      proxy:
+        image: envoy:1
+        environment: {MODE: fast}
+        secrets: [key]
+        deploy: {resources: {limits: {memory: 50M}, reservations: {memory: 20M}}}
+  logs: {image: logs:1, network_mode: 'service:web', depends_on: [web]}
+  shell: {image: shell:1, network_mode: 'service:logs'}
+  other: {image: other:1, depends_on: [logs]}
+secrets: {cert: {external: true}, key: {external: true}}
+`);
+    assert.equal(messages, '');
+    const sidecars = [
+      ['proxy', false],
+      ['logs', true],
+      ['shell', true],
+    ];
+    assert.deepEqual(services, [
+      { name: 'shop_web', sidecars, reserved: 30 * 2 ** 20, secrets: ['cert', 'key'], dependsOn: [] },
+      { name: 'shop_other', sidecars: [], reserved: undefined, secrets: [], dependsOn: ['shop_web'] },
+    ]);
+    const proxy = result?.services[0]?.spec.task.sidecars?.items[0];
+    assert.deepEqual(proxy?.container.env, ['MODE=fast']);
+    assert.deepEqual(proxy?.limits, { memoryBytes: 50 * 2 ** 20 });
+  });
+
+  for (const [mode, reason] of [
+    ['service:wep', /there is no service "wep".*did you mean web/s],
+    ['service:a', /the services name each other in a cycle/],
+  ] as const) {
+    it(`cannot use network_mode ${mode}`, () => {
+      assert.match(
+        read(`services:\n  web: {image: a}\n  a: {image: a, network_mode: '${mode}'}`).messages,
+        reason,
+      );
+    });
+  }
+
+  it('cannot publish ports', () => {
+    const { messages } = read(
+      `services:\n  web: {image: a}\n  a: {image: a, network_mode: 'service:web', ports: ['80:80']}`,
+    );
+    assert.match(messages, /services\.a\.ports has no effect.*publish them at the service/s);
+  });
+});

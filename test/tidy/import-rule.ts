@@ -1,0 +1,104 @@
+import { importsOf } from './imports.ts';
+import { problem, type Rule, typescriptOf } from './rule.ts';
+
+/** Folders in manager/ that can import other files than their own and those of the store. */
+const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  // Files directly in manager/ connect all parts.
+  '': ['manager/'],
+  store: ['manager/store/'],
+  raft: ['manager/raft/', 'manager/store/'],
+  // Both send requests to nodes over streams that the nodes opened.
+  logbroker: ['manager/logbroker/', 'manager/node-streams/', 'manager/store/'],
+  tunnel: ['manager/tunnel/', 'manager/node-streams/', 'manager/store/'],
+  // Runs the controllers of the leader on a copy of the state.
+  plan: ['manager/'],
+};
+
+const SHARED = ['lib/', 'platform/', 'proto/'];
+
+/** Returns undefined for folders without restrictions, such as test/ and bench/. */
+function allowedImports(filePath: string): readonly string[] | undefined {
+  const [top = '', second = '', ...rest] = filePath.split('/');
+  switch (top) {
+    case 'lib':
+      return ['lib/'];
+    case 'platform':
+      return ['lib/', 'platform/'];
+    case 'proto':
+      return ['lib/', 'proto/'];
+    case 'metrics':
+      return ['lib/', 'metrics/'];
+    case 'stack':
+      return ['lib/', 'stack/'];
+    case 'dashboard':
+      return ['lib/', 'proto/', 'dashboard/'];
+    case 'docker-api':
+      return [...SHARED, 'docker-api/'];
+    case 'agent':
+      return [...SHARED, 'registry/', 'agent/'];
+    case 'registry':
+      return ['lib/', 'platform/', 'registry/'];
+    case 'runtime':
+      return ['lib/', 'platform/', 'agent/executor/', 'runtime/'];
+    case 'cli':
+      return [...SHARED, 'stack/', 'docker-api/', 'metrics/', 'cli/'];
+    case 'daemon':
+      return [
+        ...SHARED,
+        'registry/',
+        'stack/',
+        'docker-api/',
+        'metrics/',
+        'agent/',
+        'manager/',
+        'daemon/',
+        'dashboard/protocol.ts',
+      ];
+    case 'manager': {
+      const part = rest.length === 0 ? '' : second;
+      return [...SHARED, ...(MANAGER_IMPORTS[part] ?? [`manager/${part}/`, 'manager/store/'])];
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** Finds imports that the architecture does not allow, and those from outside the repository. */
+export const importRule: Rule = (files) =>
+  typescriptOf(files).flatMap((file) => {
+    const allowed = allowedImports(file.path);
+    return importsOf(file).flatMap(({ target, line, specifier }) => {
+      if (target === undefined) return [];
+      if (target.startsWith('../'))
+        return [problem(file, line, `imports ${specifier} outside the repository`)];
+      // An import would run the program.
+      if (target.endsWith('/main.ts')) return [problem(file, line, `imports the program ${target}`)];
+      if (allowed === undefined || allowed.some((prefix) => target.startsWith(prefix))) return [];
+      return [problem(file, line, `may not import ${target}`)];
+    });
+  });
+
+/** Finds import cycles, also of types. */
+export const cycleRule: Rule = (files) => {
+  const sources = typescriptOf(files);
+  const targets = new Map(
+    sources.map((file) => [
+      file.path,
+      importsOf(file).flatMap(({ target }) => (target === undefined ? [] : [target])),
+    ]),
+  );
+  const problems: string[] = [];
+  const finished = new Set<string>();
+  const visit = (filePath: string, trail: readonly string[]): void => {
+    const start = trail.indexOf(filePath);
+    if (start >= 0) {
+      problems.push(`${filePath}:1: imports itself: ${[...trail.slice(start), filePath].join(' → ')}`);
+      return;
+    }
+    if (finished.has(filePath)) return;
+    for (const target of targets.get(filePath) ?? []) visit(target, [...trail, filePath]);
+    finished.add(filePath);
+  };
+  for (const file of sources) visit(file.path, []);
+  return problems;
+};
