@@ -143,7 +143,10 @@ def services(client):
                 [task for task in web.tasks({'desired-state': 'running'}) if task['Status']['State'] == 'running']
             ) == count
             wait_until('two tasks run', running(2))
-            wait_until('both tasks print the secret and the config', lambda: b''.join(web.logs(stdout=True)) == b'wax\nhoney\n' * 2)
+            # The log is in the order of time, so the lines of both tasks can alternate.
+            lines = lambda: sorted(b''.join(web.logs(stdout=True)).split())
+            wait_until('both tasks print two lines', lambda: len(lines()) >= 4)
+            assert lines() == [b'honey', b'honey', b'wax', b'wax'], (lines(), web.tasks())
             assert web.attrs['Endpoint']['Spec']['Ports'][0]['PublishedPort'] == 8084, web.attrs
             assert 'in use' in refused(400, secret.remove)
             web.reload()
