@@ -104,8 +104,13 @@ describe('the limits in control groups version 2', () => {
     assert.equal(swap({ memorySwapBytes: 64 * MEBIBYTE }), '0');
     assert.equal(swap({ memorySwapBytes: 100 * MEBIBYTE }), String(36 * MEBIBYTE));
     assert.equal(swap({ memorySwapBytes: -1 }), 'max');
-    const reserved = writesOf(V2, {}, { ...memory, memoryReservationBytes: 32 * MEBIBYTE });
-    assert.ok(reserved.includes(`limit skep/c1/memory.low ${32 * MEBIBYTE}`));
+  });
+
+  it('reserve memory with the file of each version', () => {
+    const bytes = 32 * MEBIBYTE;
+    const request = { memoryBytes: 2 * bytes, memoryReservationBytes: bytes };
+    assert.ok(writesOf(V2, {}, request).includes(`limit skep/c1/memory.low ${bytes}`));
+    assert.ok(writesOf(V1, {}, request).includes(`limit memory/skep/c1/memory.soft_limit_in_bytes ${bytes}`));
   });
 
   it('are refused if version 2 does not support them', () => {

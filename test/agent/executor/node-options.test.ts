@@ -91,7 +91,7 @@ describe('the control group of a container', { skip: skipReason || notVersion1 }
     assert.equal(read(node, 'plain', 'cpu.shares'), '1024');
   });
 
-  it('has a memory limit and reservation, and by default the same amount of swap', async () => {
+  it('has a memory limit, and by default the same amount of swap', async () => {
     const memoryBytes = 64 * MEBIBYTE;
     const swapOf = async (id: string, settings: Partial<ControlGroupSettings>) =>
       (await hold(id, settings, { memoryBytes }))('memory.memsw.limit_in_bytes');
@@ -99,14 +99,21 @@ describe('the control group of a container', { skip: skipReason || notVersion1 }
     assert.equal(await swapOf('none', { memorySwapBytes: memoryBytes }), String(memoryBytes));
     assert.equal(await swapOf('some', { memorySwapBytes: memoryBytes + 4096 }), String(memoryBytes + 4096));
     assert.ok(Number(await swapOf('any', { memorySwapBytes: -1 })) > 2 ** 60);
-    const file = await hold(
-      'memory',
-      { memorySwappiness: 7, oomKillDisable: true },
-      { memoryBytes, memoryReservationBytes: 32 * MEBIBYTE },
-    );
-    assert.equal(file('memory.soft_limit_in_bytes'), String(32 * MEBIBYTE));
+    const file = await hold('memory', { memorySwappiness: 7, oomKillDisable: true }, { memoryBytes });
     assert.equal(file('memory.swappiness'), '7');
     assert.match(file('memory.oom_control') ?? '', /oom_kill_disable 1/);
+  });
+
+  it('has a memory reservation', async (test) => {
+    const softLimit = 'memory.soft_limit_in_bytes';
+    const bytes = 32 * MEBIBYTE;
+    const file = await hold('reserved', {}, { memoryBytes: 2 * bytes, memoryReservationBytes: bytes });
+    const reserved = file(softLimit);
+    // Newer kernels accept a value for this file and ignore it.
+    const paths = node.cgroups('reserved').map((folder) => join(folder, softLimit));
+    for (const path of paths.filter(existsSync)) writeFileSync(path, String(bytes));
+    if (Number(file(softLimit)) > 2 ** 60) return test.skip('the kernel ignores soft limits');
+    assert.equal(reserved, String(bytes));
   });
 
   it('has rate limits for block devices', {
